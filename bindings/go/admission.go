@@ -44,6 +44,10 @@ type AdmitOptions struct {
 	Path string
 	// Labels are for limits per label, such as per user.
 	Labels map[string]string
+	// Headers are the request's headers or gRPC metadata. Join several values with commas.
+	Headers map[string]string
+	// Verified is set if Caller comes from a verified client certificate, and not from a header.
+	Verified bool
 }
 
 // Admission is an admitted call. It counts against concurrency limits until it is released.
@@ -65,10 +69,13 @@ func (c *Client) Admit(ctx context.Context, service string, options *AdmitOption
 	o := orZero(options)
 	var admitted *C.quorate_admission_t
 	var retryAfter C.int64_t
+	var refused *C.quorate_text_t
 	admit := func(k *call) C.quorate_code_t {
-		described := nativeCall(k, o.Method, o.Path, o.Labels)
+		described := nativeCall(k, o.Method, o.Path, o.Labels, o.Headers)
 		described.caller = k.optionalText(requestText(o.Caller))
-		return C.quorate_admit(c.handle.in(k), k.text(service), described, k.timeout, k.cancel, pin(k, &admitted), pin(k, &retryAfter), k.err)
+		described.verified = C.int64_t(flag(o.Verified))
+		return C.quorate_admit_or_refuse(c.handle.in(k), k.text(service), described, k.timeout, k.cancel,
+			pin(k, &admitted), pin(k, &retryAfter), pin(k, &refused), k.err)
 	}
 	// With a known policy, a request needs nothing of the event loop.
 	err := invoke(func(k *call) C.quorate_code_t {
@@ -80,8 +87,8 @@ func (c *Client) Admit(ctx context.Context, service string, options *AdmitOption
 	}
 	if err != nil {
 		var refusal *Error
-		if errors.As(err, &refusal) && retryAfter > 0 {
-			refusal.RetryAfter = duration(retryAfter)
+		if errors.As(err, &refusal) {
+			refusal.RetryAfter, refusal.Refused = duration(max(retryAfter, 0)), takeText(refused)
 		}
 		return nil, err
 	}

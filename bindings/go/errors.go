@@ -53,6 +53,9 @@ type Error struct {
 	Retryable bool
 	// RetryAfter is the time that a caller should wait after a limit has refused its admission.
 	RetryAfter time.Duration
+	// Refused is "denied" or "limited" if an admission was rejected for this caller or key only. Send it in the
+	// response's [RefusedHeader].
+	Refused string
 
 	causes []error
 }

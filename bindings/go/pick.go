@@ -50,6 +50,8 @@ type PickOptions struct {
 	Labels map[string]string
 	// Baggage is the call's W3C baggage header, whose member lane chooses a lane.
 	Baggage string
+	// Headers are the request's headers or gRPC metadata. Join several values with commas.
+	Headers map[string]string
 }
 
 // Pick is an instance that was chosen for one call. Report the call's outcome, also if the call is never made:
@@ -92,14 +94,18 @@ func (s *Service) pick(into *Pick, options *PickOptions) (_ *Pick, err error) {
 	if picked.error != nil {
 		return nil, takeError(picked.error)
 	}
-	choice := s.choices.get(picked.choice)
+	return s.picked(into, picked.ticket, picked.choice)
+}
+
+func (s *Service) picked(into *Pick, ticket, number C.uint64_t) (_ *Pick, err error) {
+	choice := s.choices.get(number)
 	if choice == nil {
-		if choice, err = s.describe(picked.choice, picked.ticket); err != nil {
+		if choice, err = s.describe(number, ticket); err != nil {
 			return nil, err
 		}
 		s.choices.add(choice)
 	}
-	*into = Pick{s, picked.ticket, choice}
+	*into = Pick{s, ticket, choice}
 	return into, nil
 }
 
@@ -116,7 +122,7 @@ func (s *Service) pickWith(o *PickOptions) (picked C.picked_t, err error) {
 			to.hash, to.has_hash = C.uint64_t(*o.Hash), 1
 		}
 		to.exclude, to.exclude_count = k.texts(o.Exclude)
-		described := nativeCall(k, o.Method, o.Path, o.Labels)
+		described := nativeCall(k, o.Method, o.Path, o.Labels, o.Headers)
 		described.baggage = k.optionalText(requestText(o.Baggage))
 		picked = C.pick(s.address(), to, described)
 		return C.QUORATE_OK
@@ -160,4 +166,10 @@ func (p *Pick) ReportWith(outcome Outcome, options ReportOptions) error {
 		return takeError(failure)
 	}
 	return nil
+}
+
+// ReportRefused records that the provider refused this caller or key: its response has the [RefusedHeader]. That
+// says nothing about the instance. Do not retry the call at another.
+func (p *Pick) ReportRefused() error {
+	return p.Finish(Verdict{Outcome: OutcomeCancelled, marked: true}, 0, "")
 }

@@ -13,23 +13,33 @@ import (
 // CallerHeader is the HTTP header and the gRPC metadata key that names the calling service.
 const CallerHeader = "quorate-caller"
 
+// RefusedHeader is the HTTP header and the gRPC trailer that marks the rejection of a caller or key, as opposed to
+// overload. See [Error.Refused] and [Pick.ReportRefused].
+const RefusedHeader = "quorate-refused"
+
 // requestText replaces what C text cannot hold. The sender of a request chooses its bytes, and must not be able
 // to make a pick or an admission fail with them.
 func requestText(text string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "\uFFFD")
 }
 
-func nativeCall(k *call, method, path string, labels map[string]string) *C.quorate_call_t {
+func nativeCall(k *call, method, path string, labels, headers map[string]string) *C.quorate_call_t {
 	to := pin(k, &C.quorate_call_t{struct_size: C.sizeof_quorate_call_t})
 	to.method, to.path = k.optionalText(requestText(method)), k.optionalText(requestText(path))
-	if len(labels) > 0 {
-		texts := make(map[string]string, len(labels))
-		for key, value := range labels {
-			texts[requestText(key)] = requestText(value)
-		}
-		to.labels, to.label_count = k.labels(texts)
-	}
+	to.labels, to.label_count = requestPairs(k, labels)
+	to.headers, to.header_count = requestPairs(k, headers)
 	return to
+}
+
+func requestPairs(k *call, pairs map[string]string) (*C.quorate_label_t, C.size_t) {
+	if len(pairs) == 0 {
+		return nil, 0
+	}
+	texts := make(map[string]string, len(pairs))
+	for key, value := range pairs {
+		texts[requestText(key)] = requestText(value)
+	}
+	return k.labels(texts)
 }
 
 // takeText converts and frees a text. NULL is "".

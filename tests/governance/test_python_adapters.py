@@ -145,9 +145,9 @@ def test_a_call_to_an_empty_route_is_picked_once(site, how, monkeypatch):
     site.apply("shop", subsets={"new": "version=2"}, routes=[{"name": "main", "to": [{"subset": "new"}]}])
     client, picks = site.clients[0], []
     until("the instance is known", lambda: (view := client.service("shop").view) and view.instances)
-    pick = type(client).pick
+    begin = quorate.Service._attempts
     # Each failed pick counts as `no_endpoints` in the traffic reports.
-    monkeypatch.setattr(type(client), "pick", lambda *arguments, **more: picks.append(1) or pick(*arguments, **more))
+    monkeypatch.setattr(quorate.Service, "_attempts", lambda *arguments: picks.append(1) or begin(*arguments))
     for calls in (1, 2):
         with pytest.raises((httpx.ConnectError, requests.ConnectionError), match="main"):
             call("GET", "http://shop/")

@@ -254,7 +254,7 @@ def certificates(tmp_path_factory):
 
 @pytest.mark.parametrize("web_server", ["gunicorn", "uvicorn"])
 def test_under_mutual_tls_only_the_certificate_names_the_caller(site, servers, certificates, web_server):
-    site.apply("shop", callers={"allow": ["shop/web"]})
+    site.apply("shop", callers={"allow": ["shop/web"], "verified": True})
     own, ca = str(certificates / "server.pem"), str(certificates / "ca.pem")
     if web_server == "uvicorn":
         address = provider(site, "asgi", {"ssl_certfile": own, "ssl_ca_certs": ca, "ssl_cert_reqs": ssl.CERT_OPTIONAL})

@@ -67,6 +67,7 @@ GUARDS = ("Claim", "Participant", "Run")
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
 IS_DICT = lacks("A snapshot is a read-only `dict`.")
 NO_HANDLE = lacks("There is no handle: each operation takes the name.")
+REFUSED_IN_ERROR = lacks("It is `refused` of the error.")
 IN_ADAPTERS = lacks("The adapters and the middleware do this themselves.")
 
 GROUPS: dict[str, list[Row]] = {
@@ -138,6 +139,7 @@ GROUPS: dict[str, list[Row]] = {
         row("report", "Pick::report", "Pick.report", "Pick.report", "quorate_pick_report"),
         row("report.latency", "Pick::report", "Pick.report(latency)", "Pick.report(latencyMs)", "quorate_pick_report(latency_us)"),
         row("report.retry_after", "Pick::report", "Pick.report(retry_after)", "Pick.report(retryAfterMs)", "quorate_pick_report(retry_after_ms)"),
+        row("report_refused", "Pick::report_refused", "Pick.report_refused", "Pick.reportRefused", "quorate_pick_report_refused"),
         row("may_retry", "Client::may_retry", "Client.may_retry", "Client.mayRetry", "quorate_may_retry"),
         row("service", "Client::service", "Client.service", "Client.service", "quorate_service_open"),
         row("service.name", "ServiceHandle::key", "Service.name", "Service.name", "quorate_client_zone"),
@@ -152,7 +154,7 @@ GROUPS: dict[str, list[Row]] = {
         row("pick_call", "Client::pick_call ServiceHandle::pick_call Call::new", "Client.pick Service.pick", "Client.pick Service.pick", "quorate_pick_call quorate_service_pick_call"),
         *(
             row(f"pick_call.{name}", f"Call::{name}", each("Client Service", f".pick({name})"), each("Client Service", f".pick({name})"), f"quorate_call_t.{name}")
-            for name in ("method", "path", "labels", "baggage")
+            for name in ("method", "path", "labels", "headers", "baggage")
         ),
         *(
             row(f"picked.{name}", f"Pick::{name}", f"Pick.{name}", f"Pick.{node or name}", f"quorate_pick_{c or name}")
@@ -162,9 +164,10 @@ GROUPS: dict[str, list[Row]] = {
         row("admit", "Client::admit", "Client.admit", "Client.admit", "quorate_admit"),
         *(
             row(f"admit.{name}", f"Call::{name}", f"Client.admit({name})", f"Client.admit({name})", f"quorate_call_t.{name}")
-            for name in ("caller", "method", "path", "labels")
+            for name in ("caller", "verified", "method", "path", "labels", "headers")
         ),
         row("admit.retry_after", "Refusal::retry_after", lacks("It is `retry_after` of the `ResourceExhaustedError`."), lacks("It is `retryAfterMs` of the `ResourceExhaustedError`."), "quorate_admit(retry_after_ms)"),
+        row("admit.refused", "Refusal::refused", REFUSED_IN_ERROR, REFUSED_IN_ERROR, "quorate_admit_or_refuse"),
         row("admission.audited", "Admission::audited", "Admission.audited", "Admission.audited", "quorate_admission_audited"),
         row("release", "Admission::release", "Admission.release", "Admission.release", "quorate_admission_free"),
         row("certificate_caller", "caller_of_certificate caller_of_certificate_der", IN_ADAPTERS, IN_ADAPTERS, "quorate_certificate_caller"),
@@ -356,6 +359,8 @@ BESIDE: dict[str, dict[str, str]] = {
         "Pick::facts": "The policy's decision as one shared value.",
         "Call::get_*": "Reads a call's description back.",
         "Call::label": "Reads one of a call's labels.",
+        "Call::header": "Reads one of a call's headers.",
+        "Call::is_verified": "Whether a certificate names a call's caller.",
         "Call::lane": "Reads the lane in a call's baggage.",
         "baggage::merge": "Merges two `baggage` headers. In Python and Node.js, the call context does.",
         "*::fence": "Fenced writes for another task, without the guard. The other SDKs share the guard itself.",
@@ -400,6 +405,8 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_queue_*": "An event queue, in place of iterators and callbacks.",
         "quorate_operation_*": "Makes a call non-blocking, in place of futures and promises.",
         "quorate_ticket_*": "Picks as numbers, for bindings to other languages.",
+        "quorate_attempts_*": "The attempts of one request, for the adapters of bindings to other languages.",
+        "quorate_provider_*": "Reads a request and writes a rejection, for middleware, which the other SDKs include.",
         **dict.fromkeys(
             ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_outcome", "quorate_baggage_merge", "quorate_service_*_host"),
             "For HTTP and gRPC adapters, which the other SDKs include.",

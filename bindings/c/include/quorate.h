@@ -759,6 +759,11 @@ typedef int32_t quorate_why_t;
 typedef struct quorate_admission_t quorate_admission_t;
 
 /**
+ * The attempts of one request: it sends each to a different instance, by the rules of its first pick.
+ */
+typedef struct quorate_attempts_t quorate_attempts_t;
+
+/**
  * Withdraws calls: each call that waits can be given one, and ends with QUORATE_CANCELLED when it
  * is fired. One may serve any number of calls, one after the other and at the same time.
  * An operation is a cancel handle too: see quorate_operation_open().
@@ -832,19 +837,18 @@ typedef struct quorate_watch_t quorate_watch_t;
 typedef struct quorate_work_queue_t quorate_work_queue_t;
 
 /**
- * How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
+ * A text that the library made. Free it with quorate_text_free().
  */
-typedef struct quorate_hold_options_t {
+typedef struct quorate_text_t {
   /**
-   * The size of this struct, as the program knows it.
+   * The text, with a NUL after it.
    */
-  size_t struct_size;
+  const char *text;
   /**
-   * How long it outlives a program that vanishes; rounded up to whole seconds, and the server
-   * may raise it. Default: 10000.
+   * Its length in bytes.
    */
-  int64_t ttl_ms;
-} quorate_hold_options_t;
+  size_t size;
+} quorate_text_t;
 
 /**
  * An error, made by the library and freed with quorate_error_free(). More fields may follow in a
@@ -889,7 +893,7 @@ typedef struct quorate_label_t {
 
 /**
  * The attributes of a call that a policy's routes and limits match. Initialise it with
- * quorate_call_init(). Each text may be NULL. Method, path, baggage and caller may come straight
+ * quorate_call_init(). Each text may be NULL. All but the labels may come straight
  * from a request: bytes that are not UTF-8 are no error in them.
  */
 typedef struct quorate_call_t {
@@ -922,21 +926,57 @@ typedef struct quorate_call_t {
    * TLS, or else from the header `quorate-caller`. A malformed name counts as none.
    */
   const char *caller;
+  /**
+   * The request's headers or gRPC metadata, with names in any letter case. Join the values of a
+   * repeated header with commas.
+   */
+  const struct quorate_label_t *headers;
+  /**
+   * How many headers there are.
+   */
+  size_t header_count;
+  /**
+   * Not 0 if `caller` comes from a verified client certificate, and not from a header.
+   */
+  int64_t verified;
 } quorate_call_t;
 
 /**
- * A text that the library made. Free it with quorate_text_free().
+ * How an attempt ended.
  */
-typedef struct quorate_text_t {
+typedef struct quorate_verdict_t {
   /**
-   * The text, with a NUL after it.
+   * A quorate_outcome_t; for a response, from quorate_http_outcome() or quorate_grpc_outcome().
    */
-  const char *text;
+  int32_t outcome;
   /**
-   * Its length in bytes.
+   * The response's HTTP status or gRPC code; below 0 without a response.
    */
-  size_t size;
-} quorate_text_t;
+  int32_t status;
+  /**
+   * As for quorate_pick_report().
+   */
+  int64_t retry_after_ms;
+  /**
+   * Whether the response has the header or trailer `quorate-refused`.
+   */
+  bool marked;
+} quorate_verdict_t;
+
+/**
+ * How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
+ */
+typedef struct quorate_hold_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * How long it outlives a program that vanishes; rounded up to whole seconds, and the server
+   * may raise it. Default: 10000.
+   */
+  int64_t ttl_ms;
+} quorate_hold_options_t;
 
 /**
  * What an instance is, apart from its service and address. Initialise it with
@@ -2093,6 +2133,50 @@ typedef struct quorate_policy_t {
 } quorate_policy_t;
 
 /**
+ * What a provider has established about a request. More fields may follow in a newer library.
+ */
+typedef struct quorate_received_t {
+  /**
+   * For quorate_admit(), and for the application. Empty if the caller is unnamed.
+   */
+  const char *caller;
+  /**
+   * Whether a certificate names it.
+   */
+  bool verified;
+  /**
+   * The headers for the calls that the request causes, unless they have such a header themselves.
+   */
+  const struct quorate_label_t *propagated;
+  /**
+   * How many there are.
+   */
+  size_t propagated_count;
+} quorate_received_t;
+
+/**
+ * The response to a request that was not admitted. More fields may follow in a newer library.
+ */
+typedef struct quorate_response_t {
+  /**
+   * The HTTP status or gRPC code.
+   */
+  int32_t status;
+  /**
+   * The HTTP headers or gRPC trailers.
+   */
+  const struct quorate_label_t *headers;
+  /**
+   * How many there are.
+   */
+  size_t header_count;
+  /**
+   * The HTTP body or gRPC message.
+   */
+  const char *body;
+} quorate_response_t;
+
+/**
  * What is called for each event, on the queue's own thread. The event is freed when it returns. It
  * may call every function of this library; it must not throw or jump out.
  */
@@ -2284,6 +2368,98 @@ extern "C" {
  * The version of the library, such as "0.1.0"; that of the header is QUORATE_VERSION.
  */
 const char *quorate_version(void);
+
+/**
+ * The request headers that the routes of the service's policy read, separated by commas, or NULL
+ * if there are none. Free them with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_headers(const struct quorate_service_t *service,
+                                        struct quorate_text_t **names,
+                                        struct quorate_error_t **error);
+
+/**
+ * Whether a request with this HTTP method may run twice.
+ */
+bool quorate_attempts_idempotent(const char *method);
+
+/**
+ * Begins the attempts of a call. `retries` applies unless the policy gives a number of attempts;
+ * below 0 it is the default. Free them with quorate_attempts_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_open(const struct quorate_service_t *service,
+                                     const struct quorate_call_t *call,
+                                     int32_t retries,
+                                     struct quorate_attempts_t **attempts,
+                                     struct quorate_error_t **error);
+
+/**
+ * The first pick, as from quorate_ticket_pick(). The ticket belongs to `service`.
+ *
+ * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_attempts_pick(const struct quorate_attempts_t *attempts,
+                                     const struct quorate_service_t *service,
+                                     uint64_t *ticket,
+                                     uint64_t *choice,
+                                     struct quorate_error_t **error);
+
+/**
+ * An instance that has not failed the call, and whose id is not `skipped`. The ticket is 0 if there
+ * is none.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_another(const struct quorate_attempts_t *attempts,
+                                        const struct quorate_service_t *service,
+                                        const char *const *skipped,
+                                        size_t skipped_count,
+                                        uint64_t *ticket,
+                                        uint64_t *choice,
+                                        struct quorate_error_t **error);
+
+/**
+ * The instance for the attempt after that at `instance`. The ticket is 0 unless the rules and the
+ * retry budget allow one. `expired` says that the policy's time limit ended the last attempt; any
+ * other timeout ends the call.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_retry(const struct quorate_attempts_t *attempts,
+                                      const struct quorate_service_t *service,
+                                      const char *instance,
+                                      struct quorate_verdict_t verdict,
+                                      bool idempotent,
+                                      bool expired,
+                                      uint64_t *ticket,
+                                      uint64_t *choice,
+                                      struct quorate_error_t **error);
+
+/**
+ * What is left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
+ */
+int64_t quorate_attempts_remaining_ms(const struct quorate_attempts_t *attempts);
+
+/**
+ * Frees the attempts and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_attempts_free(struct quorate_attempts_t **attempts);
+
+/**
+ * As quorate_ticket_report(), with the response's status and the attempt's `traceparent` header,
+ * which may be NULL.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_ticket_finish(const struct quorate_service_t *service,
+                                     uint64_t ticket,
+                                     struct quorate_verdict_t verdict,
+                                     int64_t latency_us,
+                                     const char *traceparent,
+                                     struct quorate_error_t **error);
 
 /**
  * Sets a barrier until the hold is unlocked, freed or lost, so the barrier does not outlive this
@@ -3465,8 +3641,8 @@ quorate_code_t quorate_pick(const struct quorate_client_t *client,
                             struct quorate_error_t **error);
 
 /**
- * As quorate_pick(), for a call whose method, path, labels and baggage the service's policy may
- * route by. `call` may be NULL; its `caller` is ignored.
+ * As quorate_pick(), for a call whose method, path, labels, headers and baggage the service's
+ * policy may route by. `call` may be NULL; its `caller` is ignored.
  *
  * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
  */
@@ -3547,6 +3723,16 @@ quorate_code_t quorate_pick_report(struct quorate_pick_t *pick,
                                    struct quorate_error_t **error);
 
 /**
+ * Reports that the provider refused this caller or key: its response has the header
+ * `quorate-refused`. That says nothing about the instance. Do not retry the call at another. Only
+ * the first report counts.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_pick_report_refused(struct quorate_pick_t *pick,
+                                           struct quorate_error_t **error);
+
+/**
  * Frees a pick and sets the program's pointer to NULL. Does nothing with NULL.
  */
 void quorate_pick_free(struct quorate_pick_t **pick);
@@ -3602,6 +3788,22 @@ quorate_code_t quorate_admit(const struct quorate_client_t *client,
                              struct quorate_error_t **error);
 
 /**
+ * As quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to `denied`
+ * or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the
+ * caller does not take the instance for overloaded, and free it with quorate_text_free(). `refused`
+ * may be NULL.
+ */
+quorate_code_t quorate_admit_or_refuse(const struct quorate_client_t *client,
+                                       const char *service,
+                                       const struct quorate_call_t *call,
+                                       int64_t timeout_ms,
+                                       struct quorate_cancel_t *cancel,
+                                       struct quorate_admission_t **admission,
+                                       int64_t *retry_after_ms,
+                                       struct quorate_text_t **refused,
+                                       struct quorate_error_t **error);
+
+/**
  * Whether the caller lists would have denied the call, were they not in audit mode. False for NULL.
  */
 bool quorate_admission_audited(const struct quorate_admission_t *admission);
@@ -3610,6 +3812,72 @@ bool quorate_admission_audited(const struct quorate_admission_t *admission);
  * Ends an admitted call, and sets the program's pointer to NULL. Does nothing with NULL.
  */
 void quorate_admission_free(struct quorate_admission_t **admission);
+
+/**
+ * The request headers that the policy of `service` limits by or propagates, separated by commas.
+ * NULL while the policy is not known. Free them with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_provider_headers(const struct quorate_client_t *client,
+                                        const char *service,
+                                        struct quorate_text_t **names,
+                                        struct quorate_error_t **error);
+
+/**
+ * Waits until the policy of `service` is known, at most `timeout_ms` and the request timeout.
+ *
+ * Errors: QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED,
+ * QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_provider_wait(const struct quorate_client_t *client,
+                                     const char *service,
+                                     int64_t timeout_ms,
+                                     struct quorate_cancel_t *cancel,
+                                     struct quorate_error_t **error);
+
+/**
+ * Reads a request by the policy in force, from memory. `call` has the header `quorate-caller` as its
+ * `caller`, and the request's headers. `der` is the peer's verified certificate, of size 0 if the
+ * server asked for one and got none; without mutual TLS it is NULL, and `trust_header` says whether
+ * the header may name the caller. Free the result with quorate_received_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_provider_receive(const struct quorate_client_t *client,
+                                        const char *service,
+                                        const struct quorate_call_t *call,
+                                        const void *der,
+                                        size_t der_size,
+                                        bool trust_header,
+                                        struct quorate_received_t **received,
+                                        struct quorate_error_t **error);
+
+/**
+ * Frees a received request and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_received_free(struct quorate_received_t **received);
+
+/**
+ * The HTTP response, or with `grpc` the status and trailers, for an error of
+ * quorate_admit_or_refuse(): its `name` and `message`, and that call's other results. It shows the
+ * message only if the policy has rejected the call, and logs it otherwise, because it may name the
+ * registry. `refused` may be NULL. Free the result with quorate_response_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_provider_reject(const char *name,
+                                       const char *message,
+                                       int64_t retry_after_ms,
+                                       const char *refused,
+                                       bool grpc,
+                                       struct quorate_response_t **rejection,
+                                       struct quorate_error_t **error);
+
+/**
+ * Frees a response and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_response_free(struct quorate_response_t **rejection);
 
 /**
  * Makes a queue. Free it with quorate_queue_free().

@@ -34,12 +34,13 @@ using std::chrono::milliseconds;
 class Error : public std::runtime_error {
  public:
   Error(quorate_code_t code, const std::string &message, bool retryable, std::string next_step,
-        std::optional<milliseconds> retry_after = std::nullopt)
+        std::optional<milliseconds> retry_after = std::nullopt, std::string refused = {})
       : std::runtime_error(message),
         code_(code),
         retryable_(retryable),
         next_step_(std::move(next_step)),
-        retry_after_(retry_after) {}
+        retry_after_(retry_after),
+        refused_(std::move(refused)) {}
 
   quorate_code_t code() const noexcept { return code_; }
   const char *name() const noexcept { return quorate_code_name(code_); }
@@ -47,12 +48,15 @@ class Error : public std::runtime_error {
   const std::string &next_step() const noexcept { return next_step_; }
   /* The time to wait after a limit refused a call in Client::admit(). */
   std::optional<milliseconds> retry_after() const noexcept { return retry_after_; }
+  /* From Client::admit(): if not empty, send it in the response header `quorate-refused`. */
+  const std::string &refused() const noexcept { return refused_; }
 
  private:
   quorate_code_t code_;
   bool retryable_;
   std::string next_step_;
   std::optional<milliseconds> retry_after_;
+  std::string refused_;
 };
 
 namespace detail {
@@ -88,11 +92,12 @@ inline std::optional<milliseconds> optional_duration(std::int64_t ms) noexcept {
   return ms < 0 ? std::nullopt : std::make_optional<milliseconds>(ms);
 }
 
-inline Error taken(quorate_error_t *error, quorate_code_t code, std::int64_t retry_after_ms = -1) {
+inline Error taken(quorate_error_t *error, quorate_code_t code, std::int64_t retry_after_ms = -1,
+                   const char *refused = "") {
   Owned<quorate_error_t, quorate_error_free> owner(error);
   if (error == nullptr) return Error(code, quorate_code_name(code), false, "");
   return Error(error->code, error->message, error->retryable, error->next_step,
-               optional_duration(retry_after_ms));
+               optional_duration(retry_after_ms), refused);
 }
 
 /* Calls with a place for the error, and throws it. */
@@ -402,6 +407,8 @@ struct Call {
   std::string method = {}, path = {};
   std::map<std::string, std::string> labels = {};
   std::string baggage = {}, caller = {};
+  std::map<std::string, std::string> headers = {};
+  bool verified = false;
 };
 
 /* The lane that a `baggage` header names. */
@@ -504,6 +511,10 @@ class Pick {
                                  retry_after ? retry_after->count() : -1, error);
     });
   }
+  /* The response has the header `quorate-refused`: see quorate_pick_report_refused(). */
+  void report_refused() {
+    detail::call([&](auto error) { return quorate_pick_report_refused(handle_.get(), error); });
+  }
 
  private:
   friend class Client;
@@ -513,13 +524,19 @@ class Pick {
 
 namespace detail {
 
-inline quorate_call_t call_of(const Call &given, const Labels &labels) {
+/* The call points into `labels`, which it fills with the labels and then the headers. */
+inline quorate_call_t call_of(const Call &given, Labels &labels) {
+  labels = detail::labels(given.labels);
+  for (const auto &[name, value] : given.headers) labels.push_back({text(name), text(value)});
   quorate_call_t call;
   quorate_call_init(&call, sizeof call);
   call.method = text(given.method);
   call.path = text(given.path);
   call.labels = labels.data();
-  call.label_count = labels.size();
+  call.label_count = given.labels.size();
+  call.headers = labels.data() + call.label_count;
+  call.header_count = given.headers.size();
+  call.verified = given.verified;
   call.baggage = text(given.baggage);
   call.caller = text(given.caller);
   return call;
@@ -554,7 +571,7 @@ class Service {
   }
   Pick pick(const PickOptions &options, const Call &call) const {
     Pick pick;
-    detail::Labels labels = detail::labels(call.labels);
+    detail::Labels labels;
     quorate_call_t given = detail::call_of(call, labels);
     detail::pick_with(options, [&](auto options, auto error) {
       return quorate_service_pick_call(handle_.get(), options, &given, detail::Into(pick.handle_),
@@ -1380,7 +1397,7 @@ class Client {
   }
   Pick pick(const std::string &service, const PickOptions &options, const Call &call) const {
     Pick pick;
-    detail::Labels labels = detail::labels(call.labels);
+    detail::Labels labels;
     quorate_call_t given = detail::call_of(call, labels);
     detail::pick_with(options, [&](auto options, auto error) {
       return quorate_pick_call(handle_.get(), detail::text(service), options, &given,
@@ -1391,14 +1408,17 @@ class Client {
   /* Throws QUORATE_PERMISSION_DENIED, or QUORATE_RESOURCE_EXHAUSTED with a retry_after(). */
   Admission admit(const std::string &service, const Call &call = {}, Wait wait = {}) const {
     Admission admission;
-    detail::Labels labels = detail::labels(call.labels);
+    detail::Labels labels;
     quorate_call_t given = detail::call_of(call, labels);
     std::int64_t retry_after_ms = -1;
     quorate_error_t *error = nullptr;
-    quorate_code_t code =
-        quorate_admit(handle_.get(), detail::text(service), &given, wait.limit_ms, wait.cancel,
-                      detail::Into(admission.handle_), &retry_after_ms, &error);
-    if (code != QUORATE_OK) throw detail::taken(error, code, retry_after_ms);
+    detail::Owned<quorate_text_t, quorate_text_free> refused;
+    quorate_code_t code = quorate_admit_or_refuse(
+        handle_.get(), detail::text(service), &given, wait.limit_ms, wait.cancel,
+        detail::Into(admission.handle_), &retry_after_ms, detail::Into(refused), &error);
+    if (code != QUORATE_OK) {
+      throw detail::taken(error, code, retry_after_ms, refused ? refused->text : "");
+    }
     return admission;
   }
   /* From memory; none if the service has no policy, or if it is not known yet. */

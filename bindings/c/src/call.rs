@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::ffi::{CStr, c_char, c_void};
 use std::ptr;
 
-use quorate::{Call, Error, Labels, baggage};
+use quorate::exchange::OwnedCall;
+use quorate::{Call, Error, Headers, Labels, baggage};
 
 use crate::arguments::{
     self, Options, array, bytes, initialise, optional_text, place, quorate_label_t, text,
@@ -14,7 +15,7 @@ use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::memory;
 
 /// The attributes of a call that a policy's routes and limits match. Initialise it with
-/// quorate_call_init(). Each text may be NULL. Method, path, baggage and caller may come straight
+/// quorate_call_init(). Each text may be NULL. All but the labels may come straight
 /// from a request: bytes that are not UTF-8 are no error in them.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -34,6 +35,13 @@ pub struct quorate_call_t {
     /// For quorate_admit(): the calling service, from quorate_certificate_caller() under mutual
     /// TLS, or else from the header `quorate-caller`. A malformed name counts as none.
     pub caller: *const c_char,
+    /// The request's headers or gRPC metadata, with names in any letter case. Join the values of a
+    /// repeated header with commas.
+    pub headers: *const quorate_label_t,
+    /// How many headers there are.
+    pub header_count: usize,
+    /// Not 0 if `caller` comes from a verified client certificate, and not from a header.
+    pub verified: i64,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -49,6 +57,9 @@ unsafe impl Options for quorate_call_t {
             label_count: 0,
             baggage: ptr::null(),
             caller: ptr::null(),
+            headers: ptr::null(),
+            header_count: 0,
+            verified: 0,
         }
     }
 }
@@ -76,11 +87,28 @@ impl Labels for CheckedLabels<'_> {
     }
 }
 
+/// The request's headers, read in place. One that is NULL or not UTF-8 counts as absent.
+struct RawHeaders<'a>(&'a [quorate_label_t]);
+
+// SAFETY: the texts are only read, and do not change during the call.
+unsafe impl Sync for RawHeaders<'_> {}
+
+impl Headers for RawHeaders<'_> {
+    fn header(&self, name: &str) -> Option<&str> {
+        // SAFETY: `with_call`'s caller promises texts that can be read, which outlive `self`.
+        let read = |pointer| unsafe { optional_text(pointer, "header") }.ok().flatten();
+        let is_named = |header: &&quorate_label_t| {
+            read(header.key).is_some_and(|key| key.eq_ignore_ascii_case(name))
+        };
+        read(self.0.iter().find(is_named)?.value)
+    }
+}
+
 /// Text from a request, which its sender may have filled with any bytes. NULL is empty.
 ///
 /// # Safety
 /// As [`text`].
-unsafe fn lossy<'a>(pointer: *const c_char) -> Cow<'a, str> {
+pub(crate) unsafe fn lossy<'a>(pointer: *const c_char) -> Cow<'a, str> {
     if pointer.is_null() {
         return Cow::Borrowed("");
     }
@@ -100,7 +128,7 @@ pub(crate) unsafe fn with_call<T>(
         return body(&Call::new());
     }
     // SAFETY: as the caller promises.
-    let (labels, [method, path, baggage, caller]) = unsafe {
+    let (labels, headers, is_verified, [method, path, baggage, caller]) = unsafe {
         let call = arguments::options(call)?;
         let labels = array(call.labels, call.label_count, "labels")?;
         for label in labels {
@@ -108,40 +136,42 @@ pub(crate) unsafe fn with_call<T>(
             text(label.value, "label's value")?;
         }
         let texts = [call.method, call.path, call.baggage, call.caller];
-        (CheckedLabels(labels), texts.map(|pointer| lossy(pointer)))
+        let headers = RawHeaders(array(call.headers, call.header_count, "headers")?);
+        (
+            CheckedLabels(labels),
+            headers,
+            call.verified != 0,
+            texts.map(|pointer| lossy(pointer)),
+        )
     };
     let call = Call::new().method(&method).path(&path).labels(&labels);
-    body(&call.baggage(&baggage).caller(&caller))
+    let call = call.headers(&headers).baggage(&baggage);
+    body(&call.caller(&caller).verified(is_verified))
 }
 
 /// A copy of a call's attributes, for use after the function has returned.
-pub(crate) struct OwnedCall {
-    texts: [String; 4],
-    labels: Vec<(String, String)>,
-}
-
-impl OwnedCall {
-    /// # Safety
-    /// As [`with_call`].
-    pub(crate) unsafe fn new(call: *const quorate_call_t) -> Result<Self, Error> {
-        // SAFETY: as the caller promises.
-        unsafe {
-            let call = arguments::options(call)?;
-            let labels = array(call.labels, call.label_count, "labels")?.iter();
-            let copy = |pointer| lossy(pointer).into_owned();
-            Ok(Self {
-                texts: [call.method, call.path, call.baggage, call.caller].map(copy),
-                labels: labels
-                    .map(|label| (copy(label.key), copy(label.value)))
-                    .collect(),
-            })
-        }
-    }
-
-    pub(crate) fn call(&self) -> Call<'_> {
-        let [method, path, baggage, caller] = &self.texts;
-        let call = Call::new().method(method).path(path).labels(&self.labels);
-        call.baggage(baggage).caller(caller)
+///
+/// # Safety
+/// As [`with_call`].
+pub(crate) unsafe fn owned(call: *const quorate_call_t) -> Result<OwnedCall, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let call = arguments::options(call)?;
+        let copy = |pointer| lossy(pointer).into_owned();
+        let pairs = |all: &[quorate_label_t]| {
+            all.iter()
+                .map(|one| (copy(one.key), copy(one.value)))
+                .collect()
+        };
+        Ok(OwnedCall {
+            method: copy(call.method),
+            path: copy(call.path),
+            baggage: copy(call.baggage),
+            caller: copy(call.caller),
+            is_verified: call.verified != 0,
+            labels: pairs(array(call.labels, call.label_count, "labels")?),
+            headers: pairs(array(call.headers, call.header_count, "headers")?),
+        })
     }
 }
 

@@ -12,6 +12,7 @@
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
+//! - [`attempts`], [`provider`]: the core's attempt loop, reading of a request and rejection, for adapters;
 //! - [`runtime`]: the client's threads, and their end with the process; [`callback_thread`]: the
 //!   threads that call the program.
 //!
@@ -30,6 +31,7 @@
 #![allow(non_camel_case_types)]
 
 pub mod arguments;
+pub mod attempts;
 pub mod barrier;
 pub mod call;
 mod callback_thread;
@@ -54,6 +56,7 @@ pub mod options;
 pub mod outcome;
 pub mod pick;
 pub mod policy;
+pub mod provider;
 pub mod queue;
 pub mod registration;
 pub mod route;

@@ -204,8 +204,8 @@ pub unsafe extern "C" fn quorate_pick(
     unsafe { quorate_pick_call(client, service, options, ptr::null(), pick, error) }
 }
 
-/// As quorate_pick(), for a call whose method, path, labels and baggage the service's policy may
-/// route by. `call` may be NULL; its `caller` is ignored.
+/// As quorate_pick(), for a call whose method, path, labels, headers and baggage the service's
+/// policy may route by. `call` may be NULL; its `caller` is ignored.
 ///
 /// Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
 #[unsafe(no_mangle)]
@@ -408,6 +408,28 @@ pub unsafe extern "C" fn quorate_pick_report(
             let first = chosen.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report(outcome, latency);
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Reports that the provider refused this caller or key: its response has the header
+/// `quorate-refused`. That says nothing about the instance. Do not retry the call at another. Only
+/// the first report counts.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pick_report_refused(
+    pick: *mut quorate_pick_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let first = borrow(pick)?.pick.lock().take();
+            if let Some(first) = first {
+                first.into_inner()?.report_refused();
             }
             Ok(())
         })

@@ -1,11 +1,12 @@
 //! A service's policy in force, and the provider's side of it: admitting calls.
 
 use std::ffi::c_char;
+use std::ptr;
 
 use quorate::{Admission, Error, ErrorCode, Refusal};
 
 use crate::arguments::{place, text, write_optional};
-use crate::call::{OwnedCall, quorate_call_t, with_call};
+use crate::call::{own_text, owned, quorate_call_t, quorate_text_t, with_call};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
@@ -86,16 +87,53 @@ pub unsafe extern "C" fn quorate_admit(
     retry_after_ms: *mut i64,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
+    let refused = ptr::null_mut();
     // SAFETY: as the crate's page asks of every caller.
+    unsafe {
+        quorate_admit_or_refuse(
+            client,
+            service,
+            call,
+            timeout_ms,
+            cancel,
+            admission,
+            retry_after_ms,
+            refused,
+            error,
+        )
+    }
+}
+
+/// As quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to `denied`
+/// or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the
+/// caller does not take the instance for overloaded, and free it with quorate_text_free(). `refused`
+/// may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_admit_or_refuse(
+    client: *const quorate_client_t,
+    service: *const c_char,
+    call: *const quorate_call_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    admission: *mut *mut quorate_admission_t,
+    retry_after_ms: *mut i64,
+    refused: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
             write_optional(retry_after_ms, -1);
+            write_optional(refused, ptr::null_mut());
             let place = place(admission, "admission")?;
             let client = self::client(client)?;
             let service = text(service, "service")?;
             let deliver = move |decision: Result<Admission, Refusal>| {
                 let admitted = decision.inspect_err(|refusal| {
                     write_optional(retry_after_ms, rounded_up(refusal.retry_after()));
+                    if let Some(why) = refusal.refused().filter(|_| !refused.is_null()) {
+                        refused.write(own_text(why));
+                    }
                 })?;
                 place.put(give(admitted));
                 Ok(())
@@ -103,8 +141,7 @@ pub unsafe extern "C" fn quorate_admit(
             if let Some(decision) = with_call(call, |call| Ok(client.try_admit(service, call)))? {
                 return deliver(decision).map(|()| Progress::Done);
             }
-            let (client, service, call) =
-                (client.clone(), service.to_owned(), OwnedCall::new(call)?);
+            let (client, service, call) = (client.clone(), service.to_owned(), owned(call)?);
             let work = async move {
                 client.policy_known(&service).await?;
                 let unknown = || Error::new(ErrorCode::Unavailable, "the policy is not known yet");

@@ -13,8 +13,17 @@ use crate::pick::{self, Pick, quorate_pick_options_t, quorate_pick_t, with_optio
 /// The unreported picks of one service handle.
 #[derive(Default)]
 pub(crate) struct Picks {
-    tickets: Tickets<quorate::Pick>,
+    pub(crate) tickets: Tickets<quorate::Pick>,
     choices: Choices,
+}
+
+impl Picks {
+    /// Keeps a pick, and returns its ticket and its choice.
+    #[inline]
+    pub(crate) fn insert(&mut self, pick: quorate::Pick) -> (u64, u64) {
+        let choice = self.choices.number(&pick);
+        (self.tickets.insert(pick), choice)
+    }
 }
 
 /// As quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
@@ -47,9 +56,9 @@ pub unsafe extern "C" fn quorate_ticket_pick(
             let picked = with_call(call, |call| {
                 with_options(options, |options| service.handle.pick_call(options, call))
             })?;
-            let mut picks = service.picks.lock();
-            write_optional(choice, picks.choices.number(&picked));
-            ticket.write(picks.tickets.insert(picked));
+            let numbers = service.picks.lock().insert(picked);
+            ticket.write(numbers.0);
+            write_optional(choice, numbers.1);
             Ok(())
         })
     }

@@ -119,16 +119,16 @@ func (a *attempt) end(err error, trailer metadata.MD, mayRetry bool) (*quorate.P
 	if pick == nil {
 		return nil, err
 	}
-	outcome, retryAfter := quorate.GRPCOutcome(int(status.Code(err)), headers(trailer).Get(pushbackTrailer))
+	verdict := quorate.GRPCVerdict(int(status.Code(err)), headers(trailer).Get)
 	if !a.sent.IsZero() {
 		a.latency = cmp.Or(a.latency, time.Since(a.sent))
-	} else if outcome != quorate.OutcomeTimeout {
+	} else if verdict.Outcome != quorate.OutcomeTimeout {
 		// The call never reached the instance. Only waiting too long for its connection counts against it.
-		outcome = quorate.OutcomeCancelled
+		verdict = quorate.Verdict{Outcome: quorate.OutcomeCancelled}
 	}
-	pick.ReportWith(outcome, quorate.ReportOptions{Latency: a.latency, RetryAfter: retryAfter})
-	if !mayRetry || !a.timeouts.AllowRetry(outcome) {
+	pick.Finish(verdict, a.latency, a.attempts.Traceparent)
+	if !mayRetry {
 		return nil, err
 	}
-	return a.attempts.Retry(pick, outcome), err
+	return a.attempts.Retry(pick, verdict, a.timeouts), err
 }

@@ -276,9 +276,31 @@ func TestAdmission(t *testing.T) {
 	})
 }
 
+func TestARefusalIsNotRetried(t *testing.T) {
+	bothKinds(t, func(t *testing.T, s *kit.Service, call call) {
+		s.Apply("limits: [{name: fair, rate: 1/h, per: headers.x-user}]")
+		var arrivals atomic.Int32
+		counting := &quorategrpc.MiddlewareOptions{Labels: func(context.Context, string) map[string]string {
+			arrivals.Add(1)
+			return nil
+		}}
+		for range 2 {
+			s.Add(serve(t, succeed, kit.Must(quorategrpc.ServerOptions(s.Client, s.Name, counting))...), nil)
+		}
+		client := dial(t, s, idempotent)
+		as := func(user string) codes.Code {
+			return status.Code(call(metadata.AppendToOutgoingContext(t.Context(), "x-user", user), client))
+		}
+		kit.Equal(t, "first", as("ann"), codes.OK)
+		kit.Equal(t, "another user", as("bob"), codes.OK)
+		kit.Equal(t, "second", as("ann"), codes.ResourceExhausted)
+		kit.Equal(t, "attempts", arrivals.Load(), 3)
+	})
+}
+
 func TestCallerUnderMutualTLS(t *testing.T) {
 	s := kit.NewService(t)
-	s.Apply("callers: {allow: [ops/certified]}")
+	s.Apply("callers: {allow: [ops/certified], verified: true}")
 	secure := credentials.NewTLS(kit.TLS(s.Name))
 	s.Add(serve(t, succeed, append(kit.Must(quorategrpc.ServerOptions(s.Client, s.Name, nil)), grpc.Creds(secure))...), nil)
 	kit.Equal(t, "error", unary(t.Context(), dial(t, s, nil, grpc.WithTransportCredentials(secure))), nil)

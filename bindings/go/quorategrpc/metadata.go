@@ -8,9 +8,6 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// pushbackTrailer holds the milliseconds after which a rejected call may be retried.
-const pushbackTrailer = "grpc-retry-pushback-ms"
-
 type headers metadata.MD
 
 func (h headers) Get(name string) string {

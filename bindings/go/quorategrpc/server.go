@@ -4,10 +4,8 @@ package quorategrpc
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -107,18 +105,13 @@ func (a *admitter) admit(ctx context.Context, method string) (context.Context, f
 }
 
 func rejection(ctx context.Context, err error) error {
-	var refusal *quorate.Error
-	if errors.As(err, &refusal) {
-		switch refusal.Code {
-		case quorate.ErrPermissionDenied:
-			return status.Error(codes.PermissionDenied, refusal.Message)
-		case quorate.ErrResourceExhausted:
-			// It fails only if the caller has left.
-			_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackTrailer, strconv.FormatInt(refusal.RetryAfter.Milliseconds(), 10)))
-			return status.Error(codes.ResourceExhausted, refusal.Message)
-		}
+	if ctx.Err() != nil {
+		return status.FromContextError(ctx.Err()).Err()
 	}
-	return statusOf(ctx, err)
+	rejection := quorate.GRPCRejection(err)
+	// It fails only if the caller has left.
+	_ = grpc.SetTrailer(ctx, metadata.New(rejection.Headers))
+	return status.Error(codes.Code(rejection.Status), rejection.Body)
 }
 
 type admittedStream struct {

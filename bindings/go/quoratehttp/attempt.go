@@ -42,16 +42,18 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 			pick.Report(quorate.OutcomeCancelled)
 			return nil, nil, err
 		}
-		pick.Report(outcome)
-		if !timeouts.AllowRetry(outcome) {
-			return nil, nil, err
-		}
-		return nil, attempts.Retry(pick, outcome), err
+		verdict := quorate.Verdict{Outcome: outcome}
+		pick.Finish(verdict, 0, attempts.Traceparent)
+		return nil, attempts.Retry(pick, verdict, timeouts), err
 	}
 
-	outcome, retryAfter := quorate.HTTPOutcome(response.StatusCode, response.Header.Get("Retry-After"))
-	body := &reportingBody{response.Body, pick, timeouts, outcome, quorate.ReportOptions{Latency: time.Since(began), RetryAfter: retryAfter}}
-	if next := attempts.Retry(pick, outcome); next != nil {
+	verdict := quorate.HTTPVerdict(response.StatusCode, response.Header.Get)
+	body := &reportingBody{response.Body, pick, timeouts, verdict, time.Since(began), attempts.Traceparent}
+	if response.Request != nil {
+		// An instrumented base transport may have started the trace.
+		body.traceparent = response.Request.Header.Get("traceparent")
+	}
+	if next := attempts.Retry(pick, verdict, timeouts); next != nil {
 		// Not drained, because an instance in trouble may send its body slowly.
 		body.Close()
 		return nil, next, nil
@@ -103,11 +105,12 @@ func failure(timeouts *adapter.Timeouts, err error, connecting bool) (quorate.Ou
 
 // reportingBody reports the response when its body ends, with the latency of its head.
 type reportingBody struct {
-	body     io.ReadCloser
-	pick     *quorate.Pick
-	timeouts *adapter.Timeouts
-	outcome  quorate.Outcome
-	report   quorate.ReportOptions
+	body        io.ReadCloser
+	pick        *quorate.Pick
+	timeouts    *adapter.Timeouts
+	verdict     quorate.Verdict
+	latency     time.Duration
+	traceparent string
 }
 
 func (b *reportingBody) Read(buffer []byte) (int, error) {
@@ -117,14 +120,14 @@ func (b *reportingBody) Read(buffer []byte) (int, error) {
 	} else if err != nil {
 		var outcome quorate.Outcome
 		outcome, err = failure(b.timeouts, err, false)
-		b.pick.Report(outcome)
+		b.pick.Finish(quorate.Verdict{Outcome: outcome}, 0, b.traceparent)
 	}
 	return n, err
 }
 
 func (b *reportingBody) Close() error {
 	// Before the close, so that a read which it interrupts is not the instance's failure.
-	b.pick.ReportWith(b.outcome, b.report)
+	b.pick.Finish(b.verdict, b.latency, b.traceparent)
 	defer b.timeouts.Stop()
 	if b.body == nil {
 		return nil
@@ -133,6 +136,6 @@ func (b *reportingBody) Close() error {
 }
 
 func (b *reportingBody) end() {
-	b.pick.ReportWith(b.outcome, b.report)
+	b.pick.Finish(b.verdict, b.latency, b.traceparent)
 	b.timeouts.Stop()
 }

@@ -3,13 +3,10 @@
 package quoratehttp
 
 import (
-	"encoding/json"
-	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
-	"time"
 
 	"quorate.io/quorate"
 	"quorate.io/quorate/internal/adapter"
@@ -83,19 +80,11 @@ func requestPath(r *http.Request) string {
 }
 
 func reject(w http.ResponseWriter, err error) {
-	refusal := &quorate.Error{Code: quorate.ErrUnavailable, Message: err.Error()}
-	errors.As(err, &refusal)
-	status := http.StatusServiceUnavailable
-	switch refusal.Code {
-	case quorate.ErrPermissionDenied:
-		status = http.StatusForbidden
-	case quorate.ErrResourceExhausted:
-		status = http.StatusTooManyRequests
-		seconds := max(1, (refusal.RetryAfter+time.Second-1)/time.Second)
-		w.Header().Set("Retry-After", strconv.FormatInt(int64(seconds), 10))
+	rejection := quorate.HTTPRejection(err)
+	for name, value := range rejection.Headers {
+		w.Header().Set(name, value)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
+	w.WriteHeader(rejection.Status)
 	// A write fails only if the caller has left.
-	_ = json.NewEncoder(w).Encode(map[string]string{"code": string(refusal.Code), "message": refusal.Message})
+	_, _ = io.WriteString(w, rejection.Body)
 }

@@ -116,7 +116,7 @@ func (t *Transport) prepare(request *http.Request) (http.RoundTripper, *adapter.
 	call := adapter.Outgoing{
 		Method:     method,
 		Path:       pathOf(request.URL),
-		Idempotent: isIdempotent(method),
+		Idempotent: quorate.IsIdempotent(method),
 		Repeatable: !hasBody(request) || request.GetBody != nil,
 		Retries:    t.options.Retries,
 	}
@@ -133,15 +133,6 @@ func (t *Transport) namesService(target *url.URL) bool {
 
 func isService(host string) bool {
 	return host != "" && !strings.EqualFold(host, "localhost") && !strings.ContainsAny(host, ".:")
-}
-
-// isIdempotent follows RFC 9110, section 9.2.2.
-func isIdempotent(method string) bool {
-	switch method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, http.MethodPut, http.MethodDelete:
-		return true
-	}
-	return false
 }
 
 func hasBody(request *http.Request) bool {

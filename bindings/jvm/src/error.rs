@@ -16,6 +16,8 @@ pub(crate) struct RawFailure {
     pub(crate) next_step: String,
     /// Of a call that a rate limit rejected.
     pub(crate) retry_after: Option<i64>,
+    /// The value for the header `quorate-refused`.
+    pub(crate) refused: Option<String>,
 }
 
 impl From<Error> for RawFailure {
@@ -28,6 +30,7 @@ impl From<Error> for RawFailure {
             retryable: failure.retryable,
             next_step: failure.next_step.to_owned(),
             retry_after: None,
+            refused: None,
         }
     }
 }
@@ -36,6 +39,7 @@ impl From<Refusal> for RawFailure {
     fn from(refusal: Refusal) -> Self {
         Self {
             retry_after: refusal.retry_after().map(nanos),
+            refused: refusal.refused().map(str::to_owned),
             ..Error::from(refusal).into()
         }
     }

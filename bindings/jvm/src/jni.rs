@@ -10,13 +10,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::null_mut;
 use std::time::Duration;
 
-use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong, jsize};
-use quorate::{Outcome, baggage};
+use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong, jsize};
+use quorate::{Error, Outcome, baggage};
 use quorate_bridge::defect;
 
 use crate::arguments::nanos;
 use crate::error::RawFailure;
-use crate::pick;
+use crate::{pick, provider, target};
 
 thread_local! {
     static FAILURE: Cell<Option<RawFailure>> = const { Cell::new(None) };
@@ -88,6 +88,17 @@ fn fallible<E: Into<RawFailure>>(call: impl FnOnce() -> Result<jlong, E>) -> jlo
     })
 }
 
+/// As [`fallible`], for a text. A failure is `null`.
+fn fallible_text(env: Env, call: impl FnOnce() -> Result<String, Error>) -> Array {
+    guarded(NULL, || match call() {
+        Ok(text) => env.array(&text),
+        Err(error) => {
+            FAILURE.set(Some(error.into()));
+            NULL
+        }
+    })
+}
+
 /// `(retry_after + 1) << 8 | outcome`, where no delay is -1.
 fn packed(outcome: Outcome) -> jlong {
     let delay = outcome.retry_after().map_or(-1, nanos);
@@ -105,10 +116,12 @@ extern "system" fn take_failure(env: Env, _: jclass) -> Array {
             retryable,
             next_step,
             retry_after,
+            refused,
         } = failure;
+        let refused = refused.unwrap_or_default();
         let retry_after = retry_after.unwrap_or(-1);
         env.array(&format!(
-            "{code}\n{number}\n{retryable}\n{next_step}\n{retry_after}\n{message}"
+            "{code}\n{number}\n{retryable}\n{next_step}\n{retry_after}\n{refused}\n{message}"
         ))
     })
 }
@@ -133,6 +146,62 @@ extern "system" fn report(
     retry_after: jlong,
 ) {
     guarded((), || pick::report(ticket, outcome, latency, retry_after));
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeFinish")]
+extern "system" fn finish(
+    env: Env,
+    _: jclass,
+    ticket: jlong,
+    outcome: jint,
+    retry_after: jlong,
+    status: jint,
+    is_marked: jboolean,
+    latency: jlong,
+    traceparent: Array,
+) {
+    guarded((), || {
+        let verdict = pick::verdict(outcome, retry_after, status, is_marked);
+        pick::finish(ticket, verdict, latency, &env.text(traceparent));
+    });
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeRoutingHeaders")]
+extern "system" fn routing_headers(env: Env, _: jclass, client: jlong, service: Array) -> Array {
+    fallible_text(env, || {
+        let service = target::with_client(client, |client| client.service(&env.text(service)))??;
+        Ok(service.routing_headers().join(","))
+    })
+}
+
+/// `?` while the policy is not known.
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeIncomingHeaders")]
+extern "system" fn incoming_headers(env: Env, _: jclass, client: jlong, service: Array) -> Array {
+    fallible_text(env, || {
+        let names =
+            target::with_client(client, |client| client.incoming_headers(&env.text(service)))?;
+        Ok(names.map_or_else(|| "?".to_owned(), |names| names.join(",")))
+    })
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeReceive")]
+extern "system" fn receive(
+    env: Env,
+    _: jclass,
+    client: jlong,
+    call: Array,
+    certificate: Array,
+    trusts_header: jboolean,
+) -> Array {
+    fallible_text(env, || {
+        let certificate = (!certificate.0.is_null()).then(|| env.bytes(certificate));
+        provider::receive(
+            client,
+            &env.bytes(call),
+            certificate.as_deref(),
+            trusts_header,
+        )
+    })
 }
 
 #[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeTryAdmit")]

@@ -7,6 +7,7 @@
 //! The JVM never runs in a forked child, so methods that cannot fail otherwise ignore the bridge's `Forked`.
 
 mod arguments;
+mod attempts;
 mod call;
 mod client;
 mod config;
@@ -19,6 +20,7 @@ mod logs;
 mod operation;
 mod pending;
 mod pick;
+mod provider;
 mod queue;
 mod recipes;
 mod registration;

@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use antidote::RwLock;
+use quorate::exchange::Verdict;
 use quorate::{Admission, CallRules, Error, ErrorCode, Outcome, Pick, Refusal};
 use quorate_bridge::Choices;
 
@@ -19,7 +20,7 @@ use crate::pending::Pending;
 use crate::target::{self, Target};
 use crate::value::Value;
 
-static PICKS: LazyLock<Pending<Pick>> = LazyLock::new(Pending::new);
+pub(crate) static PICKS: LazyLock<Pending<Pick>> = LazyLock::new(Pending::new);
 static ADMISSIONS: LazyLock<Pending<Admission>> = LazyLock::new(Pending::new);
 static CHOICES: LazyLock<RwLock<Choices>> = LazyLock::new(|| RwLock::new(Choices::default()));
 
@@ -45,11 +46,35 @@ pub(crate) fn choice(ticket: i64) -> Option<i64> {
 
 /// A negative duration means none. A pick with an unknown outcome counts as cancelled.
 pub(crate) fn report(ticket: i64, outcome: i32, latency: i64, retry_after: i64) {
-    let optional = |nanos| u64::try_from(nanos).ok().map(Duration::from_nanos);
     let outcome = outcome_of(outcome, optional(retry_after));
     if let (Some(pick), Some(outcome)) = (PICKS.remove(ticket), outcome) {
         pick.report(outcome, optional(latency));
     }
+}
+
+/// As [`report`], for an adapter's attempt.
+pub(crate) fn finish(ticket: i64, verdict: Option<Verdict>, latency: i64, traceparent: &str) {
+    if let (Some(pick), Some(verdict)) = (PICKS.remove(ticket), verdict) {
+        pick.finish(verdict, optional(latency), traceparent);
+    }
+}
+
+/// A negative duration or status means none.
+pub(crate) fn verdict(
+    outcome: i32,
+    retry_after: i64,
+    status: i32,
+    is_marked: bool,
+) -> Option<Verdict> {
+    Some(Verdict {
+        outcome: outcome_of(outcome, optional(retry_after))?,
+        status: status.try_into().ok(),
+        is_marked,
+    })
+}
+
+pub(crate) fn optional(nanos: i64) -> Option<Duration> {
+    u64::try_from(nanos).ok().map(Duration::from_nanos)
 }
 
 fn outcome_of(number: i32, retry_after: Option<Duration>) -> Option<Outcome> {
@@ -59,9 +84,8 @@ fn outcome_of(number: i32, retry_after: Option<Duration>) -> Option<Outcome> {
 /// `ticket << 1 | audited`, or 0 while the policy is not known.
 pub(crate) fn try_admit(client: i64, call: &[u8]) -> Result<i64, Refusal> {
     let described = Description::decode(call)?;
-    let decision = target::with(client, |target| match target {
-        Target::Client(client) => client.try_admit(described.service, &described.call()),
-        Target::Service(_) => Some(Err(invalid("only a client admits calls").into())),
+    let decision = target::with_client(client, |client| {
+        client.try_admit(described.service, &described.call())
     })?;
     Ok(decision.transpose()?.map_or(0, |admission| {
         let audited = i64::from(admission.audited());

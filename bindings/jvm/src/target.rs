@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use antidote::RwLock;
 use quorate::{Client, Error, ErrorCode, ServiceHandle};
 
+use crate::error::invalid;
+
 pub(crate) enum Target {
     Client(Client),
     Service(ServiceHandle),
@@ -40,4 +42,12 @@ impl Drop for Listed {
 pub(crate) fn with<T>(number: i64, call: impl FnOnce(&Target) -> T) -> Result<T, Error> {
     let found = TARGETS.read().get(&number).map(call);
     found.ok_or_else(|| Error::new(ErrorCode::Closed, "the client or service is closed"))
+}
+
+/// As [`with`], for a number that must be a client's.
+pub(crate) fn with_client<T>(number: i64, call: impl FnOnce(&Client) -> T) -> Result<T, Error> {
+    with(number, |target| match target {
+        Target::Client(client) => Ok(call(client)),
+        Target::Service(_) => Err(invalid("the number is not that of a client")),
+    })?
 }

@@ -9,6 +9,8 @@ import { known } from './options.js';
 export interface AdmitOptions extends CallOptions, Waiting {
   /** The calling service, `namespace/name`. Without it, the caller is unnamed. */
   caller?: string | null | undefined;
+  /** Whether `caller` comes from a verified client certificate, and not from a header; `false` by default. */
+  verified?: boolean | undefined;
 }
 
 /** An admitted call. It counts against concurrency limits until it is released. */
@@ -37,7 +39,7 @@ export class Admission implements Disposable {
 
 /** Implements `Client.admit`. */
 export async function admit(core: native.Core, service: string, options: AdmitOptions | undefined): Promise<Admission> {
-  const given = known(options, ['caller', 'method', 'path', 'labels', 'signal']);
+  const given = known(options, ['caller', 'verified', 'method', 'path', 'labels', 'headers', 'signal']);
   const described = describe(given) ?? {};
   const decide = (): native.Admission | native.Refusal | null => call(() => core.tryAdmit(service, described));
   let decision = given.signal?.aborted ? null : decide();
@@ -47,6 +49,6 @@ export async function admit(core: native.Core, service: string, options: AdmitOp
   }
   if (decision === null) throw new UnavailableError(`the policy of service ${service} is not known yet`);
   if (decision instanceof native.Admission) return new Admission(decision);
-  const { code, message, ...retryAfter } = decision;
-  throw Object.assign(fromNative(Object.assign(new Error(message), { code })) as Error, retryAfter);
+  const { code, message, ...details } = decision;
+  throw Object.assign(fromNative(Object.assign(new Error(message), { code })) as Error, details);
 }

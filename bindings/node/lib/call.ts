@@ -16,38 +16,55 @@ export interface CallOptions {
   path?: string | undefined;
   /** Labels, such as `{ user: 7 }`. They are not sent anywhere. */
   labels?: Labels | undefined;
+  /** The request's headers or gRPC metadata, such as `request.headers`. */
+  headers?: Labels | undefined;
 }
 
 /** The call in the form that the native addon takes; `undefined` if nothing describes it. */
 export function describe(
-  options: CallOptions & { baggage?: string | null | undefined; caller?: string | null | undefined },
+  options: CallOptions & {
+    baggage?: string | null | undefined;
+    caller?: string | null | undefined;
+    verified?: boolean | undefined;
+  },
 ): CallDescription | undefined {
-  const { method, path, labels, baggage, caller } = options;
-  if ((method ?? path ?? labels ?? baggage ?? caller ?? null) === null) return undefined;
+  const { method, path, labels, headers, baggage, caller, verified } = options;
+  if ((method ?? path ?? labels ?? headers ?? baggage ?? caller ?? null) === null) return undefined;
   return {
     method: method ?? undefined,
     path: path ?? undefined,
     labels: labelTexts(labels),
     baggage: baggage ?? undefined,
     caller: caller ?? undefined,
+    verified: verified ?? undefined,
+    headers: labelTexts(headers, 'header'),
   };
 }
 
-/** The labels that have a value, as text. */
-export function labelTexts(labels: Labels | null | undefined): Record<string, string> | undefined {
+/** The labels or headers that have a value, as text. */
+export function labelTexts(labels: Labels | null | undefined, kind = 'label'): Record<string, string> | undefined {
   if (labels === undefined || labels === null) return undefined;
   // A Map, an array or a promise has no such properties, so its labels would be lost silently.
   if (Object.prototype.toString.call(labels) !== '[object Object]') {
-    throw new InvalidArgumentError("labels must be a plain object, such as { user: '7' }");
+    throw new InvalidArgumentError(`${kind}s must be a plain object, such as { user: '7' }`);
   }
   const texts: Record<string, string> = {};
   for (const name of Object.keys(labels)) {
     const value = labels[name];
     if (value === undefined || value === null) continue;
     if (typeof value === 'function' || (typeof value === 'object' && !Array.isArray(value))) {
-      throw new InvalidArgumentError(`the label ${JSON.stringify(name)} must be a string, a number or a boolean`);
+      throw new InvalidArgumentError(`the ${kind} ${JSON.stringify(name)} must be a string, a number or a boolean`);
     }
     texts[name] = String(value);
   }
   return texts;
+}
+
+/** The headers of these names that a request has. */
+export function namedHeaders(
+  names: readonly string[] | null,
+  header: (name: string) => string | undefined,
+): Record<string, string> | undefined {
+  if (!names?.length) return undefined;
+  return Object.fromEntries(names.map((name) => [name, header(name) ?? '']));
 }

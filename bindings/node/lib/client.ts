@@ -259,6 +259,11 @@ export class Client implements AsyncDisposable {
     return new Stream(call(() => this.#core.watchService(service)), signal);
   }
 
+  /** @internal */
+  get core(): native.Core {
+    return this.#core;
+  }
+
   /** A handle for those who pick often from one service, which is followed from now on. */
   service(name: string): Service {
     return new Service(name, call(() => this.#core.service(name)), this.#picks);

@@ -27,6 +27,8 @@ export interface Propagated {
 export interface Context {
   headers: Propagated;
   labels?: Record<string, string> | undefined;
+  /** The headers of the request being served that its policy's `propagate_headers` names. */
+  propagated?: Record<string, string> | undefined;
 }
 
 /** The context outside any request. */
@@ -40,8 +42,9 @@ export function current(): Context {
 }
 
 /** Runs `work` in the context of an incoming request. */
-export function requestContext<T>(headers: Propagated, work: () => T): T {
-  return storage.run({ headers }, () => withTracerContext(headers, laneOf(headers.baggage), work));
+export function requestContext<T>(context: Context, work: () => T): T {
+  const { headers } = context;
+  return storage.run(context, () => withTracerContext(headers, laneOf(headers.baggage), work));
 }
 
 /**
@@ -55,7 +58,11 @@ export function callContext<T>(context: CallContext, work: () => T): T {
   const outer = current();
   let baggage = mergeBaggage(added, outer.headers.baggage);
   if (lane !== undefined) baggage = withLane(baggage, lane);
-  const inner = { headers: { ...outer.headers, baggage }, labels: { ...outer.labels, ...labelTexts(labels) } };
+  const inner = {
+    ...outer,
+    headers: { ...outer.headers, baggage },
+    labels: { ...outer.labels, ...labelTexts(labels) },
+  };
   return storage.run(inner, lane === undefined ? work : () => withTracerContext(undefined, laneOf(baggage), work));
 }
 

@@ -12,6 +12,9 @@ export class QuorateError extends Error {
   declare readonly retryable: boolean;
   /** What the caller can do next. */
   declare readonly nextStep: string;
+  /** After `admit`: set if the rejection concerns only this caller or key. Send it in the response
+   * header `quorate-refused`. */
+  declare readonly refused?: 'denied' | 'limited';
 }
 
 /** The arguments can never be right. */

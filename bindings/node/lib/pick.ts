@@ -29,7 +29,11 @@ const { states, whys, outcomes } = native.pickNames();
 const FRESH = 1 << 5;
 const ROUTED = 1 << 6;
 
-type Report = ReturnType<native.Picker['reportFunction']>;
+/** The ways to report a pick. */
+interface Reporter {
+  report: ReturnType<native.Picker['reportFunction']>;
+  picker: native.Picker;
+}
 
 /** The routing of a service without a policy. */
 export const UNROUTED: native.Routing = {
@@ -41,12 +45,11 @@ export const UNROUTED: native.Routing = {
   tryTimeoutMs: null,
   attempts: null,
   retryOn: null,
-  rules: new native.RetryRules(),
 };
 
 /** An instance chosen for one call: say how the call went with `report`, or let `run` do so. */
 export class Pick implements Disposable {
-  readonly #report: Report;
+  readonly #reporter: Reporter;
   readonly #ticket: number;
   readonly #routing: native.Routing;
   /** Everything known of the instance; shared by its picks, and frozen. */
@@ -57,8 +60,8 @@ export class Pick implements Disposable {
   readonly why: Why;
 
   /** @internal */
-  constructor(report: Report, ticket: number, instance: Instance, state: CacheState, why: Why, routing: native.Routing) {
-    this.#report = report;
+  constructor(reporter: Reporter, ticket: number, instance: Instance, state: CacheState, why: Why, routing: native.Routing) {
+    this.#reporter = reporter;
     this.#ticket = ticket;
     this.#routing = routing;
     this.instance = instance;
@@ -130,11 +133,23 @@ export class Pick implements Disposable {
       );
     }
     try {
-      if (options) this.#report(this.#ticket, number, options.latencyMs, options.retryAfterMs);
-      else this.#report(this.#ticket, number);
+      const { report } = this.#reporter;
+      if (options) report(this.#ticket, number, options.latencyMs, options.retryAfterMs);
+      else report(this.#ticket, number);
     } catch (error) {
       throw fromNative(error);
     }
+  }
+
+  /** Reports that the provider refused this caller or key: its response has the header `quorate-refused`.
+   * That says nothing about the instance. Do not retry the call at another. */
+  reportRefused(): void {
+    this.finish({ outcome: 'cancelled', isMarked: true });
+  }
+
+  /** @internal The report of an adapter's attempt. */
+  finish(verdict: native.Verdict, latencyMs?: number, traceparent?: string): void {
+    call(() => this.#reporter.picker.finish(this.#ticket, verdict, latencyMs, traceparent));
   }
 
   /** Makes the call, and reports how it went by whether and with what it throws. */
@@ -188,14 +203,14 @@ export function outcomeOfAbort(reason: unknown): Outcome {
 /** Makes picks of the numbers that cross the border; see `bindings/node/src/pick.rs`. */
 export class Picks {
   readonly #picker: native.Picker;
-  readonly #report: Report;
+  readonly #reporter: Reporter;
   readonly #routingPlace: () => number;
   #instances: Instance[] = [];
   readonly #routings: native.Routing[] = [];
 
   constructor(core: native.Core) {
     this.#picker = core.picker();
-    this.#report = this.#picker.reportFunction();
+    this.#reporter = { report: this.#picker.reportFunction(), picker: this.#picker };
     this.#routingPlace = this.#picker.routingPlaceFunction();
   }
 
@@ -206,7 +221,7 @@ export class Picks {
     const instance = this.#instances[low >>> 7] ?? this.#learn(low >>> 7);
     const state = states[low & 3] as CacheState;
     const routing = (low & ROUTED) === 0 ? UNROUTED : this.#routing();
-    return new Pick(this.#report, ticket, instance, state, whys[(low >>> 2) & 7] as Why, routing);
+    return new Pick(this.#reporter, ticket, instance, state, whys[(low >>> 2) & 7] as Why, routing);
   }
 
   /** The routing of the latest pick. */
@@ -273,6 +288,11 @@ export class Service {
     return call(() => this.#native.mayRetry());
   }
 
+  /** @internal For the adapters, which read the picks of the core's attempts. */
+  get internals(): { service: native.Service; picks: Picks } {
+    return { service: this.#native, picks: this.#picks };
+  }
+
   /** @internal The service that this name means as a URL host, from memory; on `null`, `findHost`. */
   matchHost(): string | null {
     return call(() => this.#native.matchHost());
@@ -284,7 +304,7 @@ export class Service {
   }
 }
 
-const PICK = ['hash', 'exclude', 'method', 'path', 'labels', 'baggage'] as const;
+const PICK = ['hash', 'exclude', 'method', 'path', 'labels', 'headers', 'baggage'] as const;
 
 /** What the native addon wants to know. */
 export function wishes(options: PickOptions | undefined): PickOptions & { hash?: string | Uint8Array | bigint; exclude?: string[] } {

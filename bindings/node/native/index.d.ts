@@ -35,6 +35,18 @@ export declare class Admission {
   release(): void
 }
 
+/** Sends each attempt of a request to a different instance. Its picks are numbers, like all others. */
+export declare class Attempts {
+  /** The first pick. */
+  pick(): number
+  /** An instance that has not failed the request and is not `skipped`. */
+  another(skipped: Array<string>): number | null
+  /** The instance for the next attempt, if the rules and the retry budget allow one. */
+  retry(instance: string, verdict: Verdict, isIdempotent: boolean, hasExpired: boolean): number | null
+  /** What is left of the policy's `timeout`. */
+  remainingMs(): number | null
+}
+
 /** Withdraws one call: hand it to the call, then `cancel()` it. */
 export declare class Cancel {
   /** For one call. */
@@ -129,6 +141,10 @@ export declare class Core {
   zone(): string | null
   /** The policy in force, from memory. */
   policy(service: string): Policy | null
+  /** The headers that the policy limits by or propagates; `null` while it is not known. */
+  incomingHeaders(service: string): Array<string> | null
+  /** Reads a request's claimed caller, its headers and the peer's verified certificate. */
+  receive(service: string, call: CallDescription, certificate: Uint8Array | undefined | null, trustsHeader: boolean): Received
   /** Decides about an incoming call from memory; `null` while the policy is not known. */
   tryAdmit(service: string, call: CallDescription): Admission | Refusal | null
   /** Waits until `tryAdmit` can decide. */
@@ -232,6 +248,8 @@ export declare class Picker {
   routingPlaceFunction(): () => number
   /** The routing of the latest pick. */
   routing(): Routing | null
+  /** The report of an adapter's attempt, or of a refusal. Does nothing the second time. */
+  finish(ticket: number, verdict: Verdict, latencyMs?: number | undefined | null, traceparent?: string | undefined | null): void
   /**
    * A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
    * time since the pick counts.
@@ -287,14 +305,6 @@ export declare class Registration {
   update(change: InstanceChange, cancel?: Cancel | undefined | null): Promise<undefined>
 }
 
-/** The retry decision that the adapters of all languages share. */
-export declare class RetryRules {
-  /** The rules of a service without a policy. */
-  constructor()
-  /** Whether to retry after `attempts` attempts. `retries` applies if the policy sets no limit. */
-  shouldRetry(last: Outcome, attempts: number, elapsedMs: number, idempotent: boolean, retries: number): boolean
-}
-
 /** A followed service: picks without looking it up by name. */
 export declare class Service {
   /** The view of this moment, from memory; `null` while nothing is known. */
@@ -307,6 +317,10 @@ export declare class Service {
   pickCall(call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean
+  /** The request headers that the policy's routes read. */
+  routingHeaders(): Array<string>
+  /** Begins the attempts of a request. `retries` applies if the policy sets no limit. */
+  attempts(call: CallDescription, retries?: number | undefined | null): Attempts
   /** The service that this name means as a URL host, from memory; `null` if it must be searched. */
   matchHost(): string | null
   /** Searches for the service that this name means as a URL host. */
@@ -333,10 +347,11 @@ export interface CallDescription {
   baggage?: string
   /** The calling service, for an admission. */
   caller?: string
+  /** Whether a verified certificate names that service. */
+  verified?: boolean
+  /** The request's headers. */
+  headers?: Record<string, string>
 }
-
-/** The service that a verified certificate, in DER, names. */
-export declare function callerOfCertificate(der: Uint8Array): string | null
 
 /** A snapshot that waits to be accepted or rejected. */
 export interface Candidate {
@@ -564,6 +579,9 @@ export interface InstanceDescription {
   /** Milliseconds it stays when the program vanishes, 1,000 to 3,600,000; 10,000 by default. */
   ttlMs?: number
 }
+
+/** Whether a request with this HTTP method may run twice. */
+export declare function isIdempotent(method: string): boolean
 
 /** The options of a put. */
 export interface ItemDescription {
@@ -809,6 +827,16 @@ export interface RangeResult {
   revision: number
 }
 
+/** What a provider has established about a request. */
+export interface Received {
+  /** Empty if the caller is unnamed. */
+  caller: string
+  /** Whether a certificate names it. */
+  verified: boolean
+  /** The headers for the calls that the request causes. */
+  propagated: Record<string, string>
+}
+
 /** Why a call was not admitted. It is returned, because a thrown error carries no retry-after. */
 export interface Refusal {
   /** The error code. */
@@ -817,6 +845,21 @@ export interface Refusal {
   message: string
   /** Milliseconds until a limit admits another call. */
   retryAfterMs?: number
+  /** The value for the header `quorate-refused`. */
+  refused?: string
+}
+
+/** The response for an admission's error. */
+export declare function rejection(error: Refusal, isGrpc: boolean): Rejection
+
+/** The response to a request that was not admitted. */
+export interface Rejection {
+  /** The HTTP status or gRPC code. */
+  status: number
+  /** The HTTP headers or gRPC trailers. */
+  headers: Record<string, string>
+  /** The HTTP body or gRPC message. */
+  body: string
 }
 
 /** An instance that went. */
@@ -848,8 +891,6 @@ export interface Routing {
   attempts: number | null
   /** The outcomes that are retried. */
   retryOn: readonly Outcome[] | null
-  /** Decides about retries. */
-  rules: RetryRules
 }
 
 /** A server, as it sees itself. */
@@ -959,6 +1000,18 @@ export interface TxnResult {
   revision: number
   /** One for each operation done; of a deletion the number of keys that are gone. */
   results: Array<PutResult | RangeResult | number | TxnResult>
+}
+
+/** How an attempt ended. */
+export interface Verdict {
+  /** To be reported. */
+  outcome: Outcome
+  /** Milliseconds for which an overloaded instance wants no calls. */
+  retryAfterMs?: number
+  /** The response's HTTP status or gRPC code. */
+  status?: number
+  /** Whether the response has the header or trailer `quorate-refused`. */
+  isMarked?: boolean
 }
 
 /** All changes of one or more revisions. */

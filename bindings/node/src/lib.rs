@@ -21,6 +21,7 @@
 #![cfg_attr(test, allow(dead_code, unused_imports))]
 
 mod arguments;
+mod attempts;
 mod client;
 mod config;
 mod delivery;

@@ -16,11 +16,13 @@ use std::time::Duration;
 use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
+use quorate::exchange::{self, OwnedCall};
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
 use quorate_bridge::Tickets;
 use rustc_hash::FxHashMap;
 
 use crate::arguments::{Hash, Text, milliseconds};
+use crate::attempts::{Attempts, Verdict};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, invalid, of_node, raise};
 use crate::policy::{CallDescription, Routing};
@@ -246,7 +248,12 @@ impl Picker {
             }),
         };
         let picked = picked.map_err(|error| raise(&error))?;
-        Ok(self.picks.borrow_mut().note(picked))
+        Ok(self.note(picked))
+    }
+
+    /// The number of a pick.
+    pub(crate) fn note(&self, pick: Pick) -> f64 {
+        self.picks.borrow_mut().note(pick)
     }
 }
 
@@ -278,6 +285,22 @@ impl Picker {
     pub fn routing(&self) -> Option<Routing> {
         let picks = self.picks.borrow();
         Some(picks.tickets.get(picks.tickets.latest())?.into())
+    }
+
+    /// The report of an adapter's attempt, or of a refusal. Does nothing the second time.
+    #[napi]
+    pub fn finish(
+        &self,
+        ticket: f64,
+        verdict: Verdict,
+        latency_ms: Option<f64>,
+        traceparent: Option<String>,
+    ) -> Result<()> {
+        let (verdict, latency) = (verdict.read()?, latency_ms.map(milliseconds).transpose()?);
+        if let Some(pick) = self.picks.borrow_mut().take(ticket) {
+            pick.finish(verdict, latency, traceparent.as_deref().unwrap_or_default());
+        }
+        Ok(())
     }
 
     /// A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
@@ -351,7 +374,8 @@ impl Service {
         #[napi(ts_arg_type = "string[] | undefined")] exclude: Option<Vec<Text>>,
     ) -> Result<f64> {
         self.picker.pick(hash, exclude, |options| {
-            self.handle.pick_call(options, &call.call())
+            self.handle
+                .pick_call(options, &OwnedCall::from(call).call())
         })
     }
 
@@ -359,6 +383,21 @@ impl Service {
     #[napi]
     pub fn may_retry(&self) -> bool {
         self.handle.may_retry()
+    }
+
+    /// The request headers that the policy's routes read.
+    #[napi]
+    pub fn routing_headers(&self) -> Vec<String> {
+        self.handle.routing_headers()
+    }
+
+    /// Begins the attempts of a request. `retries` applies if the policy sets no limit.
+    #[napi]
+    pub fn attempts(&self, call: CallDescription, retries: Option<u32>) -> Attempts {
+        Attempts {
+            attempts: exchange::Attempts::new(self.handle.clone(), call.into(), retries),
+            picker: self.picker.clone(),
+        }
     }
 
     /// The service that this name means as a URL host, from memory; `null` if it must be searched.

@@ -1,13 +1,13 @@
-//! Traffic policies: the description of a call, what a policy decided for a pick, admission, and
-//! the parsing of baggage and certificates.
+//! Traffic policies: the description of a call, what a policy decided for a pick, admission and
+//! rejections, and the parsing of baggage.
 
 use std::collections::HashMap;
 
-use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
-use quorate::{Call, CallRules, Pick, baggage};
+use quorate::exchange::{OwnedCall, Rejected};
+use quorate::{Pick, baggage};
 
-use crate::arguments::{Text, milliseconds, outcome};
+use crate::arguments::{Text, milliseconds};
 use crate::errors::Result;
 use crate::values;
 
@@ -24,18 +24,22 @@ pub struct CallDescription {
     pub baggage: Option<String>,
     /// The calling service, for an admission.
     pub caller: Option<String>,
+    /// Whether a verified certificate names that service.
+    pub verified: Option<bool>,
+    /// The request's headers.
+    pub headers: Option<HashMap<String, String>>,
 }
 
-impl CallDescription {
-    pub(crate) fn call(&self) -> Call<'_> {
-        let call = Call::new()
-            .method(self.method.as_deref().unwrap_or_default())
-            .path(self.path.as_deref().unwrap_or_default())
-            .baggage(self.baggage.as_deref().unwrap_or_default())
-            .caller(self.caller.as_deref().unwrap_or_default());
-        match &self.labels {
-            Some(labels) => call.labels(labels),
-            None => call,
+impl From<CallDescription> for OwnedCall {
+    fn from(call: CallDescription) -> Self {
+        Self {
+            method: call.method.unwrap_or_default(),
+            path: call.path.unwrap_or_default(),
+            baggage: call.baggage.unwrap_or_default(),
+            caller: call.caller.unwrap_or_default(),
+            is_verified: call.verified == Some(true),
+            labels: call.labels.into_iter().flatten().collect(),
+            headers: call.headers.into_iter().flatten().collect(),
         }
     }
 }
@@ -61,8 +65,6 @@ pub struct Routing {
     /// The outcomes that are retried.
     #[napi(ts_type = "readonly Outcome[]")]
     pub retry_on: Option<Vec<&'static str>>,
-    /// Decides about retries.
-    pub rules: RetryRules,
 }
 
 impl From<&Pick> for Routing {
@@ -76,41 +78,7 @@ impl From<&Pick> for Routing {
             try_timeout_ms: pick.try_timeout().map(values::milliseconds),
             attempts: pick.attempts(),
             retry_on: pick.retry_on().map(|set| set.names().collect()),
-            rules: RetryRules {
-                rules: pick.rules(),
-            },
         }
-    }
-}
-
-/// The retry decision that the adapters of all languages share.
-#[napi]
-#[derive(Default)]
-pub struct RetryRules {
-    rules: CallRules,
-}
-
-#[napi]
-impl RetryRules {
-    /// The rules of a service without a policy.
-    #[napi(constructor)]
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    /// Whether to retry after `attempts` attempts. `retries` applies if the policy sets no limit.
-    #[napi]
-    pub fn should_retry(
-        &self,
-        #[napi(ts_arg_type = "Outcome")] last: String,
-        attempts: u32,
-        elapsed_ms: f64,
-        idempotent: bool,
-        retries: u32,
-    ) -> Result<bool> {
-        let (last, elapsed) = (outcome(&last, None)?, milliseconds(elapsed_ms)?);
-        let rules = self.rules.or_retries(retries);
-        Ok(rules.should_retry(last, attempts, elapsed, idempotent))
     }
 }
 
@@ -155,24 +123,69 @@ impl Admission {
 }
 
 /// Why a call was not admitted. It is returned, because a thrown error carries no retry-after.
-#[napi(object, object_from_js = false)]
+#[napi(object)]
 pub struct Refusal {
     /// The error code.
-    pub code: &'static str,
+    pub code: String,
     /// The error message.
     pub message: String,
     /// Milliseconds until a limit admits another call.
     pub retry_after_ms: Option<f64>,
+    /// The value for the header `quorate-refused`.
+    pub refused: Option<String>,
 }
 
 impl From<quorate::Refusal> for Refusal {
     fn from(refusal: quorate::Refusal) -> Self {
         Self {
-            code: refusal.code().name(),
+            code: refusal.code().name().to_owned(),
             message: refusal.error().message().to_owned(),
             retry_after_ms: refusal.retry_after().map(values::milliseconds),
+            refused: refusal.refused().map(str::to_owned),
         }
     }
+}
+
+/// What a provider has established about a request.
+#[napi(object, object_from_js = false)]
+pub struct Received {
+    /// Empty if the caller is unnamed.
+    pub caller: String,
+    /// Whether a certificate names it.
+    pub verified: bool,
+    /// The headers for the calls that the request causes.
+    pub propagated: HashMap<String, String>,
+}
+
+/// The response to a request that was not admitted.
+#[napi(object, object_from_js = false)]
+pub struct Rejection {
+    /// The HTTP status or gRPC code.
+    pub status: u32,
+    /// The HTTP headers or gRPC trailers.
+    pub headers: HashMap<String, String>,
+    /// The HTTP body or gRPC message.
+    pub body: String,
+}
+
+/// The response for an admission's error.
+#[napi]
+pub fn rejection(error: Refusal, is_grpc: bool) -> Result<Rejection> {
+    let rejected = Rejected {
+        code: &error.code,
+        message: &error.message,
+        retry_after: error.retry_after_ms.map(milliseconds).transpose()?,
+        refused: error.refused.as_deref(),
+    };
+    let response = rejected.response(is_grpc);
+    let headers = response.headers.into_iter();
+    Ok(Rejection {
+        status: response.status.into(),
+        headers: headers
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect(),
+        body: response.body,
+    })
 }
 
 /// The lane in a `baggage` header.
@@ -194,10 +207,4 @@ pub fn with_lane(
 #[napi]
 pub fn merge_baggage(own: String, inherited: String) -> String {
     baggage::merge(&own, &inherited)
-}
-
-/// The service that a verified certificate, in DER, names.
-#[napi]
-pub fn caller_of_certificate(der: Uint8Array) -> Option<String> {
-    quorate::caller_of_certificate_der(&der)
 }

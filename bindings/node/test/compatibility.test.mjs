@@ -36,11 +36,11 @@ test('grpc: a round-robin call is reported for the instance that took it', async
   const service = name();
   for (const id of ['a', 'b', 'c']) await grpcInstance(service, replying(id), { id, weight: id === 'a' ? 50 : 1 });
   const shop = stub(service, null);
-  const { mock } = t.mock.method(Pick.prototype, 'report');
+  const { mock } = t.mock.method(Pick.prototype, 'finish');
   const expected = [];
   for (let count = 0; count < 12; count++) expected.push([await unary(shop), 'ok']);
   assert.deepEqual(
-    mock.calls.map((call) => [call.this.id, call.arguments[0]]),
+    mock.calls.map((call) => [call.this.id, call.arguments[0].outcome]),
     expected,
   );
 });

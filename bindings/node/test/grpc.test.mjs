@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import * as grpc from '@grpc/grpc-js';
 import { callContext, currentLane } from 'quorate';
 import { serverInterceptor } from 'quorate/grpc';
+import { Attempts } from '../dist/adapters/attempts.js';
 import { apply, certificate, client, grpcInstance, stub, unary, versions } from './governance.mjs';
 import { name, until } from './server.mjs';
 
@@ -148,6 +149,20 @@ test('the server interceptor denies, limits, and counts a cancelled call until i
   await until(() => unary(shop).catch(() => false));
 });
 
+test('a refusal by a limit per header is not retried', async () => {
+  const service = name();
+  let arrivals = 0;
+  const interceptors = [serverInterceptor(client, grpc, service, { labels: () => ({ arrival: ++arrivals }) })];
+  for (const id of ['a', 'b']) await grpcInstance(service, replying(id), { interceptors });
+  const shop = stub(service, { idempotent: true });
+  await warm(shop, 2);
+  await apply(service, { limits: [{ name: 'fair', rate: '1/h', burst: 1, per: 'headers.x-user' }] });
+  arrivals = 0;
+  for (const user of ['ann', 'bob']) await unary(shop, 'get', { 'x-user': user });
+  await assert.rejects(unary(shop, 'get', { 'x-user': 'ann' }), { code: RESOURCE_EXHAUSTED });
+  assert.equal(arrivals, 3);
+});
+
 test('under mutual TLS, the certificate names the caller', async () => {
   const service = name();
   const own = certificate(`DNS:${service}`);
@@ -158,7 +173,7 @@ test('under mutual TLS, the certificate names the caller', async () => {
     credentials,
     interceptors: [serverInterceptor(client, grpc, service)],
   });
-  await apply(service, { callers: { allow: ['web'] } });
+  await apply(service, { callers: { allow: ['web'], verified: true } });
   const as = ({ key, cert }) => unary(stub(service, {}, grpc.credentials.createSsl(own.cert, key, cert)));
   assert.equal(await as(web), 'fine');
   await assert.rejects(as(crawler), { code: PERMISSION_DENIED, details: /crawler/ });
@@ -170,7 +185,7 @@ test('a call on an empty route picks once', async (t) => {
   await apply(service, versions());
   for (const shop of [stub(service, null), stub(service)]) {
     await new Promise((resolve) => shop.waitForReady(Number.POSITIVE_INFINITY, resolve));
-    const { mock } = t.mock.method(client, 'pick');
+    const { mock } = t.mock.method(Attempts.prototype, 'pick');
     await assert.rejects(unary(shop), { code: UNAVAILABLE, details: /stable/ });
     assert.equal(mock.callCount(), 1);
     mock.restore();

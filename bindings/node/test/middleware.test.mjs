@@ -202,6 +202,9 @@ test('under mutual TLS, only a verified certificate names the caller', async () 
   for (const identity of [crawler, unverified, nameless, {}]) assert.equal(await status(mutual, identity), 403);
   assert.equal(await status(await start({}), {}), 200);
   assert.equal(await status(await start({}, { trustCallerHeader: false }), {}), 403);
+  await apply(service, { callers: { verified: true } });
+  assert.equal(await status(mutual, web), 200);
+  assert.equal(await status(await start({}), {}), 403);
 });
 
 test('the application does not see a caller header that is not trusted', async () => {

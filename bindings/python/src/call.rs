@@ -1,4 +1,4 @@
-//! The description of one call that a policy matches on, and the core's rules for baggage and caller names.
+//! The description of one call that a policy matches on, and the core's rules for baggage.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use pyo3::pybacked::PyBackedStr;
 use pyo3::types::{PyBool, PyInt, PyMapping};
 use quorate::{Call, baggage};
 
-/// The labels of a call. A number counts as its decimal text, and `None` as an absent label.
+/// The labels or headers of a call. A number counts as its decimal text, and `None` as an absent one.
 pub(crate) struct Labels(Vec<(PyBackedStr, PyBackedStr)>);
 
 impl<'a, 'py> FromPyObject<'a, 'py> for Labels {
@@ -25,12 +25,21 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Labels {
                 value = value.str()?.into_any();
             }
             let Ok(value) = value.extract::<PyBackedStr>() else {
-                let message = format!("label {:?} must be a str, an int or None", &*key);
+                let message = format!("label or header {:?} must be a str, an int or None", &*key);
                 return Err(PyTypeError::new_err(message));
             };
             labels.push((key, value));
         }
         Ok(Self(labels))
+    }
+}
+
+impl Labels {
+    pub(crate) fn owned(&self) -> Vec<(String, String)> {
+        let pairs = self.0.iter();
+        pairs
+            .map(|(key, value)| (key.to_string(), value.to_string()))
+            .collect()
     }
 }
 
@@ -40,6 +49,7 @@ pub(crate) fn describe<'a>(
     method: Option<&'a str>,
     path: Option<&'a str>,
     labels: Option<&'a Labels>,
+    headers: Option<&'a Labels>,
     baggage: Option<&'a str>,
 ) -> Call<'a> {
     let mut call = Call::new();
@@ -51,6 +61,9 @@ pub(crate) fn describe<'a>(
     }
     if let Some(labels) = labels {
         call = call.labels(&labels.0);
+    }
+    if let Some(headers) = headers {
+        call = call.headers(&headers.0);
     }
     if let Some(baggage) = baggage {
         call = call.baggage(baggage);
@@ -74,10 +87,4 @@ pub(crate) fn with_lane(baggage: &str, lane: Option<&str>) -> String {
 #[pyfunction]
 pub(crate) fn merge_baggage(own: &str, incoming: &str) -> String {
     baggage::merge(own, incoming)
-}
-
-/// The service that a verified peer certificate names.
-#[pyfunction]
-pub(crate) fn caller_of_certificate(der: &[u8]) -> Option<String> {
-    quorate::caller_of_certificate_der(der)
 }

@@ -240,6 +240,7 @@ impl Core {
         Ok(Service::new(handle.map_err(|error| raise(&error))?))
     }
 
+    #[allow(clippy::too_many_arguments)]
     fn pick(
         &self,
         service: &str,
@@ -249,9 +250,10 @@ impl Core {
         path: Option<&str>,
         labels: Option<Labels>,
         baggage: Option<&str>,
+        headers: Option<Labels>,
     ) -> PyResult<Pick> {
         let client = self.client()?;
-        let call = call::describe(method, path, labels.as_ref(), baggage);
+        let call = call::describe(method, path, labels.as_ref(), headers.as_ref(), baggage);
         Pick::new(hash, exclude, |options| {
             client.pick_call(service, options, &call)
         })
@@ -285,6 +287,7 @@ impl Core {
     }
 
     /// `None` while the policy is not known: wait for `policy_known`, and call it again.
+    #[allow(clippy::too_many_arguments)]
     fn try_admit(
         &self,
         py: Python<'_>,
@@ -293,13 +296,20 @@ impl Core {
         method: Option<&str>,
         path: Option<&str>,
         labels: Option<Labels>,
+        headers: Option<Labels>,
+        verified: bool,
     ) -> PyResult<Option<Admission>> {
-        let call = call::describe(method, path, labels.as_ref(), None);
-        let call = call.caller(caller.unwrap_or_default());
+        let call = call::describe(method, path, labels.as_ref(), headers.as_ref(), None);
+        let call = call.caller(caller.unwrap_or_default()).verified(verified);
         let decision = self.client()?.try_admit(service, &call);
         decision
             .map(|decision| Admission::new(py, decision))
             .transpose()
+    }
+
+    /// `None` while the policy is not known.
+    fn incoming_headers(&self, service: &str) -> PyResult<Option<Vec<String>>> {
+        Ok(self.client()?.incoming_headers(service))
     }
 
     fn policy_known(&self, service: String) -> PyResult<Operation> {

@@ -6,7 +6,7 @@
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
 //! - [`queue`], [`barrier`], [`once`], [`config`]: the recipes;
-//! - [`pick`], [`admission`], on [`call`]: the hot paths of callers and providers;
+//! - [`pick`], [`attempts`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
 //!
@@ -17,6 +17,7 @@ use pyo3::prelude::*;
 
 mod admission;
 mod arguments;
+mod attempts;
 mod barrier;
 mod call;
 mod client;
@@ -41,11 +42,13 @@ mod wakeup;
 #[pymodule]
 mod _quorate {
     #[pymodule_export]
-    use crate::admission::Admission;
+    use crate::admission::{Admission, receive, rejection};
+    #[pymodule_export]
+    use crate::attempts::Attempts;
     #[pymodule_export]
     use crate::barrier::{Barrier, DoubleBarrier};
     #[pymodule_export]
-    use crate::call::{caller_of_certificate, lane_of, merge_baggage, with_lane};
+    use crate::call::{lane_of, merge_baggage, with_lane};
     #[pymodule_export]
     use crate::client::Core;
     #[pymodule_export]

@@ -8,6 +8,7 @@ use pyo3::exceptions::{PyConnectionError, PyException, PyTimeoutError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::PyType;
+use quorate::exchange::{self, OwnedCall};
 use quorate::{
     CacheState, CallRules, Error, Fallback, Instance, Outcome, PickOptions, RouteFacts,
     ServiceHandle, Why,
@@ -15,6 +16,7 @@ use quorate::{
 use quorate_bridge::Inherited;
 
 use crate::arguments::{Hash, duration, ids, invalid};
+use crate::attempts::{Attempts, Verdict};
 use crate::call::{self, Labels};
 use crate::errors::raise;
 use crate::operation::Operation;
@@ -29,7 +31,7 @@ pub(crate) fn http_outcome(status: u16, retry_after: Option<&str>) -> (u8, Optio
     (outcome.number(), retry_after.map(|time| time.as_secs_f64()))
 }
 
-fn outcome_of(number: u8, retry_after: Option<Duration>) -> PyResult<Outcome> {
+pub(crate) fn outcome_of(number: u8, retry_after: Option<Duration>) -> PyResult<Outcome> {
     Outcome::from_number(number, retry_after)
         .ok_or_else(|| invalid(format!("{number} is not a valid Outcome")))
 }
@@ -69,8 +71,10 @@ impl Service {
 
     /// Chooses an instance for one call, from memory.
     #[pyo3(signature = (
-        *, hash = None, exclude = None, method = None, path = None, labels = None, baggage = None
+        *, hash = None, exclude = None, method = None, path = None, labels = None, baggage = None,
+        headers = None
     ))]
+    #[allow(clippy::too_many_arguments)]
     fn pick(
         &self,
         hash: Option<Hash>,
@@ -79,15 +83,49 @@ impl Service {
         path: Option<&str>,
         labels: Option<Labels>,
         baggage: Option<&str>,
+        headers: Option<Labels>,
     ) -> PyResult<Pick> {
         let handle = self.handle()?;
-        let call = call::describe(method, path, labels.as_ref(), baggage);
+        let call = call::describe(method, path, labels.as_ref(), headers.as_ref(), baggage);
         Pick::new(hash, exclude, |options| handle.pick_call(options, &call))
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.
     fn may_retry(&self) -> PyResult<bool> {
         Ok(self.handle()?.may_retry())
+    }
+
+    /// The request headers that the policy's routes read.
+    #[pyo3(name = "_routing_headers")]
+    fn routing_headers(&self) -> PyResult<Vec<String>> {
+        Ok(self.handle()?.routing_headers())
+    }
+
+    /// Begins the attempts of an HTTP request.
+    #[pyo3(name = "_attempts")]
+    fn attempts(
+        &self,
+        method: String,
+        path: String,
+        labels: Labels,
+        baggage: String,
+        headers: Labels,
+        retries: u32,
+    ) -> PyResult<Attempts> {
+        let is_idempotent = exchange::is_idempotent(&method);
+        let call = OwnedCall {
+            method,
+            path,
+            baggage,
+            labels: labels.owned(),
+            headers: headers.owned(),
+            ..OwnedCall::default()
+        };
+        let attempts = exchange::Attempts::new(self.handle()?.clone(), call, Some(retries));
+        Ok(Attempts {
+            attempts: Inherited::new(attempts),
+            is_idempotent,
+        })
     }
 
     /// The service that this name means as a URL host, from memory; `None` if it must be searched.
@@ -122,6 +160,20 @@ pub(crate) struct Pick {
     pick: Option<Inherited<quorate::Pick>>,
 }
 
+impl From<quorate::Pick> for Pick {
+    #[inline]
+    fn from(pick: quorate::Pick) -> Self {
+        Self {
+            instance: Arc::clone(pick.instance()),
+            state: pick.state(),
+            why: pick.why(),
+            facts: pick.facts().cloned(),
+            fallback: pick.fallback(),
+            pick: Some(Inherited::new(pick)),
+        }
+    }
+}
+
 impl Pick {
     pub(crate) fn new(
         hash: Option<Hash>,
@@ -142,15 +194,7 @@ impl Pick {
                 exclude_ids: &exclude,
             })
         };
-        let pick = picked.map_err(|error| raise(&error))?;
-        Ok(Self {
-            instance: Arc::clone(pick.instance()),
-            state: pick.state(),
-            why: pick.why(),
-            facts: pick.facts().cloned(),
-            fallback: pick.fallback(),
-            pick: Some(Inherited::new(pick)),
-        })
+        picked.map(Self::from).map_err(|error| raise(&error))
     }
 
     fn rules(&self) -> CallRules {
@@ -160,10 +204,9 @@ impl Pick {
             .unwrap_or_default()
     }
 
-    fn settle(&mut self, outcome: Outcome, latency: Option<Duration>) -> PyResult<()> {
+    fn settle(&mut self, report: impl FnOnce(quorate::Pick)) -> PyResult<()> {
         if let Some(pick) = self.pick.take() {
-            let pick = pick.into_inner().map_err(|error| raise(&error))?;
-            pick.report(outcome, latency);
+            report(pick.into_inner().map_err(|error| raise(&error))?);
         }
         Ok(())
     }
@@ -250,28 +293,6 @@ impl Pick {
         set.map(|set| values::outcomes(py, set)).transpose()
     }
 
-    /// The limit of an attempt that starts `elapsed` seconds into the call.
-    #[pyo3(name = "_attempt_timeout")]
-    fn attempt_timeout(&self, elapsed: f64) -> PyResult<Option<f64>> {
-        let limit = self.rules().attempt_timeout(duration(elapsed)?);
-        Ok(limit.map(|limit| limit.as_secs_f64()))
-    }
-
-    /// The core's retry decision. `retries` applies if the policy has no `attempts`.
-    #[pyo3(name = "_should_retry")]
-    fn should_retry(
-        &self,
-        outcome: u8,
-        attempts_made: u32,
-        elapsed: f64,
-        idempotent: bool,
-        retries: u32,
-    ) -> PyResult<bool> {
-        let (outcome, elapsed) = (outcome_of(outcome, None)?, duration(elapsed)?);
-        let rules = self.rules().or_retries(retries);
-        Ok(rules.should_retry(outcome, attempts_made, elapsed, idempotent))
-    }
-
     /// Says how the call went; only the first report counts. `latency` is how long the call
     /// took, in seconds; without it, the time since the pick.
     #[pyo3(signature = (outcome, *, latency = None, retry_after = None))]
@@ -283,7 +304,25 @@ impl Pick {
     ) -> PyResult<()> {
         let latency = latency.map(duration).transpose()?;
         let retry_after = retry_after.map(duration).transpose()?;
-        self.settle(outcome_of(outcome, retry_after)?, latency)
+        let outcome = outcome_of(outcome, retry_after)?;
+        self.settle(|pick| pick.report(outcome, latency))
+    }
+
+    /// Reports that the provider refused this caller or key.
+    fn report_refused(&mut self) -> PyResult<()> {
+        self.settle(quorate::Pick::report_refused)
+    }
+
+    /// The report of an adapter's attempt.
+    #[pyo3(name = "_finish")]
+    fn finish(
+        &mut self,
+        verdict: Verdict,
+        latency: Option<f64>,
+        traceparent: &str,
+    ) -> PyResult<()> {
+        let (verdict, latency) = (verdict.read()?, latency.map(duration).transpose()?);
+        self.settle(|pick| pick.finish(verdict, latency, traceparent))
     }
 
     fn __enter__(this: PyRef<'_, Self>) -> PyRef<'_, Self> {
@@ -304,7 +343,7 @@ impl Pick {
             // An interrupt, the end of the task: not the instance's doing.
             Some(_) => Outcome::Cancelled,
         };
-        self.settle(outcome, None)
+        self.settle(|pick| pick.report(outcome, None))
     }
 
     fn __repr__(&self) -> String {

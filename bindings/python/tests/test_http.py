@@ -394,22 +394,16 @@ def test_what_a_status_says() -> None:
 def test_what_comes_between_a_pick_and_its_failure_is_asked_for() -> None:
     """The first pick found nothing; by the time it has failed, the service is known."""
 
-    class Late:
-        def __init__(self) -> None:
-            self.picked: list[str] = []
+    def pick() -> object:
+        picks.append("shop")
+        if len(picks) == 1:
+            raise NoEndpointsError("nothing is known of it yet")
+        return SimpleNamespace(id="a")
 
-        def pick(self, service: str) -> object:
-            self.picked.append(service)
-            if len(self.picked) == 1:
-                raise NoEndpointsError("nothing is known of it yet")
-            return SimpleNamespace(id="a")
-
-        def service(self, _: str) -> object:
-            return SimpleNamespace(view=object())
-
-    client = Late()
-    attempts = Attempts(cast(Any, client), "shop", 5, idempotent=True, repeatable=True)
+    picks: list[str] = []
+    service = SimpleNamespace(_routing_headers=list, _attempts=lambda *_: SimpleNamespace(pick=pick))
+    attempts = Attempts(cast(Any, service), ("GET", "/", {}, ""), {}.get, 5)
     assert attempts.first() is None
-    pick = attempts.first()
-    assert pick is not None and pick.id == "a"
-    assert client.picked == ["shop", "shop"]
+    picked = attempts.first()
+    assert picked is not None and picked.id == "a"
+    assert picks == ["shop", "shop"]

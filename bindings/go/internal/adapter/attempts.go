@@ -4,15 +4,10 @@ package adapter
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"quorate.io/quorate"
 	"quorate.io/quorate/internal/callcontext"
 )
-
-// defaultRetries applies if neither the adapter's options nor the policy limit the attempts.
-const defaultRetries = 5
 
 // Headers are the HTTP headers or the gRPC metadata of a call.
 type Headers interface {
@@ -35,18 +30,20 @@ type Outgoing struct {
 	Retries    *int
 }
 
-// Attempts chooses the instances that one call is sent to: each a different one, by the rules of its first pick.
+// Attempts are the core's attempts of one call, with its headers.
 type Attempts struct {
+	// Set by First, because the service's policy names the headers that they need.
+	*quorate.Attempts
 	service *quorate.Service
 	call    Outgoing
 	options quorate.PickOptions
+	headers Headers
 	first   *quorate.Pick
-	// The time of the first pick: the policy does not limit the wait for the service's first view.
-	began time.Time
-	tried []string
+	// Traceparent is the call's header of that name.
+	Traceparent string
 }
 
-// NewAttempts prepares a call, and adds the caller's name and the context's baggage and trace to its headers.
+// NewAttempts prepares a call, and adds the caller's name and the context's headers to its own.
 func NewAttempts(ctx context.Context, client *quorate.Client, service *quorate.Service, call Outgoing, headers Headers) *Attempts {
 	inherited := callcontext.From(quorate.ContextWithLabels(ctx, call.Labels))
 	baggage := headers.Get("baggage")
@@ -58,57 +55,31 @@ func NewAttempts(ctx context.Context, client *quorate.Client, service *quorate.S
 		headers.Set("traceparent", inherited.Traceparent)
 		headers.Set("tracestate", inherited.Tracestate)
 	}
+	for name, value := range inherited.Propagated {
+		if headers.Get(name) == "" {
+			headers.Set(name, value)
+		}
+	}
 	// Also without a name: a proxy that copies its incoming headers must not call under its caller's name.
 	headers.Set(quorate.CallerHeader, client.Caller())
 	options := quorate.PickOptions{Method: call.Method, Path: call.Path, Labels: inherited.Labels, Baggage: baggage}
-	return &Attempts{service: service, call: call, options: options}
+	return &Attempts{service: service, call: call, options: options, headers: headers, Traceparent: headers.Get("traceparent")}
 }
 
 // First picks the instance for the first attempt.
-func (a *Attempts) First() (*quorate.Pick, error) {
-	pick, err := a.service.Pick(&a.options)
-	a.first, a.began = pick, time.Now()
-	return pick, err
+func (a *Attempts) First() (_ *quorate.Pick, err error) {
+	if a.Attempts, err = a.service.Attempts(a.options, a.headers.Get, a.call.Retries); err == nil {
+		a.first, err = a.Attempts.First()
+	}
+	return a.first, err
 }
 
-// Other picks an instance that is neither tried nor skipped, or returns nil.
-func (a *Attempts) Other(skipped []string) *quorate.Pick {
-	options := a.options
-	options.Exclude = slices.Concat(a.tried, skipped)
-	pick, err := a.service.Pick(&options)
-	if err != nil {
+// Retry picks another instance after the attempt with these timers, if its caller still waits and the core allows it.
+func (a *Attempts) Retry(last *quorate.Pick, verdict quorate.Verdict, timeouts *Timeouts) *quorate.Pick {
+	cause := context.Cause(timeouts.Context)
+	expired := timeouts.tryOver != nil && cause == timeouts.tryOver
+	if !a.call.Repeatable || (cause != nil && !expired) {
 		return nil
 	}
-	if slices.Contains(options.Exclude, pick.ID()) {
-		pick.Report(quorate.OutcomeCancelled)
-		return nil
-	}
-	return pick
-}
-
-// Retry picks another instance after failed had this outcome, if the rules and the retry budget allow it.
-func (a *Attempts) Retry(failed *quorate.Pick, outcome quorate.Outcome) *quorate.Pick {
-	if outcome == quorate.OutcomeOK || !a.call.Repeatable {
-		return nil
-	}
-	a.tried = append(a.tried, failed.ID())
-	progress := quorate.CallProgress{
-		Attempts:   len(a.tried),
-		Elapsed:    time.Since(a.began),
-		Idempotent: a.call.Idempotent,
-		Retries:    defaultRetries,
-	}
-	if a.call.Retries != nil {
-		progress.Retries = *a.call.Retries
-	}
-	if !a.first.ShouldRetry(outcome, progress) {
-		return nil
-	}
-	pick := a.Other(nil)
-	// The budget comes last, because the check spends it.
-	if pick != nil && !a.service.MayRetry() {
-		pick.Report(quorate.OutcomeCancelled)
-		return nil
-	}
-	return pick
+	return a.Attempts.Retry(last, verdict, a.call.Idempotent, expired)
 }

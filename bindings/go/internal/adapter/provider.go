@@ -1,4 +1,4 @@
-// The provider's side of a call: the caller's identity, the lane, and admission.
+// The provider's side of a call: translating it for the core, its lane, and admission.
 
 package adapter
 
@@ -43,9 +43,16 @@ func (p *Provider) Subscribe() error {
 // Admit returns the context of the call's handler, and a function to call when the handler has returned.
 func (p *Provider) Admit(ctx context.Context, call Incoming) (context.Context, func(), error) {
 	headers := call.Headers
-	caller := p.caller(call)
+	incoming := quorate.Incoming{Header: headers.Get, TrustHeader: p.trustsHeader(call), Exempt: slices.Contains(p.Exempt, call.Path)}
+	if call.TLS != nil && len(call.TLS.VerifiedChains) > 0 {
+		incoming.Certificate = call.TLS.VerifiedChains[0][0]
+	}
+	received, err := p.Client.Receive(ctx, p.Service, incoming)
+	if err != nil {
+		return nil, nil, err
+	}
 	// The application reads the same name as the policy.
-	headers.Set(quorate.CallerHeader, caller)
+	headers.Set(quorate.CallerHeader, received.Call.Caller)
 	var lane string
 	if call.Lane != nil {
 		lane = call.Lane()
@@ -61,11 +68,13 @@ func (p *Provider) Admit(ctx context.Context, call Incoming) (context.Context, f
 		Traceparent: headers.Get("traceparent"),
 		Tracestate:  headers.Get("tracestate"),
 		Labels:      callcontext.From(ctx).Labels,
+		Propagated:  received.Propagated,
 	})
-	if slices.Contains(p.Exempt, call.Path) {
+	if incoming.Exempt {
 		return ctx, func() {}, nil
 	}
-	options := quorate.AdmitOptions{Caller: caller, Method: call.Method, Path: call.Path}
+	options := received.Call
+	options.Method, options.Path = call.Method, call.Path
 	if call.Labels != nil {
 		options.Labels = call.Labels()
 	}
@@ -76,18 +85,12 @@ func (p *Provider) Admit(ctx context.Context, call Incoming) (context.Context, f
 	return ctx, admission.Release, nil
 }
 
-func (p *Provider) caller(call Incoming) string {
-	if call.TLS != nil && len(call.TLS.VerifiedChains) > 0 {
-		return quorate.CertificateCaller(call.TLS.VerifiedChains[0][0])
-	}
+func (p *Provider) trustsHeader(call Incoming) bool {
 	// A connection does not show whether its server asked for a certificate. If it did, a caller must not gain
 	// a name by leaving its certificate out.
 	trusted := call.TLS == nil
 	if p.TrustCallerHeader != nil {
 		trusted = *p.TrustCallerHeader
 	}
-	if p.Entry || !trusted {
-		return ""
-	}
-	return call.Headers.Get(quorate.CallerHeader)
+	return trusted && !p.Entry
 }

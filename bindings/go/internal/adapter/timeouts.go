@@ -45,9 +45,9 @@ func (a *Attempts) Start(ctx context.Context) *Timeouts {
 	t := &Timeouts{}
 	ctx, expire := context.WithCancelCause(ctx)
 	t.Context, t.Stop = ctx, func() { expire(nil) }
-	if limit := a.first.Timeout(); limit > 0 {
+	if left, limited := a.Remaining(); limited {
 		// A deadline rather than a timer, so that gRPC sends it to the server.
-		limited, cancel := context.WithDeadlineCause(ctx, a.began.Add(limit), &TimeoutError{"timeout", limit})
+		limited, cancel := context.WithTimeoutCause(ctx, left, &TimeoutError{"timeout", a.first.Timeout()})
 		t.Context, t.Stop = limited, func() { cancel(); expire(nil) }
 	}
 	if limit := a.first.TryTimeout(); limit > 0 {
@@ -71,13 +71,4 @@ func (t *Timeouts) Responded() error {
 func (t *Timeouts) Exceeded() *TimeoutError {
 	exceeded, _ := context.Cause(t.Context).(*TimeoutError)
 	return exceeded
-}
-
-// AllowRetry reports whether an attempt that got no response may be retried as far as time goes: a cancellation
-// and every timeout but the try_timeout end the whole call.
-func (t *Timeouts) AllowRetry(outcome quorate.Outcome) bool {
-	if cause := context.Cause(t.Context); cause != nil {
-		return t.tryOver != nil && cause == t.tryOver
-	}
-	return outcome != quorate.OutcomeTimeout
 }

@@ -9,6 +9,8 @@ type Values struct {
 	Traceparent string
 	Tracestate  string
 	Labels      map[string]string
+	// Propagated are the request's headers that the policy's propagate_headers names.
+	Propagated map[string]string
 }
 
 type key struct{}

@@ -1,15 +1,17 @@
-/** The attempts of one outgoing request, for every adapter: picks, retries, headers and spans. */
+/** The attempts of one outgoing request, for every adapter: the core's picks and retries, with headers and spans. */
 
-import type { HttpOutcome, Outcome, Routing } from '../../native/index.js';
-import { type Labels, labelTexts } from '../call.js';
+import { type Labels, labelTexts, namedHeaders } from '../call.js';
 import type { Client } from '../client.js';
 import { current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
-import { InvalidArgumentError, QuorateError } from '../errors.js';
-import { type Pick, UNROUTED } from '../pick.js';
+import { InvalidArgumentError } from '../errors.js';
+import { call, type native } from '../native.js';
+import { type Pick, type Picks, UNROUTED } from '../pick.js';
 import { type Attributes, type ClientSpan, currentParent, type Parent } from '../tracing.js';
 
 /** The header that names the calling service. */
 export const CALLER_HEADER = 'quorate-caller';
+/** The header or trailer that marks the rejection of a caller or key. */
+export const REFUSED_HEADER = 'quorate-refused';
 
 /** An outgoing request, as a `labels` function sees it. */
 export interface OutgoingRequest {
@@ -58,15 +60,16 @@ export class Attempts {
   readonly request: OutgoingRequest;
   readonly idempotent: boolean;
   readonly #repeatable: boolean;
-  readonly #retries: number;
-  readonly #labels: Labels | undefined;
+  readonly #retries: number | undefined;
+  readonly #labels: Record<string, string> | undefined;
   readonly #propagated: Propagated;
   readonly #parent: Parent | undefined;
-  readonly #tried: string[] = [];
-  /** The time of the first pick: the wait for the service's first view is not the policy's to limit. */
-  #began = 0;
+  /** The context's propagated headers that the request does not have itself. */
+  readonly #inherited: Record<string, string>;
+  /** Set by the first pick, because the service's policy names the headers that it needs. */
+  #core: { attempts: native.Attempts; picks: Picks } | undefined;
   #service = '';
-  #routing: Routing | undefined;
+  #routing: native.Routing | undefined;
   #retried = 0;
 
   constructor(client: Client, request: OutgoingRequest, options: AdapterOptions, traits: Traits) {
@@ -75,10 +78,12 @@ export class Attempts {
     this.idempotent = traits.idempotent;
     this.#repeatable = traits.repeatable;
     // The addon takes 32 bits.
-    this.#retries = Math.min(options.retries ?? 5, 2 ** 31);
+    this.#retries = options.retries && Math.min(options.retries, 2 ** 31);
     const context = traits.inherits ? current() : EMPTY;
     const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
     this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
+    const inheritable = Object.entries(context.propagated ?? {});
+    this.#inherited = Object.fromEntries(inheritable.filter(([name]) => request.header(name) === undefined));
     const own = { traceparent: request.header('traceparent'), tracestate: request.header('tracestate') };
     const { traceparent, tracestate } =
       own.traceparent === undefined && context.headers.traceparent ? context.headers : own;
@@ -94,14 +99,13 @@ export class Attempts {
   }
 
   /** What the policy decided at the first pick. */
-  get routing(): Routing {
+  get routing(): native.Routing {
     return this.#routing ?? UNROUTED;
   }
 
   /** What is left of the policy's `timeout`. */
   get remainingMs(): number | null {
-    const { timeoutMs } = this.routing;
-    return timeoutMs === null ? null : Math.max(0, timeoutMs - (performance.now() - this.#began));
+    return this.routing.timeoutMs === null ? null : (this.#core?.attempts.remainingMs() ?? null);
   }
 
   /**
@@ -109,41 +113,33 @@ export class Attempts {
    * excludes nothing throws.
    */
   pick(service: string, skipped: readonly string[] = []): Pick | null {
-    this.#service = service;
-    const { method, path } = this.request;
-    const exclude = [...this.#tried, ...skipped];
-    const { baggage } = this.#propagated;
-    let pick: Pick;
-    try {
-      pick = this.client.pick(service, { method, path, labels: this.#labels, baggage, exclude });
-    } catch (error) {
-      if (exclude.length > 0 && error instanceof QuorateError) return null;
-      throw error;
-    }
-    if (this.#routing === undefined) {
-      this.#routing = pick.routing;
-      this.#began = performance.now();
-    }
-    if (!exclude.includes(pick.id)) return pick;
-    pick.report('cancelled');
-    return null;
+    if (this.#core === undefined || this.#routing === undefined) this.#core = this.#open(service);
+    const { attempts } = this.#core;
+    const excludes = skipped.length > 0 || this.#retried > 0;
+    return this.#read(call(() => (excludes ? attempts.another([...skipped]) : attempts.pick())));
   }
 
-  /** Another instance after `failed` had this outcome, if the rules and the retry budget allow it. */
-  retry(outcome: Outcome, failed: Pick): Pick | null {
-    if (outcome === 'ok' || !this.#repeatable) return null;
-    const elapsed = performance.now() - this.#began;
-    if (!this.routing.rules.shouldRetry(outcome, this.#retried + 1, elapsed, this.idempotent, this.#retries)) {
-      return null;
-    }
-    this.#tried.push(failed.id);
-    const pick = this.pick(this.#service);
-    // The budget comes last, because the check spends it.
-    if (pick === null || !this.client.mayRetry(this.#service)) {
-      pick?.report('cancelled');
-      return null;
-    }
-    this.#retried += 1;
+  /** Another instance after `failed`, if the core allows it. `hasExpired`: the policy's `try_timeout` ended it. */
+  retry(verdict: native.Verdict, failed: Pick, hasExpired = false): Pick | null {
+    if (!this.#repeatable) return null;
+    const pick = this.#read(this.#core?.attempts.retry(failed.id, verdict, this.idempotent, hasExpired) ?? null);
+    if (pick !== null) this.#retried += 1;
+    return pick;
+  }
+
+  #open(name: string): { attempts: native.Attempts; picks: Picks } {
+    this.#service = name;
+    const { service, picks } = this.client.service(name).internals;
+    const { method, path } = this.request;
+    const inherited = new Map(Object.entries(this.#inherited));
+    const headers = namedHeaders(service.routingHeaders(), (key) => this.request.header(key) ?? inherited.get(key));
+    const described = { method, path, labels: this.#labels, baggage: this.#propagated.baggage, headers };
+    return { attempts: service.attempts(described, this.#retries), picks };
+  }
+
+  #read(number: number | null): Pick | null {
+    const pick = number === null ? null : (this.#core?.picks.read(number) ?? null);
+    this.#routing ??= pick?.routing;
     return pick;
   }
 
@@ -162,13 +158,14 @@ export class Attempts {
       'quorate.lane': pick.lane ?? undefined,
       'quorate.fallback': pick.fallback ?? undefined,
     });
-    return new Attempt(pick, this.headers(span), span);
+    return new Attempt(pick, this.headers(span), span, span?.headers.traceparent ?? this.#propagated.traceparent);
   }
 
   /** The headers in which an attempt differs from the request. An empty value removes one. */
   headers(span?: ClientSpan): Attempt['headers'] {
     const { baggage, ...trace } = this.#propagated;
     const wanted = {
+      ...this.#inherited,
       ...(span?.headers.traceparent === undefined ? trace : { tracestate: '' }),
       ...span?.headers,
       baggage,
@@ -187,12 +184,14 @@ export class Attempt {
   /** The headers to set; an empty value removes one. */
   readonly headers: Record<string, string | undefined>;
   readonly #pick: Pick;
+  readonly #traceparent: string | undefined;
   readonly #began = performance.now();
   #span: ClientSpan | undefined;
   #latencyMs: number | undefined;
 
-  constructor(pick: Pick, headers: Attempt['headers'], span: ClientSpan | undefined) {
+  constructor(pick: Pick, headers: Attempt['headers'], span: ClientSpan | undefined, traceparent: string | undefined) {
     this.#pick = pick;
+    this.#traceparent = traceparent;
     this.headers = headers;
     this.#span = span;
   }
@@ -208,10 +207,10 @@ export class Attempt {
   }
 
   /** Only the first end counts. A cancelled attempt is not an error. */
-  end({ outcome, retryAfterMs }: HttpOutcome, errorType?: string, attributes: Attributes = {}): void {
+  end(verdict: native.Verdict, errorType?: string, attributes: Attributes = {}): void {
     this.responded();
-    this.#pick.report(outcome, { latencyMs: this.#latencyMs, retryAfterMs });
-    this.#span?.end(outcome === 'cancelled' ? undefined : errorType, attributes);
+    this.#pick.finish(verdict, this.#latencyMs, this.#traceparent);
+    this.#span?.end(verdict.outcome === 'cancelled' ? undefined : errorType, attributes);
     this.#span = undefined;
   }
 }

@@ -79,14 +79,15 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
         const outcome = signal?.aborted ? outcomeOfAbort(signal.reason) : failure;
         endWithError(attempt, outcome, error);
         // Whoever gave up has no use for another answer.
-        pick = signal?.aborted || !timeouts.allowRetry(outcome) ? null : attempts.retry(outcome, pick);
+        pick = signal?.aborted ? null : attempts.retry({ outcome }, pick, timeouts.tryExpired);
         if (pick === null) throw error;
         continue;
       }
       timeouts.responded();
-      const judged = verdict(response.status, response.headers.get('retry-after'));
+      const received = response.headers;
+      const judged = verdict(response.status, (name) => received.get(name));
       endWithStatus(attempt, response.status, judged);
-      pick = attempts.retry(judged.outcome, pick);
+      pick = attempts.retry(judged, pick);
       if (pick === null) {
         if (followsLater) response = await follow(fetch, target, sent, added, response);
         if (timeouts.running && response.body) finished(response.body as never, () => timeouts.stop());

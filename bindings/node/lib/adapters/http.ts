@@ -4,15 +4,12 @@ import type { Client } from '../client.js';
 import { native } from '../native.js';
 import { known } from '../options.js';
 import type { Pick } from '../pick.js';
-import { Attempts, checkRetries } from './attempts.js';
+import { Attempts, checkRetries, REFUSED_HEADER } from './attempts.js';
 import type { AdapterOptions, Attempt, OutgoingRequest } from './attempts.js';
-
-/** A second time does no more than the first (RFC 9110, 9.2.2). */
-const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
 /** Query parameters that OpenTelemetry's conventions keep out of spans. */
 const SIGNATURES = /([?&](?:AWSAccessKeyId|Signature|sig|X-Goog-Signature|X-Amz-(?:Signature|Credential|Security-Token))=)[^&]*/g;
-const KNOWN_METHODS = new Set([...IDEMPOTENT, 'POST', 'PATCH', 'CONNECT', 'QUERY']);
+const KNOWN_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'POST', 'PATCH', 'CONNECT', 'QUERY']);
 
 /** How requests find their service and are repeated. */
 export interface HttpOptions extends AdapterOptions {
@@ -25,11 +22,12 @@ export interface HttpOptions extends AdapterOptions {
 export const HTTP_OPTIONS = ['retries', 'labels', 'isService'] as const;
 
 /** What an answer, or the lack of one, says of the instance. */
-export type Verdict = native.HttpOutcome;
+export type Verdict = native.Verdict;
 
 /** As the core judges for all languages. */
-export function verdict(status: number, retryAfter: string | null | undefined): Verdict {
-  return native.httpOutcome(status, retryAfter ?? undefined);
+export function verdict(status: number, header: (name: string) => string | null | undefined): Verdict {
+  const isMarked = (header(REFUSED_HEADER) ?? null) !== null;
+  return { ...native.httpOutcome(status, header('retry-after') ?? undefined), status, isMarked };
 }
 
 function isService(host: string): boolean {
@@ -69,7 +67,7 @@ export class HttpAttempts extends Attempts {
   #service: string | null = null;
 
   constructor(client: Client, origin: URL, request: OutgoingRequest, options: AdapterOptions, repeatable: boolean) {
-    super(client, request, options, { idempotent: IDEMPOTENT.has(request.method), repeatable, inherits: true });
+    super(client, request, options, { idempotent: native.isIdempotent(request.method), repeatable, inherits: true });
     this.#origin = origin;
   }
 

@@ -5,16 +5,20 @@ import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Client } from '../client.js';
-import type { ResourceExhaustedError } from '../errors.js';
-import { type Admitted, callerOf, type Incoming, type MiddlewareOptions, provider } from './provider.js';
+import {
+  type Admitted,
+  type Incoming,
+  type MiddlewareOptions,
+  NO_CERTIFICATE,
+  provider,
+  rejection,
+} from './provider.js';
 
 export type { MiddlewareOptions } from './provider.js';
 
 type RawRequest = IncomingMessage | Http2ServerRequest;
 type RawResponse = ServerResponse | Http2ServerResponse;
 type Reject = (status: number, headers: Record<string, string>, body: string) => void;
-
-const STATUSES: Record<string, number> = { permission_denied: 403, resource_exhausted: 429 };
 
 /**
  * Admits each request by the policy of `service`, or responds with 403 or 429. The request counts against
@@ -59,10 +63,9 @@ export function receiver<Request>(
         raw.emit = scope.bind(raw.emit);
         scope.runInAsyncScope(next);
       },
-      ({ code, message, retryAfterMs }: ResourceExhaustedError) => {
-        const headers: Record<string, string> = { 'content-type': 'application/json' };
-        if (retryAfterMs !== undefined) headers['retry-after'] = String(Math.max(1, Math.ceil(retryAfterMs / 1000)));
-        reject(STATUSES[code] ?? 503, headers, JSON.stringify({ code, message }));
+      (error) => {
+        const { status, headers, body } = rejection(error, 'http');
+        reject(status, headers, body);
       },
     );
   };
@@ -76,8 +79,8 @@ function incoming(request: RawRequest): Incoming {
     method,
     // Routers also accept a request target with a scheme and a host.
     path: target?.replace(/^[a-z][a-z\d+.-]*:\/\/[^/?#]*\/?/i, '/'),
-    peer: peerOf(request.socket as TLSSocket),
-    header: (name) => headers[name]?.toString(),
+    certificate: certificateOf(request.socket as TLSSocket),
+    header: (name) => (Object.hasOwn(headers, name) ? headers[name]?.toString() : undefined),
     setHeader(name, value) {
       if (value === '') delete headers[name];
       else headers[name] = value;
@@ -85,14 +88,14 @@ function incoming(request: RawRequest): Incoming {
   };
 }
 
-/** The callers of connections, because reading a certificate is slow. */
-const peers = new WeakMap<TLSSocket, string | null>();
+/** The certificates of connections, because reading one is slow. */
+const certificates = new WeakMap<TLSSocket, Uint8Array>();
 
-function peerOf(socket: TLSSocket): string | null | undefined {
+function certificateOf(socket: TLSSocket): Uint8Array | undefined {
   // A server that asks for certificates but does not require them must not trust the header either.
-  if (!socket.authorized) return socket.authorizationError ? null : undefined;
-  if (!peers.has(socket)) peers.set(socket, callerOf(socket.getPeerCertificate() ?? {}));
-  return peers.get(socket);
+  if (!socket.authorized) return socket.authorizationError ? NO_CERTIFICATE : undefined;
+  if (!certificates.has(socket)) certificates.set(socket, socket.getPeerCertificate()?.raw ?? NO_CERTIFICATE);
+  return certificates.get(socket);
 }
 
 /** For each connection, what ends its admitted requests. */

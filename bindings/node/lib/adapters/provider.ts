@@ -1,12 +1,12 @@
-/** What the provider middleware of all frameworks shares: the caller's identity, the lane, and admission. */
+/** What the provider middleware of all frameworks shares: translating a request for the core, and its lane. */
 
 import { AsyncResource } from 'node:async_hooks';
 import type { Admission } from '../admission.js';
-import { type Labels, labelTexts } from '../call.js';
+import { type Labels, labelTexts, namedHeaders } from '../call.js';
 import type { Client } from '../client.js';
-import { mergeBaggage, requestContext, withLane } from '../context.js';
-import { InvalidArgumentError } from '../errors.js';
-import { native } from '../native.js';
+import { type Context, mergeBaggage, requestContext, withLane } from '../context.js';
+import { InvalidArgumentError, type ResourceExhaustedError } from '../errors.js';
+import { native, run } from '../native.js';
 import { type Duration, known } from '../options.js';
 import { CALLER_HEADER } from './attempts.js';
 
@@ -35,8 +35,8 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 export interface Incoming {
   method: string | undefined;
   path: string | undefined;
-  /** The caller by mutual TLS: `null` if that names none, `undefined` on a connection without it. */
-  peer: string | null | undefined;
+  /** The peer's verified certificate in DER; `undefined` on a connection without mutual TLS. */
+  certificate: Uint8Array | undefined;
   header(name: string): string | undefined;
   /** An empty value removes the header. */
   setHeader(name: string, value: string): void;
@@ -52,9 +52,13 @@ export interface Admitted {
   abandon(): () => void;
 }
 
-/** The service that a verified certificate names. */
-export function callerOf(certificate: { raw?: Buffer }): string | null {
-  return certificate.raw === undefined ? null : native.callerOfCertificate(certificate.raw);
+/** The `certificate` of a peer that has none, although the server asked for one. */
+export const NO_CERTIFICATE = new Uint8Array();
+
+/** The response for an admission's error. */
+export function rejection(error: unknown, protocol: 'http' | 'grpc'): native.Rejection {
+  const { code, message, retryAfterMs, refused } = error as ResourceExhaustedError;
+  return native.rejection({ code: String(code), message: String(message), retryAfterMs, refused }, protocol === 'grpc');
 }
 
 /** A function that admits the requests of a service. It throws what the options' functions throw. */
@@ -78,8 +82,20 @@ export function provider<Request>(
   if (!Array.isArray(exempt)) throw new InvalidArgumentError("exempt must be an array, such as ['/healthz']");
   // Checks the name, and subscribes to the policy before the first request.
   client.policy(service);
+  const { core } = client;
+  const trustsHeader = trustCallerHeader !== false && !entry;
   return (request, incoming) => {
-    if (entry) incoming.setHeader(CALLER_HEADER, '');
+    const { method, path, certificate } = incoming;
+    const claimed = incoming.header(CALLER_HEADER);
+    const receive = (names: string[] | null): native.Received & { headers: Record<string, string> | undefined } => {
+      const headers = namedHeaders(names, incoming.header);
+      const received = core.receive(service, { caller: claimed, headers }, certificate, trustsHeader);
+      // The application reads the same name as the policy.
+      incoming.setHeader(CALLER_HEADER, received.caller);
+      return { ...received, headers };
+    };
+    const names = core.incomingHeaders(service);
+    const received = receive(names);
     let baggage = mergeBaggage(incoming.header('baggage'), undefined);
     const chosen = (typeof lane === 'function' ? lane(request) : lane) ?? null;
     if (entry || chosen !== null) {
@@ -87,12 +103,9 @@ export function provider<Request>(
       // For handlers that pass the request's headers on.
       incoming.setHeader('baggage', baggage);
     }
-    const { method, path, peer } = incoming;
-    const caller = peer === undefined && trustCallerHeader !== false ? incoming.header(CALLER_HEADER) : peer;
-    // The application reads the same name as the policy.
-    incoming.setHeader(CALLER_HEADER, caller ?? '');
     const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
-    const scope = requestContext(headers, () => new AsyncResource('QuorateRequest'));
+    const context: Context = { headers, propagated: received.propagated };
+    const scope = requestContext(context, () => new AsyncResource('QuorateRequest'));
     const admitted = (admission: Admission | null): Admitted => ({
       admission,
       scope,
@@ -105,7 +118,14 @@ export function provider<Request>(
       },
     });
     if (exempt.includes(path?.split('?')[0])) return Promise.resolve(admitted(null));
-    const call = { caller, method, path, labels: labelTexts(labels?.(request)) };
-    return client.admit(service, call).then(admitted);
+    const described = { method, path, labels: labelTexts(labels?.(request)) };
+    const admit = ({ caller, verified, headers, propagated }: typeof received): Promise<Admitted> => {
+      context.propagated = propagated;
+      return client.admit(service, { ...described, caller, verified, headers }).then(admitted);
+    };
+    if (names !== null) return admit(received);
+    // Only the policy says which headers matter.
+    const arrived = run((cancel) => core.policyKnown(service, cancel), undefined);
+    return arrived.then(() => admit(receive(core.incomingHeaders(service))));
   };
 }

@@ -1,6 +1,5 @@
 /** Enforces a policy's `timeout` and `try_timeout` on one attempt. */
 
-import type { Outcome } from '../../native/index.js';
 import type { Attempts } from './attempts.js';
 
 /** `setTimeout` fires at once for a longer delay. */
@@ -37,9 +36,8 @@ export class Timeouts {
     return this.#expired !== undefined;
   }
 
-  /** Whether a failure may be retried as far as time goes: every timeout but `try_timeout` ends the request. */
-  allowRetry(outcome: Outcome): boolean {
-    return outcome !== 'timeout' || this.#expired === 'try_timeout';
+  get tryExpired(): boolean {
+    return this.#expired === 'try_timeout';
   }
 
   /** The head of the response has arrived. */

@@ -157,9 +157,8 @@ class Exchange implements Dispatcher.DispatchHandler {
     if (status >= 200) {
       this.#attempt.responded();
       this.#timeouts.responded();
-      const retryAfter = headers['retry-after'];
-      const judged = verdict(status, Array.isArray(retryAfter) ? retryAfter[0] : retryAfter);
-      const next = this.#call.attempts.retry(judged.outcome, this.#pick);
+      const judged = verdict(status, (name) => [headers[name]].flat()[0]);
+      const next = this.#call.attempts.retry(judged, this.#pick);
       if (next !== null) {
         this.#end(status, judged);
         // Its connection is given up: an instance in trouble may take long to say more.
@@ -203,8 +202,8 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#timeouts.stop();
     endWithError(this.#attempt, outcome, error, this.#response?.status);
     // After its head an answer has been passed on, and cannot be asked for again.
-    const retries = this.#response === undefined && this.#timeouts.allowRetry(outcome) && !this.#callerGaveUp();
-    const next = retries ? this.#call.attempts.retry(outcome, this.#pick) : null;
+    const retries = this.#response === undefined && !this.#callerGaveUp();
+    const next = retries ? this.#call.attempts.retry({ outcome }, this.#pick, this.#timeouts.tryExpired) : null;
     if (next === null) fail(this.#call, error, controller);
     else new Exchange(this.#call, next).send();
   }

@@ -3,6 +3,7 @@
 use napi::Env;
 use napi::bindgen_prelude::{Function, PromiseRaw};
 use napi_derive::napi;
+use quorate::exchange::OwnedCall;
 
 use super::Core;
 use crate::arguments::{Hash, Text, milliseconds};
@@ -111,7 +112,8 @@ impl Core {
         #[napi(ts_arg_type = "string[] | undefined")] exclude: Option<Vec<Text>>,
     ) -> Result<f64> {
         self.picker.pick(hash, exclude, |options| {
-            self.client.pick_call(&service.0, options, &call.call())
+            self.client
+                .pick_call(&service.0, options, &OwnedCall::from(call).call())
         })
     }
 

@@ -1,14 +1,15 @@
 //! The client's identity, the policies in force, and admission.
 
-use napi::bindgen_prelude::PromiseRaw;
+use napi::bindgen_prelude::{PromiseRaw, Uint8Array};
 use napi::{Either, Env};
 use napi_derive::napi;
+use quorate::exchange::{Incoming, OwnedCall};
 
 use super::Core;
 use crate::arguments::Text;
 use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
-use crate::policy::{Admission, CallDescription, Policy, Refusal};
+use crate::policy::{Admission, CallDescription, Policy, Received, Refusal};
 use crate::values::number;
 
 #[napi]
@@ -35,6 +36,35 @@ impl Core {
         }))
     }
 
+    /// The headers that the policy limits by or propagates; `null` while it is not known.
+    #[napi]
+    pub fn incoming_headers(&self, service: String) -> Option<Vec<String>> {
+        self.client.incoming_headers(&service)
+    }
+
+    /// Reads a request's claimed caller, its headers and the peer's verified certificate.
+    #[napi]
+    pub fn receive(
+        &self,
+        service: String,
+        call: CallDescription,
+        certificate: Option<Uint8Array>,
+        trusts_header: bool,
+    ) -> Received {
+        let call = OwnedCall::from(call);
+        let incoming = Incoming {
+            call: call.call(),
+            certificate: certificate.as_deref(),
+            trusts_header,
+        };
+        let received = self.client.receive(&service, &incoming);
+        Received {
+            caller: received.caller,
+            verified: received.is_verified,
+            propagated: received.propagated.into_iter().collect(),
+        }
+    }
+
     /// Decides about an incoming call from memory; `null` while the policy is not known.
     #[napi]
     pub fn try_admit(
@@ -42,10 +72,15 @@ impl Core {
         #[napi(ts_arg_type = "string")] service: Text,
         call: CallDescription,
     ) -> Option<Either<Admission, Refusal>> {
-        Some(match self.client.try_admit(&service.0, &call.call())? {
-            Ok(admission) => Either::A(admission.into()),
-            Err(refusal) => Either::B(refusal.into()),
-        })
+        Some(
+            match self
+                .client
+                .try_admit(&service.0, &OwnedCall::from(call).call())?
+            {
+                Ok(admission) => Either::A(admission.into()),
+                Err(refusal) => Either::B(refusal.into()),
+            },
+        )
     }
 
     /// Waits until `tryAdmit` can decide.

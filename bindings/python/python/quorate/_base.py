@@ -160,18 +160,19 @@ class BaseClient:
         path: str | None = None,
         labels: Labels | None = None,
         baggage: str | None = None,
+        headers: Labels | None = None,
     ) -> _quorate.Pick:
         """Chooses an instance for one call, from memory: no network, no waiting.
 
         ``hash``: a key that maps to the same instance on every client, under every algorithm.
         ``exclude``: ids of instances this call was at already.
-        ``method``, ``path``, ``labels``: what the routes of the service's policy match on.
+        ``method``, ``path``, ``labels``, ``headers``: what the policy's routes match on.
         ``baggage``: the call's W3C baggage, which carries its lane; see ``current_baggage``.
 
         Raises ``NoEndpointsError``; also for a service that was not followed before: it is from
         now on. To wait until it is known, ``discover`` it first.
         """
-        return self._core.pick(service, hash, exclude, method, path, labels, baggage)
+        return self._core.pick(service, hash, exclude, method, path, labels, baggage, headers)
 
     def policy(self, service: str) -> Policy | None:
         """The policy in force for a service, from memory; ``None`` if it has none, or if it has

@@ -27,6 +27,8 @@ class CallContext:
     labels: Labels = field(default_factory=dict)
     #: The trace headers of the request that is being served.
     trace: Mapping[str, str] = field(default_factory=dict)
+    #: Its headers that the policy's ``propagate_headers`` names.
+    propagated: Mapping[str, str] = field(default_factory=dict)
     #: OpenTelemetry's copy of ``baggage``. An entry that differs from it was set later.
     copied: Mapping[str, object] = field(default_factory=dict)
 
@@ -62,7 +64,7 @@ def call_context(
     if lane is not None:
         merged = with_lane(merged, lane)
     outer = current()
-    with enter(CallContext(merged, {**outer.labels, **(labels or {})}, outer.trace)):
+    with enter(CallContext(merged, {**outer.labels, **(labels or {})}, outer.trace, outer.propagated)):
         yield
 
 

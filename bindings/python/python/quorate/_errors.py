@@ -19,6 +19,9 @@ class QuorateError(Exception):
     retryable: ClassVar[bool] = False
     #: What the caller can do next.
     next_step: ClassVar[str] = ""
+    #: From ``admit``: ``denied`` or ``limited`` if the rejection concerns only this caller or key.
+    #: Send it in the response header ``quorate-refused``.
+    refused: str | None = None
 
     def __init_subclass__(cls, *, number: int = 0) -> None:
         super().__init_subclass__()

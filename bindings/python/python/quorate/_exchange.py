@@ -45,18 +45,13 @@ class Exchange:
         baggage = _quorate.merge_baggage(own, inherited) if inherited else own
         self._own = {name: headers[name] for name in (_context.BAGGAGE, *_context.TRACE_HEADERS) if name in headers}
         self._trace = {} if "traceparent" in self._own else context.trace
-        added = {_context.BAGGAGE: inherited and baggage, _context.CALLER: client.caller}
+        propagated = {name: value for name, value in context.propagated.items() if name not in headers}
+        added = {**propagated, _context.BAGGAGE: inherited and baggage, _context.CALLER: client.caller}
         self._headers = {name: value for name, value in added.items() if value}
+        self._repeatable = repeatable
+        call = method, urlsplit(url).path or "/", {**context.labels, **(labels or {})}, baggage
         self._attempts = _http.Attempts(
-            client,
-            service,
-            retries,
-            method in _http.IDEMPOTENT,
-            repeatable,
-            method=method,
-            path=urlsplit(url).path or "/",
-            labels={**context.labels, **(labels or {})},
-            baggage=baggage,
+            client.service(service), call, lambda name: headers.get(name, propagated.get(name)), retries
         )
         self._made = 0
 
@@ -67,17 +62,19 @@ class Exchange:
     def after_error(self, attempt: Attempt, error: BaseException, outcome: Outcome) -> Attempt | None:
         """Ends an attempt that got no response, and returns the retry, if there is one."""
         attempt.fail(error, outcome)
-        if outcome == Outcome.TIMEOUT and not attempt.head_deadline.expired():
-            # The caller's own timeout is final.
-            return None
-        return self._attempt(self._attempts.another(outcome))
+        return self._attempt(self._retry(attempt, _http.Verdict(outcome)))
 
-    def after_response(self, attempt: Attempt, status: int, retry_after: str | None) -> Attempt | None:
+    def after_response(self, attempt: Attempt, status: int, headers: Mapping[str, str]) -> Attempt | None:
         """Returns the retry, if there is one. Otherwise the attempt goes on until its ``finish`` or ``fail``."""
-        pick = self._attempts.another(attempt.responded(status, retry_after))
+        pick = self._retry(attempt, attempt.responded(status, headers))
         if pick is not None:
             attempt.finish()
         return self._attempt(pick)
+
+    def _retry(self, attempt: Attempt, verdict: _http.Verdict) -> _quorate.Pick | None:
+        if not self._repeatable:
+            return None
+        return self._attempts.retry(attempt.instance, verdict, attempt.head_deadline.expired())
 
     def _attempt(self, pick: _quorate.Pick | None) -> Attempt | None:
         if pick is None:
@@ -103,7 +100,7 @@ class Attempt:
         head_deadline: Deadline,
         deadline: Deadline,
     ) -> None:
-        self.address = pick.address
+        self.address, self.instance = pick.address, pick.id
         #: For the response's head: the earlier of the policy's ``try_timeout`` and ``timeout``.
         self.head_deadline = head_deadline
         #: For the end of the body: the policy's ``timeout``.
@@ -113,12 +110,15 @@ class Attempt:
         self._span = span
         self._began = time.monotonic()
         self._status: int | None = None
+        self._traceparent = ""
 
     def set_headers(self, headers: MutableMapping[str, Any]) -> None:
         """``headers``: those of a copy of the request, because a redirect to any host reuses the original's."""
         # A gateway may have copied it from the request that it serves.
         headers.pop(_context.CALLER, None)
         headers.update(self._headers)
+        traceparent = headers.get("traceparent", "")
+        self._traceparent = traceparent.decode("latin-1") if isinstance(traceparent, bytes) else traceparent
 
     def annotate(self) -> None:
         """Adds the pick's attributes to the span that an instrumented transport has started."""
@@ -129,19 +129,19 @@ class Attempt:
         """The context in which to send the request."""
         return self._span.current() if self._span else nullcontext()
 
-    def responded(self, status: int, retry_after: str | None) -> Outcome:
+    def responded(self, status: int, headers: Mapping[str, str]) -> _http.Verdict:
         self._status = status
         self._latency = time.monotonic() - self._began
-        self._verdict = _http.of_status(status, retry_after)
-        return self._verdict.outcome
+        self._verdict = _http.of_status(status, headers.get("retry-after"), _http.REFUSED in headers)
+        return self._verdict
 
     def finish(self) -> None:
         """Reports the response, with the latency of its head."""
-        self._pick.report(self._verdict.outcome, latency=self._latency, retry_after=self._verdict.retry_after)
+        self._pick._finish(self._verdict, self._latency, self._traceparent)
         if self._span:
             self._span.end(self._status, None)
 
     def fail(self, error: BaseException, outcome: Outcome) -> None:
-        self._pick.report(outcome)
+        self._pick._finish(_http.Verdict(outcome), None, self._traceparent)
         if self._span:
             self._span.end(self._status, error)

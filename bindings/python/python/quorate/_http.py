@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from ipaddress import ip_address
-from typing import Any
+from typing import NamedTuple
 
 from quorate import _quorate
-from quorate._base import BaseClient
 from quorate._deadline import Deadline
-from quorate._errors import NoEndpointsError, QuorateError
-from quorate._values import Outcome
+from quorate._errors import NoEndpointsError
+from quorate._values import Labels, Outcome
 
-#: A second time does no more than the first (RFC 9110, 9.2.2).
-IDEMPOTENT = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"})
+#: Marks the rejection of a caller or key.
+REFUSED = "quorate-refused"
 
 #: Re-picks after the first attempt, unless the service's policy has ``attempts``.
 RETRIES = 5
@@ -23,19 +21,21 @@ RETRIES = 5
 IsService = Callable[[str], bool]
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
+class Verdict(NamedTuple):
     """What an answer, or the lack of one, says of the instance."""
 
     outcome: Outcome
     #: Seconds the instance wants to be left alone.
     retry_after: float | None = None
+    status: int | None = None
+    #: Whether the response has the header ``REFUSED``.
+    is_marked: bool = False
 
 
-def of_status(status: int, retry_after: str | None) -> Verdict:
+def of_status(status: int, retry_after: str | None, is_marked: bool = False) -> Verdict:
     """As the core judges for all languages."""
     outcome, seconds = _quorate.http_outcome(status, retry_after)
-    return Verdict(Outcome(outcome), seconds)
+    return Verdict(Outcome(outcome), seconds, status, is_marked)
 
 
 def is_service(host: str) -> bool:
@@ -56,76 +56,49 @@ def host_and_port(address: str) -> tuple[str, int]:
 
 
 class Attempts:
-    """The instances one request is sent to: each another one, within the retry budget."""
+    """The core's attempts of one request. They begin once the service is known, because its policy
+    names the headers that they need."""
 
     def __init__(
         self,
-        client: BaseClient,
-        service: str,
+        service: _quorate.Service,
+        call: tuple[str, str, Labels, str],
+        header: Callable[[str], str | None],
         retries: int,
-        idempotent: bool,
-        repeatable: bool,
-        **call: Any,
     ) -> None:
-        """``idempotent``: a second time does no harm. ``repeatable``: its body can be sent
-        again. ``call``: the arguments of each pick."""
-        self._client = client
+        """``call``: the method, path, labels and baggage."""
         self._service = service
-        self._retries = min(max(retries, 0), 0xFFFF)
         self._call = call
-        self._idempotent = idempotent
-        self._repeatable = repeatable
-        self._tried: list[str] = []
+        self._header = header
+        self._retries = min(max(retries, 0), 0xFFFF)
         self._failure: NoEndpointsError | None = None
 
     def first(self) -> _quorate.Pick | None:
-        """The first of them; once ``None`` if there is none: ``discover`` the service, which may
+        """The first instance; once ``None`` if there is none: ``discover`` the service, which may
         have been followed only now, and ask again. Raises ``NoEndpointsError``."""
         # A second pick from a live view would count the failure twice. The error has the state
         # that the pick saw; the view may have become live since.
         if self._failure and self._failure._is_from_live_view:
             raise self._failure
+        headers = {name: self._header(name) for name in self._service._routing_headers()}
+        self._core = self._service._attempts(*self._call, headers, self._retries)
         try:
-            pick = self._client.pick(self._service, **self._call)
+            return self._core.pick()
         except NoEndpointsError as error:
             if self._failure:
                 raise
             self._failure = error
             return None
-        # Its timeouts and retry rules hold for the whole request, even if the policy changes.
-        self._first = pick
-        self._began = time.monotonic()
-        self._tried.append(pick.id)
-        return pick
 
     def deadlines(self) -> tuple[Deadline, Deadline]:
         """Of an attempt that starts now, and of the whole request."""
+        attempt, total = self._core.time_limits()
         now = time.monotonic()
-        attempt, total = self._first._attempt_timeout(now - self._began), self._first.timeout
         return (
             Deadline(None if attempt is None else now + attempt),
-            Deadline(None if total is None else self._began + total),
+            Deadline(None if total is None else now + total),
         )
 
-    def another(self, outcome: Outcome) -> _quorate.Pick | None:
-        """Another instance to try, if that is worth it, harmless, and can be afforded."""
-        if not self._repeats(outcome):
-            return None
-        try:
-            pick = self._client.pick(self._service, exclude=self._tried, **self._call)
-        except QuorateError:
-            return None
-        # The budget is looked at last, because that takes from it.
-        if pick.id in self._tried or not self._client.may_retry(self._service):
-            pick.report(Outcome.CANCELLED)
-            return None
-        self._tried.append(pick.id)
-        return pick
-
-    def _repeats(self, outcome: Outcome) -> bool:
-        if not self._repeatable or self.deadlines()[1].expired():
-            return False
-        elapsed = time.monotonic() - self._began
-        return self._first._should_retry(
-            outcome, len(self._tried), elapsed, self._idempotent, self._retries
-        )
+    def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> _quorate.Pick | None:
+        """``has_expired``: the attempt ran into the first of its ``deadlines``."""
+        return self._core.retry(instance, verdict, has_expired)

@@ -1,24 +1,24 @@
-"""What the WSGI and ASGI middleware share: the caller's identity, a request's context, and rejections."""
+"""What the WSGI and ASGI middleware share: translating a request for the core, and its context or rejection back."""
 
 from __future__ import annotations
 
-import json
-import math
 import ssl
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from http import HTTPStatus
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 from urllib.parse import quote, unquote
 
 from quorate import _quorate
+from quorate._base import BaseClient
 from quorate._context import BAGGAGE, CALLER, TRACE_HEADERS, CallContext, opentelemetry_baggage
-from quorate._errors import PermissionDeniedError, QuorateError, ResourceExhaustedError
+from quorate._errors import QuorateError
 from quorate._logging import logger
 from quorate._values import Labels
 
-#: The request headers that the middleware reads.
+#: The request headers that the middleware rewrites.
 HEADERS = (BAGGAGE, CALLER, *TRACE_HEADERS)
 
 Request = TypeVar("Request")
@@ -34,17 +34,29 @@ class Hidden(Enum):
 Certificate = bytes | Hidden | None
 
 
+@dataclass(frozen=True, slots=True)
+class Received:
+    #: ``HEADERS`` as the application is to see them: with the established caller, and the lane in force.
+    headers: dict[str, str]
+    #: For the calls that the request causes.
+    context: CallContext
+    #: Arguments of ``admit``.
+    call: dict[str, Any]
+
+
 class Provider(Generic[Request]):
     """The options of a middleware."""
 
     def __init__(
         self,
+        service: str,
         labels: Callable[[Request], Labels] | None,
         lane: str | Callable[[Request], str | None] | None,
         entry: bool,
         trust_caller_header: bool | None,
         exempt: str | Iterable[str],
     ) -> None:
+        self.service = service
         self._labels = labels
         self._lane = lane
         self._entry = entry
@@ -55,40 +67,59 @@ class Provider(Generic[Request]):
     def labels(self, request: Request) -> Labels | None:
         return self._labels(request) if self._labels else None
 
-    def rewritten(self, request: Request, headers: Mapping[str, str], certificate: Certificate) -> dict[str, str]:
-        """``HEADERS`` as the application is to see them: with the established caller, and the lane in force."""
-        caller = self._caller(headers.get(CALLER), certificate)
-        baggage = headers.get(BAGGAGE, "")
+    def waiting(self, client: BaseClient) -> _quorate.Operation[None] | None:
+        """The wait for the policy, unless it is known."""
+        known = client._core.incoming_headers(self.service) is not None
+        return None if known else client._core.policy_known(self.service)
+
+    def receive(
+        self,
+        client: Callable[[], BaseClient],
+        request: Request,
+        header: Callable[[str], str],
+        certificate: Certificate,
+    ) -> Received:
+        """``header``: returns ``""`` for an absent one."""
+        core, names = None, None
+        # An exempt request needs no client.
+        with suppress(Exception):
+            core = client()._core
+            names = core.incoming_headers(self.service)
+        named = {name: header(name) for name in names or ()}
+        headers = {name: header(name) for name in HEADERS}
+        caller, verified, propagated = _quorate.receive(
+            core,
+            self.service,
+            headers[CALLER],
+            named,
+            certificate if isinstance(certificate, bytes) else None,
+            bool(headers[CALLER]) and self._trusts_header(certificate),
+        )
         lane = self._lane(request) if callable(self._lane) else self._lane
         if lane is not None or self._entry:
-            baggage = _quorate.with_lane(baggage, lane)
-        return {name: value for name, value in {**headers, CALLER: caller, BAGGAGE: baggage}.items() if value}
+            headers[BAGGAGE] = _quorate.with_lane(headers[BAGGAGE], lane)
+        headers = {name: value for name, value in {**headers, CALLER: caller}.items() if value}
+        call = {"caller": caller, "verified": verified, "headers": named}
+        return Received(headers, _context_of(headers, dict(propagated)), call)
 
-    def _caller(self, claimed: str | None, certificate: Certificate) -> str | None:
-        if isinstance(certificate, bytes):
-            return _quorate.caller_of_certificate(certificate)
-        if self._entry or not claimed:
-            return None
-        if self._trust_caller_header is not None:
-            return claimed if self._trust_caller_header else None
-        if certificate is None:
-            return claimed
-        if not self._has_warned:
+    def _trusts_header(self, certificate: Certificate) -> bool:
+        if self._entry or self._trust_caller_header is not None:
+            return not self._entry and bool(self._trust_caller_header)
+        if certificate is Hidden.CERTIFICATE and not self._has_warned:
             self._has_warned = True
             logger.warning(
                 "the middleware cannot see the client certificate of requests that may use TLS, so it ignores their "
                 "quorate-caller header and their callers are unnamed; make it the outermost middleware and have the "
                 "web server pass the certificate, or, without mutual TLS, set trust_caller_header=True"
             )
-        return None
+        return certificate is None
 
 
-def context_of(headers: Mapping[str, str]) -> CallContext:
-    """The context for the calls that a request causes, from its rewritten headers."""
+def _context_of(headers: Mapping[str, str], propagated: Mapping[str, str]) -> CallContext:
     # An instrumentation around the middleware has read the original header, so its lane does not count.
     outer = _quorate.with_lane(opentelemetry_baggage({}), None)
     trace = {name: headers[name] for name in TRACE_HEADERS if name in headers and headers[name].isascii()}
-    return CallContext(_quorate.merge_baggage(headers.get(BAGGAGE, ""), outer), trace=trace)
+    return CallContext(_quorate.merge_baggage(headers.get(BAGGAGE, ""), outer), trace=trace, propagated=propagated)
 
 
 def encoded_path(path: bytes) -> str:
@@ -124,15 +155,7 @@ class Rejection:
 
 def rejection(error: QuorateError) -> Rejection:
     """The response to a request that was not admitted."""
-    message, headers = str(error), [("content-type", "application/json")]
-    if isinstance(error, PermissionDeniedError):
-        status = HTTPStatus.FORBIDDEN
-    elif isinstance(error, ResourceExhaustedError):
-        status = HTTPStatus.TOO_MANY_REQUESTS
-        headers.append(("retry-after", str(math.ceil(error.retry_after or 1))))
-    else:
-        # The cause concerns the operator, and may name internal addresses.
-        logger.warning("cannot check a request against its policy: %s", error)
-        status, message = HTTPStatus.SERVICE_UNAVAILABLE, "the service cannot check its policy; try again later"
-    body = json.dumps({"code": error.code, "message": message}).encode()
-    return Rejection(status, [*headers, ("content-length", str(len(body)))], body)
+    retry_after = getattr(error, "retry_after", None)
+    status, headers, text = _quorate.rejection(error.code, str(error), retry_after, error.refused)
+    body = text.encode()
+    return Rejection(HTTPStatus(status), [*headers, ("content-length", str(len(body)))], body)

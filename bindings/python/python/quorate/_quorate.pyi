@@ -7,6 +7,7 @@ from types import TracebackType
 from typing import Generic, Literal, TypeVar, final
 
 from quorate._errors import QuorateError
+from quorate._http import Verdict
 from quorate._snapshot import ConfigSnapshot
 from quorate._values import (
     CacheState,
@@ -36,7 +37,9 @@ from quorate._values import (
 
 __all__ = [
     "Admission",
-    "caller_of_certificate",
+    "Attempts",
+    "receive",
+    "rejection",
     "lane_of",
     "merge_baggage",
     "with_lane",
@@ -84,7 +87,17 @@ def with_lane(baggage: str, lane: str | None) -> str:
     or empty."""
 
 def merge_baggage(own: str, incoming: str) -> str: ...
-def caller_of_certificate(der: bytes) -> str | None: ...
+def receive(
+    core: Core | None,
+    service: str,
+    claimed: str,
+    headers: Labels,
+    certificate: bytes | None,
+    trusts_header: bool,
+) -> tuple[str, bool, list[tuple[str, str]]]: ...
+def rejection(
+    code: str, message: str, retry_after: float | None, refused: str | None
+) -> tuple[int, list[tuple[str, str]], str]: ...
 def error_codes() -> list[tuple[int, str, bool, str]]: ...
 def http_outcome(status: int, retry_after: str | None) -> tuple[int, float | None]: ...
 def next_logs(block: bool) -> tuple[int, list[tuple[int, str, str, float]]] | None: ...
@@ -271,6 +284,10 @@ class Registration:
 class Service:
     """A followed service: picks without looking it up by name."""
 
+    def _routing_headers(self) -> list[str]: ...
+    def _attempts(
+        self, method: str, path: str, labels: Labels, baggage: str, headers: Labels, retries: int
+    ) -> Attempts: ...
     def _match_host(self) -> str | None: ...
     def _find_host(self, timeout: float | None) -> Operation[str]: ...
     @property
@@ -288,6 +305,7 @@ class Service:
         path: str | None = None,
         labels: Labels | None = None,
         baggage: str | None = None,
+        headers: Labels | None = None,
     ) -> Pick:
         """Chooses an instance for one call, from memory."""
 
@@ -345,10 +363,7 @@ class Pick:
     def retry_on(self) -> tuple[Outcome, ...] | None:
         """The outcomes after which the policy allows a retry."""
 
-    def _attempt_timeout(self, elapsed: float) -> float | None: ...
-    def _should_retry(
-        self, outcome: Outcome, attempts_made: int, elapsed: float, idempotent: bool, retries: int
-    ) -> bool: ...
+    def _finish(self, verdict: Verdict, latency: float | None, traceparent: str) -> None: ...
     def report(
         self,
         outcome: Outcome,
@@ -360,6 +375,10 @@ class Pick:
         took; without it, the time since the pick. ``retry_after``: of ``OVERLOADED``, the seconds
         the instance asked for."""
 
+    def report_refused(self) -> None:
+        """Reports that the provider refused this caller or key: its response has the header
+        ``quorate-refused``. That says nothing about the instance. Do not retry the call at another."""
+
     def __enter__(self) -> Pick: ...
     def __exit__(
         self,
@@ -367,6 +386,12 @@ class Pick:
         _exception: BaseException | None,
         _traceback: TracebackType | None,
     ) -> None: ...
+
+@final
+class Attempts:
+    def pick(self) -> Pick: ...
+    def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> Pick | None: ...
+    def time_limits(self) -> tuple[float | None, float | None]: ...
 
 @final
 class Admission:
@@ -493,6 +518,7 @@ class Core:
         path: str | None,
         labels: Labels | None,
         baggage: str | None,
+        headers: Labels | None,
     ) -> Pick: ...
     def caller(self) -> str | None: ...
     def zone(self) -> str | None: ...
@@ -504,7 +530,10 @@ class Core:
         method: str | None,
         path: str | None,
         labels: Labels | None,
+        headers: Labels | None,
+        verified: bool,
     ) -> Admission | None: ...
+    def incoming_headers(self, service: str) -> list[str] | None: ...
     def policy_known(self, service: str) -> Operation[None]: ...
     def may_retry(self, service: str) -> bool: ...
     def list_services(

@@ -115,17 +115,20 @@ class Client(BaseClient):
         method: str | None = None,
         path: str | None = None,
         labels: Labels | None = None,
+        headers: Labels | None = None,
+        verified: bool = False,
     ) -> _quorate.Admission:
         """Checks an incoming call against the caller lists and limits of ``service``. Use the
         result in a ``with`` block, or ``release()`` it when the call ends.
 
         ``caller``: the calling service, as ``namespace/name``.
+        ``verified``: that name comes from a verified client certificate, and not from a header.
 
         Decides from memory; only the first call may wait for the policy, at most
         ``request_timeout``. Raises ``PermissionDeniedError``, or ``ResourceExhaustedError`` with
         ``retry_after``.
         """
-        call = service, caller, method, path, labels
+        call = service, caller, method, path, labels, headers, verified
         admission = self._core.try_admit(*call)
         if admission is None:
             self._core.policy_known(service).wait()

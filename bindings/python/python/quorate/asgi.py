@@ -9,9 +9,10 @@ trace context for the calls that the application makes through the HTTP adapters
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
+from functools import partial
 from typing import Any
 
-from quorate import _context, _provider
+from quorate import _context, _loop, _provider
 from quorate._async import AsyncClient
 from quorate._errors import QuorateError
 from quorate._quorate import Admission
@@ -25,7 +26,7 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-_NAMES = {name.encode(): name for name in _provider.HEADERS}
+_NAMES = {name.encode() for name in _provider.HEADERS}
 
 
 class Middleware:
@@ -47,29 +48,36 @@ class Middleware:
         """``client``: by default that of ``quorate.starlette.lifespan``. The options are those of
         ``quorate.wsgi.Middleware``; their functions get the request's scope."""
         self._app = app
-        self._service = service
         self._client = client
-        self._provider = _provider.Provider(labels, lane, entry, trust_caller_header, exempt)
+        self._provider = _provider.Provider(service, labels, lane, entry, trust_caller_header, exempt)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             return await self._app(scope, receive, send)
-        headers = self._provider.rewritten(scope, _received(scope), _certificate(scope, receive))
+        provider, path = self._provider, _path(scope)
+        try:
+            client = None if path in provider.exempt else self._client_of(scope)
+            if client and (waiting := provider.waiting(client)):
+                await _loop.run(waiting)
+        except QuorateError as error:
+            return await _reject(scope, send, _provider.rejection(error))
+        received = provider.receive(
+            lambda: client or self._client_of(scope), scope, partial(_header, scope), _certificate(scope, receive)
+        )
         # In place, because the middleware around this one reads what the router adds to the scope.
         scope["headers"] = [header for header in scope["headers"] if header[0] not in _NAMES] + _encoded(
-            headers.items()
+            received.headers.items()
         )
-        path = _path(scope)
-        with _context.enter(_provider.context_of(headers)):
-            if path in self._provider.exempt:
+        with _context.enter(received.context):
+            if client is None:
                 return await self._app(scope, receive, send)
             try:
-                admission = await self._client_of(scope).admit(
-                    self._service,
-                    caller=headers.get(_context.CALLER),
+                admission = await client.admit(
+                    provider.service,
                     method=scope.get("method", "GET"),
                     path=_provider.encoded_path(path.encode(errors="replace")),
-                    labels=self._provider.labels(scope),
+                    labels=provider.labels(scope),
+                    **received.call,
                 )
             except QuorateError as error:
                 return await _reject(scope, send, _provider.rejection(error))
@@ -101,14 +109,10 @@ def _path(scope: Scope) -> str:
     return (path.removeprefix(root) or "/") if f"{path}/".startswith(f"{root}/") else path
 
 
-def _received(scope: Scope) -> dict[str, str]:
+def _header(scope: Scope, name: str) -> str:
     """The values of a repeated header are joined, as WSGI servers do."""
-    headers: dict[str, str] = {}
-    for raw_name, raw_value in scope["headers"]:
-        if name := _NAMES.get(raw_name):
-            value = raw_value.decode("latin-1")
-            headers[name] = f"{headers[name]},{value}" if name in headers else value
-    return headers
+    wanted = name.encode()
+    return b",".join(value for key, value in scope["headers"] if key == wanted).decode("latin-1")
 
 
 def _encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:

@@ -8,9 +8,9 @@ answer has been read. Idempotent ones that fail go to another instance, as often
 and the service's retry budget allows; so does any request that could not even connect. A read or
 write timeout ends the request.
 
-The service's policy routes each request by its method, path, labels and baggage, and its timeouts
-and retry rules replace those above; the request's own timeouts can only shorten them. Requests carry
-the headers ``quorate-caller``, ``baggage`` and those of the current trace.
+The service's policy routes each request by its method, path, headers, labels and baggage, and its
+timeouts and retry rules replace those above; the request's own timeouts can only shorten them.
+Requests carry ``quorate-caller``, ``baggage``, the current trace and the propagated headers.
 
 A host without a port is a service, unless it is ``localhost``, an IP address or has a dot; other
 requests go where they say. The ``Host`` header stays the service's name. The host matches a
@@ -395,8 +395,7 @@ def _directed(
 def _after_response(
     exchange: Exchange, attempt: Attempt, response: httpx.Response
 ) -> Attempt | None:
-    retry_after = response.headers.get("retry-after")
-    retry = exchange.after_response(attempt, response.status_code, retry_after)
+    retry = exchange.after_response(attempt, response.status_code, response.headers)
     if response.is_closed:
         # A transport that returns the whole body at once: nothing will close its stream.
         attempt.finish()

@@ -9,9 +9,9 @@ of its answer is there. Idempotent ones that fail go to another instance, as oft
 says and the service's retry budget allows; so does any request that could not even connect. A read
 timeout ends the request.
 
-The service's policy routes each request by its method, path, labels and baggage, and its timeouts
-and retry rules replace those above; the request's own timeouts can only shorten them. Requests carry
-the headers ``quorate-caller``, ``baggage`` and those of the current trace.
+The service's policy routes each request by its method, path, headers, labels and baggage, and its
+timeouts and retry rules replace those above; the request's own timeouts can only shorten them.
+Requests carry ``quorate-caller``, ``baggage``, the current trace and the propagated headers.
 
 A host without a port is a service, unless it is ``localhost``, an IP address or has a dot; other
 requests go where they say. The ``Host`` header stays the service's name. The host matches a
@@ -117,8 +117,7 @@ class Adapter(HTTPAdapter):
                 if attempt is None:
                     raise
                 continue
-            retry_after = response.headers.get("Retry-After")
-            retry = exchange.after_response(attempt, response.status_code, retry_after)
+            retry = exchange.after_response(attempt, response.status_code, response.headers)
             if retry is None:
                 # A redirect to a path leads to the service, not to the instance.
                 response.url, response.request = request.url or "", request

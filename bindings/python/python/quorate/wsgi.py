@@ -24,8 +24,6 @@ T = TypeVar("T")
 Environ = dict[str, Any]
 Application = Callable[[Environ, Any], Iterable[bytes]]
 
-_KEYS = {name: "HTTP_" + name.upper().replace("-", "_") for name in _provider.HEADERS}
-
 
 class Middleware:
     """A request counts against concurrency limits until the server closes its response."""
@@ -52,19 +50,12 @@ class Middleware:
         """
         self._app = app
         self._client = client
-        self._service = service
-        self._provider = _provider.Provider(labels, lane, entry, trust_caller_header, exempt)
+        self._provider = _provider.Provider(service, labels, lane, entry, trust_caller_header, exempt)
 
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
-        received = {name: environ[key] for name, key in _KEYS.items() if key in environ}
-        headers = self._provider.rewritten(environ, received, _certificate(environ))
-        for name in received:
-            del environ[_KEYS[name]]
-        environ.update({_KEYS[name]: value for name, value in headers.items()})
-        context = _RequestContext(_provider.context_of(headers))
         with ExitStack() as request:
             try:
-                self._admit(environ, headers.get(_context.CALLER), request)
+                context = _RequestContext(self._admit(environ, request))
             except QuorateError as error:
                 rejection = _provider.rejection(error)
                 start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
@@ -80,19 +71,39 @@ class Middleware:
                 return body
         return _Body(body, context, close)
 
-    def _admit(self, environ: Environ, caller: str | None, request: ExitStack) -> None:
+    def _admit(self, environ: Environ, request: ExitStack) -> _context.CallContext:
+        provider = self._provider
         path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
-        if path in self._provider.exempt:
-            return
-        client = self._client() if callable(self._client) else self._client
-        admission = client.admit(
-            self._service,
-            caller=caller,
-            method=environ["REQUEST_METHOD"],
-            path=_provider.encoded_path(path.encode("latin-1", "replace")),
-            labels=self._provider.labels(environ),
+        client = None if path in provider.exempt else self._current_client()
+        if client and (waiting := provider.waiting(client)):
+            waiting.wait()
+        received = provider.receive(
+            lambda: client or self._current_client(),
+            environ,
+            lambda name: environ.get(_key(name), ""),
+            _certificate(environ),
         )
-        request.enter_context(admission)
+        for name in _provider.HEADERS:
+            environ.pop(_key(name), None)
+        environ.update({_key(name): value for name, value in received.headers.items()})
+        if client:
+            admission = client.admit(
+                provider.service,
+                method=environ["REQUEST_METHOD"],
+                path=_provider.encoded_path(path.encode("latin-1", "replace")),
+                labels=provider.labels(environ),
+                **received.call,
+            )
+            request.enter_context(admission)
+        return received.context
+
+    def _current_client(self) -> Client:
+        return self._client() if callable(self._client) else self._client
+
+
+def _key(header: str) -> str:
+    key = header.upper().replace("-", "_")
+    return key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
 
 
 class _RequestContext:

@@ -33,8 +33,15 @@ static struct call get_call(struct command *command) {
   call.attributes.caller = get_text(command, "caller");
   quorate_label_t *labels = keep(command, (command->field_count + 1) * sizeof *labels);
   call.attributes.labels = labels;
+  quorate_label_t *headers = keep(command, (command->field_count + 1) * sizeof *headers);
+  call.attributes.headers = headers;
+  call.attributes.verified = get_bool(command, false, "verified");
   for (size_t i = 0; i < command->field_count; i++) {
     const char *key = command->fields[i].key;
+    if (strncmp(key, "headers.", 8) == 0) {
+      headers[call.attributes.header_count++] =
+          (quorate_label_t){key + 8, get_text(command, "%s", key)};
+    }
     bool is_prefix = strncmp(key, "label_prefix.", 13) == 0;
     if (!is_prefix && strncmp(key, "labels.", 7) != 0) continue;
     const char *given = get_text(command, "%s", key);
@@ -193,10 +200,16 @@ static void pick_many(struct command *command) {
     count_one(&tallies, "subset", quorate_pick_subset(chosen));
     count_one(&tallies, "lane", quorate_pick_lane(chosen));
     count_one(&tallies, "fallback", FALLBACKS[quorate_pick_fallback(chosen)]);
-    int32_t outcome =
-        get_name(command, QUORATE_OUTCOME_OK, OUTCOMES, QUORATE_OUTCOME_OK, "outcome.%s", address);
-    int64_t latency = get_number(command, 1, 0, INT64_MAX / 1000, "latency_ms.%s", address);
-    succeeded(command, quorate_pick_report(chosen, outcome, latency * 1000, -1, &error), &error);
+    const char *named = get_text(command, "outcome.%s", address);
+    if (named != NULL && strcmp(named, "refused") == 0) {
+      code = quorate_pick_report_refused(chosen, &error);
+    } else {
+      int32_t outcome = get_name(command, QUORATE_OUTCOME_OK, OUTCOMES, QUORATE_OUTCOME_OK,
+                                 "outcome.%s", address);
+      int64_t latency = get_number(command, 1, 0, INT64_MAX / 1000, "latency_ms.%s", address);
+      code = quorate_pick_report(chosen, outcome, latency * 1000, -1, &error);
+    }
+    succeeded(command, code, &error);
     quorate_pick_free(&chosen);
   }
   while (tallies != NULL) {
@@ -249,14 +262,18 @@ static void admit_many(struct command *command) {
   struct timespec pause = {pause_ms / 1000, pause_ms % 1000 * 1000000};
   struct call call = get_call(command);
   struct thing *of = client_of(command);
-  int64_t admitted = 0, denied = 0, limited = 0, last_retry_after = -1;
+  int64_t admitted = 0, denied = 0, limited = 0, refused = 0, last_retry_after = -1;
   for (int64_t i = 0; of != NULL && ready(command) && i < count; i++) {
     number_labels(&call, i);
     quorate_admission_t *admission = NULL;
     quorate_error_t *error = NULL;
     int64_t retry_after = -1;
-    quorate_code_t code = quorate_admit(of->client, service, &call.attributes, QUORATE_NO_LIMIT,
-                                        command->cancel, &admission, &retry_after, &error);
+    quorate_text_t *why = NULL;
+    quorate_code_t code =
+        quorate_admit_or_refuse(of->client, service, &call.attributes, QUORATE_NO_LIMIT,
+                                command->cancel, &admission, &retry_after, &why, &error);
+    refused += why != NULL;
+    quorate_text_free(&why);
     if (code == QUORATE_PERMISSION_DENIED) {
       denied++;
     } else if (code == QUORATE_RESOURCE_EXHAUSTED) {
@@ -272,6 +289,7 @@ static void admit_many(struct command *command) {
   put_number(command, "admitted", admitted);
   put_number(command, "denied", denied);
   put_number(command, "limited", limited);
+  put_number(command, "refused", refused);
   if (last_retry_after >= 0) put_number(command, "retry_after_ms", last_retry_after);
   let_go(of);
 }

@@ -87,11 +87,19 @@ func pickOptions(a arguments) quorate.PickOptions {
 		Path:    a.text("path"),
 		Labels:  a.chosen("labels."),
 		Baggage: a.text("baggage"),
+		Headers: a.chosen("headers."),
 	}
 }
 
 func admitOptions(a arguments) quorate.AdmitOptions {
-	return quorate.AdmitOptions{Caller: a.text("caller"), Method: a.text("method"), Path: a.text("path"), Labels: a.chosen("labels.")}
+	return quorate.AdmitOptions{
+		Caller:   a.text("caller"),
+		Verified: a.flag("verified"),
+		Method:   a.text("method"),
+		Path:     a.text("path"),
+		Labels:   a.chosen("labels."),
+		Headers:  a.chosen("headers."),
+	}
 }
 
 func decisions(pick *quorate.Pick) map[string]string {
@@ -137,6 +145,10 @@ func pickMany(a arguments) map[string]int {
 				counts[key+"."+name]++
 			}
 		}
+		if outcomes[pick.Address()] == "refused" {
+			check(pick.ReportRefused())
+			continue
+		}
 		latency := must(time.ParseDuration(cmp.Or(latencies[pick.Address()], "1") + "ms"))
 		check(pick.ReportWith(quorate.Outcome(cmp.Or(outcomes[pick.Address()], "ok")), quorate.ReportOptions{Latency: latency}))
 	}
@@ -146,16 +158,19 @@ func pickMany(a arguments) map[string]int {
 func admitMany(ctx context.Context, a arguments) map[string]int64 {
 	c, service, options := client(a), a.needed("service"), admitOptions(a)
 	prefixes, pause := a.chosen("label_prefix."), a.duration("pause_ms")
-	counts := map[string]int64{"admitted": 0, "denied": 0, "limited": 0}
+	counts := map[string]int64{"admitted": 0, "denied": 0, "limited": 0, "refused": 0}
 	for number := range a.int("count") {
 		options := options
 		options.Labels = numberedLabels(options.Labels, prefixes, number)
 		admission, err := c.Admit(ctx, service, &options)
 		var refusal *quorate.Error
+		if errors.As(err, &refusal) && refusal.Refused != "" {
+			counts["refused"]++
+		}
 		switch {
 		case errors.Is(err, quorate.ErrPermissionDenied):
 			counts["denied"]++
-		case errors.Is(err, quorate.ErrResourceExhausted) && errors.As(err, &refusal):
+		case errors.Is(err, quorate.ErrResourceExhausted):
 			counts["limited"]++
 			counts["retry_after_ms"] = refusal.RetryAfter.Milliseconds()
 		default:

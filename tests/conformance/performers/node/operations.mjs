@@ -167,7 +167,7 @@ export async function list_services(args, signal) {
 
 /** The keys that describe a call to a policy. */
 function callOf(args) {
-  return { method: args.text('method'), path: args.text('path'), labels: args.chosen('labels.') };
+  return { method: args.text('method'), path: args.text('path'), labels: args.chosen('labels.'), headers: args.chosen('headers.') };
 }
 
 /** The options of call `number` of many, with the labels of `label_prefix`. */
@@ -242,7 +242,8 @@ export async function pick_many(args) {
     add(`count.${pick.address}`);
     for (const key of ['why', ...ROUTING]) if (pick[key] !== null) add(`${key}.${pick[key]}`);
     const latencyMs = Number(latencies[pick.address] ?? 1);
-    pick.report(outcomes[pick.address] ?? 'ok', { latencyMs });
+    if (outcomes[pick.address] === 'refused') pick.reportRefused();
+    else pick.report(outcomes[pick.address] ?? 'ok', { latencyMs });
   }
   const fields = new Fields({ failed });
   for (const [key, number] of counts) fields.set(key, number);
@@ -262,7 +263,7 @@ export async function admit(args, signal) {
   const client = named(args, 'client');
   const service = args.neededText('service');
   const name = args.text('as');
-  const options = given({ caller: args.text('caller'), ...callOf(args), signal });
+  const options = given({ caller: args.text('caller'), verified: args.text('verified') === 'true', ...callOf(args), signal });
   args.end();
   const admission = await client.admit(service, options);
   if (name === undefined) admission.release();
@@ -275,15 +276,16 @@ export async function admit_many(args, signal) {
   const service = args.neededText('service');
   const count = args.number('count') ?? 0;
   const pauseMs = args.number('pause_ms');
-  const options = given({ caller: args.text('caller'), ...callOf(args), signal });
+  const options = given({ caller: args.text('caller'), verified: args.text('verified') === 'true', ...callOf(args), signal });
   const prefixes = args.chosen('label_prefix.');
   args.end();
-  const counts = { admitted: 0, denied: 0, limited: 0 };
+  const counts = { admitted: 0, denied: 0, limited: 0, refused: 0 };
   for (let number = 0; number < count; number += 1) {
     try {
       (await client.admit(service, numbered(options, prefixes, number))).release();
       counts.admitted += 1;
     } catch (error) {
+      if (error.refused !== undefined) counts.refused += 1;
       if (error instanceof quorate.PermissionDeniedError) {
         counts.denied += 1;
       } else if (error instanceof quorate.ResourceExhaustedError) {

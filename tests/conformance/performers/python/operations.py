@@ -252,7 +252,7 @@ class Operations:
         prefix = arguments.bytes("sticky_prefix")
         options = given(exclude=arguments.texts("excluding")) | _call(arguments, "baggage")
         prefixes = arguments.chosen("label_prefix.")
-        outcomes = {k: _outcome(v) for k, v in arguments.chosen("outcome.").items()}
+        outcomes = arguments.chosen("outcome.")
         latencies = {k: int(v) / 1000 for k, v in arguments.chosen("latency_ms.").items()}
         arguments.end()
         counts: Counter[str] = Counter()
@@ -267,8 +267,11 @@ class Operations:
                 continue
             counts[f"count.{pick.address}"] += 1
             counts.update(f"{fact}.{name}" for fact, name in _names(pick).items())
-            outcome = outcomes.get(pick.address, quorate.Outcome.OK)
-            pick.report(outcome, latency=latencies.get(pick.address, 0.001))
+            outcome = outcomes.get(pick.address, "ok")
+            if outcome == "refused":
+                pick.report_refused()
+            else:
+                pick.report(_outcome(outcome), latency=latencies.get(pick.address, 0.001))
         return Fields(failed=failed, **counts)
 
     # Policies and admission
@@ -301,15 +304,17 @@ class Operations:
         options, prefixes = _call(arguments, "caller"), arguments.chosen("label_prefix.")
         arguments.end()
         sleep = asyncio.sleep if self._client_class is quorate.AsyncClient else time.sleep
-        counts = {"admitted": 0, "denied": 0, "limited": 0}
+        counts = {"admitted": 0, "denied": 0, "limited": 0, "refused": 0}
         for number in range(count):
             try:
                 with await done(client.admit(service, **_numbered(options, prefixes, number))):
                     counts["admitted"] += 1
-            except quorate.PermissionDeniedError:
+            except quorate.PermissionDeniedError as error:
                 counts["denied"] += 1
+                counts["refused"] += error.refused is not None
             except quorate.ResourceExhaustedError as error:
                 counts["limited"] += 1
+                counts["refused"] += error.refused is not None
                 if error.retry_after is not None:
                     counts["retry_after_ms"] = math.ceil(error.retry_after * 1000)
             if pause:
@@ -584,7 +589,8 @@ def _settings(texts: dict[str, str]) -> dict[str, float]:
 def _call(arguments: Arguments, extra: str) -> dict[str, Any]:
     """The description of a call; ``extra`` is the key that only ``pick`` or ``admit`` has."""
     texts = {key: arguments.text(key) for key in ("method", "path", extra)}
-    return given(**texts, labels=arguments.chosen("labels.") or None)
+    pairs = {key: arguments.chosen(f"{key}.") or None for key in ("labels", "headers")}
+    return given(**texts, **pairs, verified=arguments.text("verified") == "true" or None)
 
 
 def _numbered(options: dict[str, Any], prefixes: dict[str, str], number: int) -> dict[str, Any]:

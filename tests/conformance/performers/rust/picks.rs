@@ -101,7 +101,8 @@ pub(crate) fn pick_many(arguments: &mut Arguments) -> Done {
     let label_prefixes = arguments.chosen("label_prefix.")?;
     let mut outcomes = BTreeMap::new();
     for (address, name) in arguments.chosen("outcome.")? {
-        outcomes.insert(address, outcome(&name, None)?);
+        let reported = (name != "refused").then(|| outcome(&name, None));
+        outcomes.insert(address, reported.transpose()?);
     }
     let mut latencies = BTreeMap::new();
     for (address, millis) in arguments.chosen("latency_ms.")? {
@@ -136,9 +137,13 @@ pub(crate) fn pick_many(arguments: &mut Arguments) -> Done {
         for (key, name) in names(&pick).chain([("count", pick.address())]) {
             *counts.entry(format!("{key}.{name}")).or_insert(0u64) += 1;
         }
-        let outcome = outcomes.get(&address).copied().unwrap_or(Outcome::Ok);
         let latency = latencies.get(&address).copied();
-        pick.report(outcome, Some(latency.unwrap_or(Duration::from_millis(1))));
+        match outcomes.get(&address).copied().unwrap_or(Some(Outcome::Ok)) {
+            Some(outcome) => {
+                pick.report(outcome, Some(latency.unwrap_or(Duration::from_millis(1))))
+            }
+            None => pick.report_refused(),
+        }
     }
     let mut fields = one("failed", failed);
     for (key, count) in counts {

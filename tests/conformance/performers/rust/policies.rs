@@ -18,6 +18,8 @@ pub(crate) struct Request {
     labels: BTreeMap<String, String>,
     baggage: String,
     caller: String,
+    verified: bool,
+    headers: Vec<(String, String)>,
 }
 
 impl Request {
@@ -26,6 +28,7 @@ impl Request {
             method: arguments.text("method")?.unwrap_or_default(),
             path: arguments.text("path")?.unwrap_or_default(),
             labels: arguments.chosen("labels.")?.into_iter().collect(),
+            headers: arguments.chosen("headers.")?,
             ..Self::default()
         })
     }
@@ -40,6 +43,7 @@ impl Request {
     fn incoming(arguments: &mut Arguments) -> Result<Self, Answer> {
         Ok(Self {
             caller: arguments.text("caller")?.unwrap_or_default(),
+            verified: arguments.text("verified")?.as_deref() == Some("true"),
             ..Self::read(arguments)?
         })
     }
@@ -58,6 +62,8 @@ impl Request {
             .labels(&self.labels)
             .baggage(&self.baggage)
             .caller(&self.caller)
+            .verified(self.verified)
+            .headers(&self.headers)
     }
 }
 
@@ -95,11 +101,17 @@ pub(crate) async fn admit_many(arguments: &mut Arguments) -> Done {
     let mut request = Request::incoming(arguments)?;
     let label_prefixes = arguments.chosen("label_prefix.")?;
     arguments.end()?;
-    let (mut admitted, mut denied, mut limited) = (0u64, 0u64, 0u64);
+    let (mut admitted, mut denied, mut limited, mut refused) = (0u64, 0u64, 0u64, 0u64);
     let mut retry_after = None;
     for number in 0..count {
         request.number(&label_prefixes, number);
-        match client.admit(&service, &request.call()).await {
+        let decision = client.admit(&service, &request.call()).await;
+        refused += u64::from(
+            decision
+                .as_ref()
+                .is_err_and(|refusal| refusal.refused().is_some()),
+        );
+        match decision {
             Ok(admission) => {
                 admission.release();
                 admitted += 1;
@@ -118,6 +130,7 @@ pub(crate) async fn admit_many(arguments: &mut Arguments) -> Done {
     let mut fields = one("admitted", admitted);
     fields.show("denied", denied);
     fields.show("limited", limited);
+    fields.show("refused", refused);
     if let Some(time) = retry_after {
         fields.show("retry_after_ms", time.as_nanos().div_ceil(1_000_000));
     }

@@ -1,11 +1,10 @@
 /** One call on a gRPC channel: its pick, the policy's deadline, and the report of its status. */
 
 import type { experimental, Metadata, StatusObject } from '@grpc/grpc-js';
-import type { Outcome } from '../../../native/index.js';
 import { QuorateError } from '../../errors.js';
 import { native } from '../../native.js';
 import type { Pick } from '../../pick.js';
-import { type Attempt, Attempts, type OutgoingRequest } from '../attempts.js';
+import { type Attempt, Attempts, type OutgoingRequest, REFUSED_HEADER } from '../attempts.js';
 import { keyOf, type Target } from './target.js';
 
 /** The module `@grpc/grpc-js`. The host passes it in, because it must be the copy that the host uses. */
@@ -15,7 +14,7 @@ export type Grpc = typeof import('@grpc/grpc-js');
 export type Connection = 'ready' | 'connecting' | 'failed' | 'unknown';
 
 /** The trailer in which a rejected call learns when to retry. */
-export const PUSHBACK = 'grpc-retry-pushback-ms';
+const PUSHBACK = 'grpc-retry-pushback-ms';
 
 /** How many instances without a connection a call passes over before it waits or fails. */
 const MAX_SKIPPED = 8;
@@ -87,8 +86,8 @@ function filter(call: ChannelCall): experimental.Filter {
 
 /** One attempt of a gRPC call. */
 export class ChannelCall {
-  /** The pick and its outcome, once the call has ended on an instance. */
-  result: { pick: Pick; outcome: Outcome } | undefined;
+  /** The pick and its verdict, once the call has ended on an instance. */
+  result: { pick: Pick; verdict: native.Verdict } | undefined;
   readonly #grpc: Grpc;
   readonly #attempts: Attempts;
   readonly #onStart: (() => void) | undefined;
@@ -200,12 +199,13 @@ export class ChannelCall {
     const pick = this.#ended ? null : (this.#pick ?? this.#unreachable);
     this.#ended = true;
     if (pick === null) return;
-    const judged = native.grpcOutcome(code, textOf(metadata, PUSHBACK));
+    const isMarked = textOf(metadata, REFUSED_HEADER) !== undefined;
+    const verdict = { ...native.grpcOutcome(code, textOf(metadata, PUSHBACK)), status: code, isMarked };
     const status = this.#grpc.status[code] ?? String(code);
     const errorType = code === this.#grpc.status.OK ? undefined : status;
     // Without an attempt, the call never had a connection.
-    (this.#attempt ?? this.#begin(pick)).end(judged, errorType, { 'rpc.status_code': status });
-    if (pick === this.#pick) this.result = { pick, outcome: judged.outcome };
+    (this.#attempt ?? this.#begin(pick)).end(verdict, errorType, { 'rpc.status_code': status });
+    if (pick === this.#pick) this.result = { pick, verdict };
   }
 
   #begin(pick: Pick): Attempt {

@@ -131,8 +131,8 @@ class RetryingCall implements Call {
         // Releases the pick of a retry that ended before the channel routed it.
         channelCall.end(status);
         const { result } = channelCall;
-        const retries = result !== undefined && !this.#committed && timeouts?.allowRetry(result.outcome);
-        const next = retries ? attempts.retry(result.outcome, result.pick) : null;
+        const retries = result !== undefined && !this.#committed;
+        const next = retries ? attempts.retry(result.verdict, result.pick, timeouts?.tryExpired) : null;
         if (next !== null && this.#restart()) {
           this.#attempt(attempts, next, own, listener);
           for (const step of this.#replay) step(this.#call);

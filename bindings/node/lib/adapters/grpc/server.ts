@@ -2,9 +2,8 @@
 
 import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
 import type { Client } from '../../client.js';
-import type { ResourceExhaustedError } from '../../errors.js';
-import { type Admitted, callerOf, type MiddlewareOptions, provider } from '../provider.js';
-import { type Grpc, PUSHBACK, setText, textOf } from './call.js';
+import { type Admitted, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from '../provider.js';
+import { type Grpc, setText, textOf } from './call.js';
 
 /** An incoming call, as the `labels` and `lane` functions see it. */
 export interface IncomingCall {
@@ -26,10 +25,6 @@ export function serverInterceptor(
   options?: MiddlewareOptions<IncomingCall>,
 ): ServerInterceptor {
   const admit = provider(client, service, options);
-  const statuses: Record<string, number> = {
-    permission_denied: grpc.status.PERMISSION_DENIED,
-    resource_exhausted: grpc.status.RESOURCE_EXHAUSTED,
-  };
   return ({ path, responseStream }, call) => {
     let admitted: Admitted | undefined;
     let ended = false;
@@ -44,10 +39,11 @@ export function serverInterceptor(
       next(response);
     };
 
-    const reject = ({ code, message, retryAfterMs }: ResourceExhaustedError): void => {
+    const reject = (error: unknown): void => {
+      const { status, headers, body } = rejection(error, 'grpc');
       const metadata = new grpc.Metadata();
-      if (retryAfterMs !== undefined) metadata.set(PUSHBACK, String(Math.ceil(retryAfterMs)));
-      call.sendStatus({ code: statuses[code] ?? grpc.status.UNAVAILABLE, details: message, metadata });
+      for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+      call.sendStatus({ code: status, details: body, metadata });
     };
 
     const onReceiveMetadata = (metadata: Metadata, next: (metadata: Metadata) => void): void => {
@@ -55,7 +51,7 @@ export function serverInterceptor(
       const incoming = {
         method: 'POST',
         path,
-        peer: certificate && callerOf(certificate),
+        certificate: certificate && (certificate.raw ?? NO_CERTIFICATE),
         header: (name: string) => textOf(metadata, name),
         setHeader: (name: string, value: string) => setText(metadata, name, value),
       };

@@ -1,6 +1,7 @@
 package driver;
 
 import static driver.Arguments.BYTES;
+import static driver.Arguments.FLAG;
 import static driver.Arguments.INT;
 import static driver.Arguments.LONG;
 import static driver.Arguments.MILLIS;
@@ -34,6 +35,8 @@ final class PickOps {
     var sticky = c.optional("sticky", BYTES);
     var stickyPrefix = c.optional("sticky_prefix", TEXT);
     var labels = c.chosen("labels", TEXT);
+    var headers = c.chosen("headers", TEXT);
+    var verified = c.optional("verified", FLAG);
     var labelPrefixes = c.chosen("label_prefix", TEXT);
     return n -> {
       var call = new Call().labels(labels);
@@ -41,6 +44,8 @@ final class PickOps {
       path.ifPresent(call::path);
       baggage.ifPresent(call::baggage);
       caller.ifPresent(call::caller);
+      verified.ifPresent(call::verified);
+      headers.forEach(call::header);
       excluding.ifPresent(call::exclude);
       sticky.ifPresent(call::hash);
       stickyPrefix.ifPresent(prefix -> call.hash(prefix + n));
@@ -94,7 +99,7 @@ final class PickOps {
     QuorateClient client = c.client();
     String service = c.text("service");
     var calls = calls(c);
-    var outcomes = c.chosen("outcome", constant(Outcome.class));
+    var outcomes = c.chosen("outcome", TEXT);
     var latencies = c.chosen("latency_ms", MILLIS);
     var counts = new HashMap<>(Map.of("failed", 0));
     for (int n = 0, count = c.required("count", INT); n < count; n++) {
@@ -105,9 +110,12 @@ final class PickOps {
             .forEach(
                 (key, name) ->
                     name.ifPresent(seen -> counts.merge(key + "." + seen, 1, Integer::sum)));
-        pick.report(
-            outcomes.getOrDefault(pick.address(), Outcome.OK),
-            latencies.getOrDefault(pick.address(), Duration.ofMillis(1)));
+        String outcome = outcomes.getOrDefault(pick.address(), "ok");
+        if (outcome.equals("refused")) {
+          pick.reportRefused();
+        } else {
+          pick.report(constant(Outcome.class).apply(outcome), latencies.getOrDefault(pick.address(), Duration.ofMillis(1)));
+        }
       } catch (NoEndpointsException error) {
         counts.merge("failed", 1, Integer::sum);
       }
@@ -135,15 +143,17 @@ final class PickOps {
     String service = c.text("service");
     var calls = calls(c);
     long pause = c.optional("pause_ms", LONG).orElse(0L);
-    var counts = new HashMap<>(Map.of("admitted", 0L, "denied", 0L, "limited", 0L));
+    var counts = new HashMap<>(Map.of("admitted", 0L, "denied", 0L, "limited", 0L, "refused", 0L));
     for (int n = 0, count = c.required("count", INT); n < count; n++) {
       try {
         c.<Admission>call(client, "admit", service, calls.apply(n)).release();
         counts.merge("admitted", 1L, Long::sum);
       } catch (PermissionDeniedException error) {
         counts.merge("denied", 1L, Long::sum);
+        error.refused().ifPresent(why -> counts.merge("refused", 1L, Long::sum));
       } catch (ResourceExhaustedException error) {
         counts.merge("limited", 1L, Long::sum);
+        error.refused().ifPresent(why -> counts.merge("refused", 1L, Long::sum));
         error
             .retryAfter()
             .ifPresent(after -> counts.put("retry_after_ms", after.plusNanos(999_999).toMillis()));

@@ -17,6 +17,8 @@ import org.jspecify.annotations.Nullable;
 public final class Call {
   private final Map<String, String> labels = new HashMap<>();
   private final List<String> excluded = new ArrayList<>();
+  private @Nullable Map<String, String> headers;
+  private boolean verified;
   private @Nullable String method;
   private @Nullable String path;
   private @Nullable String baggage;
@@ -51,6 +53,13 @@ public final class Call {
     return this;
   }
 
+  /** Adds a request header or gRPC metadata. Join several values with commas. */
+  public Call header(String name, String value) {
+    headers = headers == null ? new HashMap<>() : headers;
+    headers.put(requireNonNull(name, "name"), requireNonNull(value, "value"));
+    return this;
+  }
+
   /** For a pick: the W3C {@code baggage} header, whose member {@code lane} chooses a lane. */
   public Call baggage(@Nullable String baggage) {
     this.baggage = baggage;
@@ -60,6 +69,12 @@ public final class Call {
   /** For an admission: the calling service, {@code namespace/name}. */
   public Call caller(@Nullable String caller) {
     this.caller = caller;
+    return this;
+  }
+
+  /** For an admission: whether a verified client certificate names the caller, not a header. */
+  public Call verified(boolean verified) {
+    this.verified = verified;
     return this;
   }
 
@@ -97,8 +112,11 @@ public final class Call {
   /** The form that crosses JNI. The service is null if the receiver is a service's handle. */
   byte[] encode(@Nullable String service) {
     var bytes = new CallBytes().service(service).method(method).path(path);
-    bytes.baggage(baggage).caller(caller);
+    bytes.baggage(baggage).caller(caller).verified(verified);
     labels.forEach(bytes::label);
+    if (headers != null) {
+      headers.forEach(bytes::header);
+    }
     excluded.forEach(bytes::exclude);
     if (sticky != null) {
       bytes.sticky(sticky.array);

@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class CallContext {
   /** The context outside any request. */
-  public static final CallContext EMPTY = new CallContext("", Map.of(), null, null);
+  public static final CallContext EMPTY = new CallContext("", Map.of(), null, null, Map.of());
 
   private static final ThreadLocal<CallContext> CURRENT = ThreadLocal.withInitial(() -> EMPTY);
 
@@ -28,6 +28,7 @@ public final class CallContext {
   private final Map<String, String> labels;
   private final @Nullable String traceparent;
   private final @Nullable String tracestate;
+  private final Map<String, String> propagated;
 
   /** The time during which a context is current. */
   public static final class Scope implements AutoCloseable {
@@ -62,11 +63,13 @@ public final class CallContext {
       String baggage,
       Map<String, String> labels,
       @Nullable String traceparent,
-      @Nullable String tracestate) {
+      @Nullable String tracestate,
+      Map<String, String> propagated) {
     this.baggage = baggage;
     this.labels = labels;
     this.traceparent = traceparent;
     this.tracestate = tracestate;
+    this.propagated = propagated;
   }
 
   /** The context of this thread. */
@@ -99,28 +102,40 @@ public final class CallContext {
     return Optional.ofNullable(tracestate);
   }
 
+  /** The headers of the request being served that its policy's {@code propagate_headers} names. */
+  public Map<String, String> propagated() {
+    return propagated;
+  }
+
   /** A copy with this lane, or without one if it is null or empty. */
   public CallContext withLane(@Nullable String lane) {
-    return new CallContext(Baggage.withLane(baggage, lane), labels, traceparent, tracestate);
+    return new CallContext(
+        Baggage.withLane(baggage, lane), labels, traceparent, tracestate, propagated);
   }
 
   /**
    * A copy with more baggage members, such as {@code tenant=7}, which replace those of that name.
    */
   public CallContext withBaggage(@Nullable String members) {
-    return new CallContext(Baggage.merge(members, baggage), labels, traceparent, tracestate);
+    return new CallContext(
+        Baggage.merge(members, baggage), labels, traceparent, tracestate, propagated);
   }
 
   /** A copy with one more label. */
   public CallContext withLabel(String name, String value) {
     var more = new HashMap<>(labels);
     more.put(requireNonNull(name, "name"), requireNonNull(value, "value"));
-    return new CallContext(baggage, Map.copyOf(more), traceparent, tracestate);
+    return new CallContext(baggage, Map.copyOf(more), traceparent, tracestate, propagated);
   }
 
   /** A copy with these W3C trace headers. */
   public CallContext withTrace(@Nullable String traceparent, @Nullable String tracestate) {
-    return new CallContext(baggage, labels, traceparent, tracestate);
+    return new CallContext(baggage, labels, traceparent, tracestate, propagated);
+  }
+
+  /** A copy whose calls carry these headers, unless they have them. The names are in lower case. */
+  public CallContext withPropagated(Map<String, String> headers) {
+    return new CallContext(baggage, labels, traceparent, tracestate, Map.copyOf(headers));
   }
 
   /** Makes this the context of the current thread until the scope is closed. */

@@ -33,7 +33,7 @@ public final class Pick implements AutoCloseable {
     T call(Pick pick) throws E;
   }
 
-  private Pick(long ticket) {
+  Pick(long ticket) {
     this.ticket = ticket;
     choice = Choice.of(ticket);
   }
@@ -165,6 +165,30 @@ public final class Pick implements AutoCloseable {
   /** Reports a response, as in {@code pick.report(Report.ofHttp(status, retryAfter))}. */
   public void report(Report report) {
     report(report.outcome(), null, report.retryAfter().orElse(null));
+  }
+
+  /**
+   * Reports that the provider refused this caller or key: its response has the header {@code
+   * quorate-refused}. That says nothing about the instance. Do not retry the call at another.
+   */
+  public void reportRefused() {
+    finish(new Verdict(new Report(Outcome.CANCELLED, Optional.empty()), -1, true), null, null);
+  }
+
+  /**
+   * For adapters: also reports the response's status, a refusal, and the attempt's trace if its
+   * {@code traceparent} header is sampled.
+   */
+  public void finish(Verdict verdict, @Nullable Duration latency, @Nullable String traceparent) {
+    Report report = verdict.report();
+    Jni.finish(
+        ticket,
+        report.outcome().ordinal(),
+        nanos("retryAfter", report.retryAfter().orElse(null)),
+        verdict.status(),
+        verdict.marked(),
+        nanos("latency", latency),
+        traceparent);
   }
 
   /**

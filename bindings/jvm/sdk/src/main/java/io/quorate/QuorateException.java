@@ -4,18 +4,22 @@ import io.quorate.internal.NativeException;
 import io.quorate.internal.NativeLibrary;
 import io.quorate.internal.QuorateKt;
 import io.quorate.internal.RawFailure;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
 
 /** Any failure of Quorate. Each {@link ErrorCode} has a subclass. */
 public class QuorateException extends RuntimeException {
   private final ErrorCode code;
   private final boolean retryable;
   private final String nextStep;
+  private final @Nullable String refused;
 
   QuorateException(RawFailure failure) {
     super(failure.getMessage());
     code = codeOf(failure);
     retryable = failure.getRetryable();
     nextStep = failure.getNextStep();
+    refused = failure.getRefused();
   }
 
   /** Creates the subclass for {@code code}, for adapters and test doubles. */
@@ -65,6 +69,14 @@ public class QuorateException extends RuntimeException {
   /** Whether the same call may succeed later. */
   public boolean retryable() {
     return retryable;
+  }
+
+  /**
+   * From {@code admit}: {@code denied} or {@code limited} if the rejection concerns only this
+   * caller or key. Send it in the response header {@code quorate-refused}.
+   */
+  public Optional<String> refused() {
+    return Optional.ofNullable(refused);
   }
 
   /** Advice on what to do about errors with this code. */

@@ -14,20 +14,17 @@ import io.grpc.ServerInterceptor;
 import io.grpc.Status;
 import io.quorate.Admission;
 import io.quorate.CallContext;
-import io.quorate.PermissionDeniedException;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
-import io.quorate.ResourceExhaustedException;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.ProviderOptions;
+import io.quorate.adapter.Rejection;
 import java.security.cert.X509Certificate;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import javax.net.ssl.SSLPeerUnverifiedException;
 import javax.net.ssl.SSLSession;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Admits each call by a service's policy, or ends it with {@code PERMISSION_DENIED} or {@code
@@ -40,8 +37,6 @@ import org.slf4j.LoggerFactory;
  * }</pre>
  */
 public final class AdmissionInterceptor implements ServerInterceptor {
-  private static final Logger LOG = LoggerFactory.getLogger(AdmissionInterceptor.class);
-
   /** How long a cancelled call still counts, if its handler never responds. */
   private static final long ABANDONED_TIMEOUT_SECONDS = 30;
 
@@ -76,12 +71,14 @@ public final class AdmissionInterceptor implements ServerInterceptor {
   public <Q, R> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, R> call, Metadata metadata, ServerCallHandler<Q, R> next) {
     String path = "/" + call.getMethodDescriptor().getFullMethodName();
-    Provider.Incoming incoming =
-        provider.read(
-            new IncomingCall(path, metadata), "POST", path, Keys.headers(metadata), peer(call));
-    Keys.set(metadata, incoming.headers());
+    Provider.Incoming incoming;
     Optional<Admission> admission;
     try {
+      provider.awaitPolicy(path);
+      incoming =
+          provider.read(
+              new IncomingCall(path, metadata), "POST", path, Keys.headers(metadata), peer(call));
+      Keys.set(metadata, incoming.headers());
       admission = incoming.call().map(provider::admit);
     } catch (QuorateException failure) {
       reject(call, failure);
@@ -112,23 +109,11 @@ public final class AdmissionInterceptor implements ServerInterceptor {
   }
 
   private static void reject(ServerCall<?, ?> call, QuorateException failure) {
+    Rejection rejection = Rejection.ofGrpc(failure);
     Metadata trailers = new Metadata();
-    Status status;
-    if (failure instanceof PermissionDeniedException) {
-      status = Status.PERMISSION_DENIED.withDescription(failure.getMessage());
-    } else if (failure instanceof ResourceExhaustedException limit) {
-      status = Status.RESOURCE_EXHAUSTED.withDescription(failure.getMessage());
-      limit
-          .retryAfter()
-          .ifPresent(wait -> trailers.put(Keys.PUSHBACK, "" + wait.plusNanos(999_999).toMillis()));
-    } else {
-      // The cause concerns the operator, and may name internal addresses.
-      LOG.warn("cannot check a call against its policy: {}", failure.getMessage());
-      status =
-          Status.UNAVAILABLE.withDescription(
-              "the service cannot check its policy; try again later");
-    }
-    call.close(status, trailers);
+    Keys.set(trailers, rejection.headers());
+    call.close(
+        Status.fromCodeValue(rejection.status()).withDescription(rejection.body()), trailers);
   }
 
   private static @Nullable X509Certificate peer(ServerCall<?, ?> call) {

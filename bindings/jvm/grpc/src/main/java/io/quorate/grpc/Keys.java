@@ -8,9 +8,6 @@ import java.util.Map;
 
 /** The metadata and the context that both clients and servers use. */
 final class Keys {
-  /** The trailer that tells a rejected call when to retry. */
-  static final Metadata.Key<String> PUSHBACK = of("grpc-retry-pushback-ms");
-
   /** Carries a server call's context wherever gRPC's own travels, such as into coroutines. */
   static final Context.Key<CallContext> CALL_CONTEXT =
       Context.keyWithDefault("quorate", CallContext.EMPTY);
@@ -22,7 +19,8 @@ final class Keys {
   }
 
   static Headers headers(Metadata metadata) {
-    return name -> metadata.getAll(of(name));
+    // A policy may name binary metadata, which has no text.
+    return name -> name.endsWith(Metadata.BINARY_HEADER_SUFFIX) ? null : metadata.getAll(of(name));
   }
 
   /** Replaces metadata; an empty value removes the key. */

@@ -67,13 +67,16 @@ final class RetryingCall<Q, R> extends ClientCall<Q, R> {
   @Override
   public void start(Listener<R> listener, Metadata headers) {
     CallContext own = CallContext.current();
+    // The first pick may read them later, on another thread.
+    Metadata kept = new Metadata();
+    kept.merge(headers);
     Attempts attempts =
         caller.attempts(
             "POST",
             "/" + method.getFullMethodName(),
-            Keys.headers(headers),
+            Keys.headers(kept),
             own == CallContext.EMPTY ? Keys.CALL_CONTEXT.get(context) : own);
-    new Relay(attempts, listener, headers).start(null);
+    new Relay(attempts, listener, kept).start(null);
   }
 
   @Override

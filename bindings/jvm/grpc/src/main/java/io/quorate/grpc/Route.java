@@ -15,7 +15,7 @@ import io.quorate.ClosedException;
 import io.quorate.Outcome;
 import io.quorate.Pick;
 import io.quorate.QuorateException;
-import io.quorate.Report;
+import io.quorate.Verdict;
 import io.quorate.adapter.Attempt;
 import io.quorate.adapter.Attempts;
 import io.quorate.grpc.PickBalancer.Connection;
@@ -154,14 +154,11 @@ final class Route extends ClientStreamTracer.Factory {
     if (pick == null) {
       return Optional.empty();
     }
-    Report report = Report.ofGrpc(status.getCode().value(), trailers.get(Keys.PUSHBACK));
+    Verdict verdict = Verdict.ofGrpc(status.getCode().value(), name -> trailers.get(Keys.of(name)));
     String code = status.getCode().name();
     (attempt == null ? begin(pick) : attempt)
-        .end(report, status.isOk() ? null : code, Map.of("rpc.status_code", code));
-    // A deadline that is not the policy's is final.
-    return mayRetry && (timedOut || report.outcome() != Outcome.TIMEOUT)
-        ? attempts.retry(pick, report.outcome(), idempotent)
-        : Optional.empty();
+        .end(verdict, status.isOk() ? null : code, Map.of("rpc.status_code", code));
+    return mayRetry ? attempts.retry(pick, verdict, idempotent, timedOut) : Optional.empty();
   }
 
   private synchronized void send(Metadata headers) {

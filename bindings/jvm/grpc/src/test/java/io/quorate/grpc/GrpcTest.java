@@ -48,6 +48,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
@@ -287,7 +288,24 @@ class GrpcTest {
     assertEquals("ok", call(channel));
     StatusRuntimeException limited = failure(channel);
     assertEquals(Status.Code.RESOURCE_EXHAUSTED, limited.getStatus().getCode());
-    assertNotNull(limited.getTrailers().get(Keys.PUSHBACK));
+    assertNotNull(limited.getTrailers().get(Keys.of("grpc-retry-pushback-ms")));
+  }
+
+  @Test
+  void aRefusalByALimitPerHeaderIsNotRetried() throws Exception {
+    for (int i = 0; i < 2; i++) {
+      serve("1", reply -> respond(reply, CallContext.current().propagated().get("x-user")));
+    }
+    policy("limits: [{name: fair, rate: 1/h, per: headers.x-user}]\npropagate_headers: [x-user]");
+    ManagedChannel channel = open(new QuorateChannel(client, service).idempotent(method -> true));
+    for (String user : List.of("ann", "bob")) {
+      try (var scope = CallContext.EMPTY.withPropagated(Map.of("x-user", user)).attach()) {
+        TRACING.clearSpans();
+        assertEquals(user, call(channel));
+        failure(channel);
+        assertEquals(List.of("OK", "RESOURCE_EXHAUSTED"), attributes("rpc.status_code"));
+      }
+    }
   }
 
   @Test
@@ -300,7 +318,7 @@ class GrpcTest {
             .clientAuth(TlsServerCredentials.ClientAuth.REQUIRE)
             .build();
     serve("1", reply -> respond(reply, "ok"));
-    policy("callers: {allow: [billing]}");
+    policy("callers: {allow: [billing], verified: true}");
     var tls =
         TlsChannelCredentials.newBuilder()
             .keyManager(pem.certificate(), pem.key())

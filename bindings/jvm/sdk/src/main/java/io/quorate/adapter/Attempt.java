@@ -3,6 +3,7 @@ package io.quorate.adapter;
 import io.quorate.Outcome;
 import io.quorate.Pick;
 import io.quorate.Report;
+import io.quorate.Verdict;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -49,18 +50,23 @@ public final class Attempt implements AutoCloseable {
    * @param errorType the span's {@code error.type}, or null for a success
    * @param attributes more attributes of the span
    */
-  public void end(Report report, @Nullable String errorType, Map<String, Object> attributes) {
+  public void end(Verdict verdict, @Nullable String errorType, Map<String, Object> attributes) {
     if (ended.getAndSet(true)) {
       return;
     }
     responded();
-    pick.report(report.outcome(), latency, report.retryAfter().orElse(null));
+    pick.finish(verdict, latency, headers.get(Headers.TRACEPARENT));
     Map<String, Object> all = new HashMap<>(attributes);
-    boolean failed = errorType != null && report.outcome() != Outcome.CANCELLED;
+    boolean failed = errorType != null && verdict.report().outcome() != Outcome.CANCELLED;
     if (failed) {
       all.put("error.type", errorType);
     }
     span.end(failed, all);
+  }
+
+  /** Ends an attempt of which only the outcome is known. */
+  public void end(Report report, @Nullable String errorType, Map<String, Object> attributes) {
+    end(new Verdict(report, -1, false), errorType, attributes);
   }
 
   /** Ends the attempt as cancelled, unless it has ended. */

@@ -2,22 +2,21 @@ package io.quorate.adapter;
 
 import io.quorate.Baggage;
 import io.quorate.Call;
+import io.quorate.CallAttempts;
 import io.quorate.CallContext;
 import io.quorate.Outcome;
 import io.quorate.Pick;
 import io.quorate.QuorateException;
+import io.quorate.Verdict;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The instances that one request is sent to: each a different one, by the rules of the first pick.
- * Not thread-safe.
+ * The {@link CallAttempts} of one request, with its headers and a span for each. Not thread-safe.
  */
 public final class Attempts {
   private final Caller caller;
@@ -27,20 +26,28 @@ public final class Attempts {
   private final Map<String, String> trace;
   private final Tracing.Parent parent;
   private final String baggage;
-  private final List<String> failed = new ArrayList<>();
+  private final Headers own;
+
+  /** The context's propagated headers that the request does not have itself. */
+  private final Map<String, String> propagated;
+
   private String service = "";
+  private int retried;
 
-  /** Its timeouts and retry rules hold for the whole request, even if the policy changes. */
-  private @Nullable Pick first;
+  /** Null until a pick succeeds, because the service's policy names the headers that it needs. */
+  private @Nullable CallAttempts core;
 
-  /** The time of the first pick: the policy does not limit the wait for a service's first view. */
-  private long began;
+  /** Whether the first pick has a time limit. Without one, the core need not be called for it. */
+  private boolean timed;
 
   Attempts(Caller caller, String method, String path, Headers own, CallContext context) {
     this.caller = caller;
     this.method = method;
     this.path = path;
     labels = context.labels();
+    this.own = own;
+    propagated = new HashMap<>(context.propagated());
+    propagated.keySet().removeIf(name -> !own.text(name).isEmpty());
     boolean inherits = own.text(Headers.TRACEPARENT).isEmpty();
     trace =
         Map.of(
@@ -60,69 +67,59 @@ public final class Attempts {
    * @throws QuorateException if the service has no instance for the request
    */
   public Pick pick(String service) {
-    this.service = service;
-    Pick pick = pickExcept(failed);
-    if (first == null) {
-      first = pick;
-      began = System.nanoTime();
+    if (core != null) {
+      return core.pick();
     }
-    return pick;
+    this.service = service;
+    Call call = new Call().method(method).path(path).labels(labels).baggage(baggage);
+    var opened =
+        new CallAttempts(
+            caller.client(),
+            service,
+            call,
+            name -> propagated.getOrDefault(name, own.text(name)),
+            caller.retries());
+    Pick first = opened.pick();
+    core = opened;
+    timed = first.timeout().isPresent() || first.tryTimeout().isPresent();
+    return first;
   }
 
   /**
    * After {@link #pick}, an instance that has not failed and whose id is not in {@code skipped}.
    */
   public Optional<Pick> another(Collection<String> skipped) {
-    List<String> excluded = new ArrayList<>(failed);
-    excluded.addAll(skipped);
-    try {
-      Pick pick = pickExcept(excluded);
-      if (!excluded.contains(pick.id())) {
-        return Optional.of(pick);
-      }
-      pick.close();
-    } catch (QuorateException none) {
-      // The caller keeps the result that it has.
-    }
-    return Optional.empty();
+    return core == null ? Optional.empty() : core.another(skipped);
   }
 
   /** Another instance after {@code last} had this outcome, if the rules and the budget allow it. */
   public Optional<Pick> retry(Pick last, Outcome outcome, boolean idempotent) {
-    if (outcome == Outcome.OK
-        || first == null
-        || !first.shouldRetry(
-            outcome, failed.size() + 1, elapsed(), idempotent, caller.retries())) {
+    return retry(last, Verdict.of(outcome), idempotent, true);
+  }
+
+  /** As {@link CallAttempts#retry}. */
+  public Optional<Pick> retry(Pick last, Verdict verdict, boolean idempotent, boolean expired) {
+    if (core == null || verdict.report().outcome() == Outcome.OK) {
       return Optional.empty();
     }
-    failed.add(last.id());
-    Optional<Pick> next = another(List.of());
-    // The budget comes last, because the check spends it.
-    if (next.isPresent() && !caller.client().mayRetry(service)) {
-      next.get().close();
-      return Optional.empty();
-    }
+    Optional<Pick> next = core.retry(last, verdict, idempotent, expired);
+    retried += next.isPresent() ? 1 : 0;
     return next;
   }
 
   /** The number of retries so far. */
   public int retried() {
-    return failed.size();
+    return retried;
   }
 
   /** What is left of the policy's {@code timeout}, which limits the request to its end. */
   public Optional<Duration> remaining() {
-    return Optional.ofNullable(first)
-        .flatMap(Pick::timeout)
-        .map(timeout -> timeout.minus(elapsed()))
-        .map(left -> left.isNegative() ? Duration.ZERO : left);
+    return core != null && timed ? core.remaining() : Optional.empty();
   }
 
   /** How long an attempt that starts now may wait for the head of its response. */
   public Optional<Duration> attemptTimeout() {
-    return first == null || first.tryTimeout().isEmpty()
-        ? remaining()
-        : first.attemptTimeout(elapsed());
+    return core != null && timed ? core.attemptTimeout() : Optional.empty();
   }
 
   /** Begins an attempt. Its span has this name, the protocol's attributes and those of the pick. */
@@ -139,7 +136,8 @@ public final class Attempts {
     pick.fallback().ifPresent(fallback -> attributes.put("quorate.fallback", fallback));
     Tracing.Span span = parent.start(spanName, attributes);
 
-    Map<String, String> headers = new HashMap<>(trace);
+    Map<String, String> headers = new HashMap<>(propagated);
+    headers.putAll(trace);
     if (span.headers().containsKey(Headers.TRACEPARENT)) {
       headers.put(Headers.TRACESTATE, "");
     }
@@ -149,15 +147,6 @@ public final class Attempts {
     headers.put(Headers.CALLER, caller.client().caller().orElse(""));
     headers.replaceAll((name, value) -> printable(value));
     return new Attempt(pick, Map.copyOf(headers), span);
-  }
-
-  private Pick pickExcept(Collection<String> excluded) {
-    Call call = new Call().method(method).path(path).labels(labels).baggage(baggage);
-    return caller.client().pick(service, call.exclude(excluded));
-  }
-
-  private Duration elapsed() {
-    return Duration.ofNanos(System.nanoTime() - began);
   }
 
   /** gRPC and some HTTP libraries reject characters that an incoming header may have. */

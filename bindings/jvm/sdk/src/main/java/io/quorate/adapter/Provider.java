@@ -4,6 +4,7 @@ import io.quorate.Admission;
 import io.quorate.Call;
 import io.quorate.CallContext;
 import io.quorate.QuorateClient;
+import io.quorate.RequestReader;
 import java.security.cert.X509Certificate;
 import java.util.Map;
 import java.util.Optional;
@@ -21,6 +22,7 @@ import org.jspecify.annotations.Nullable;
 public final class Provider<R> {
   private final QuorateClient client;
   private final String service;
+  private final RequestReader reader;
   private final Function<? super R, Map<String, String>> labels;
   private final Function<? super R, @Nullable String> lane;
   private final Set<String> exempt;
@@ -45,7 +47,22 @@ public final class Provider<R> {
     exempt = options.exempt;
     entry = options.entry;
     trustCallerHeader = options.trustCallerHeader && !entry;
-    client.policy(service);
+    reader = new RequestReader(client, service);
+  }
+
+  /**
+   * Waits until the policy is known, unless the path is exempt. Call it before {@link #read}: the
+   * policy says which headers matter.
+   */
+  public void awaitPolicy(String path) {
+    if (!exempt.contains(path)) {
+      reader.awaitPolicy();
+    }
+  }
+
+  /** The asynchronous form of {@link #awaitPolicy}. */
+  public CompletableFuture<Void> policyKnown(String path) {
+    return exempt.contains(path) ? CompletableFuture.completedFuture(null) : reader.policyKnown();
   }
 
   /**
@@ -56,10 +73,10 @@ public final class Provider<R> {
    */
   public Incoming read(
       R request, String method, String path, Headers headers, @Nullable X509Certificate peer) {
-    String claimed = trustCallerHeader ? headers.text(Headers.CALLER) : "";
-    String caller = peer == null ? claimed : Admission.certificateCaller(peer).orElse("");
+    RequestReader.Received received = reader.read(headers::text, peer, trustCallerHeader);
     CallContext context =
         CallContext.EMPTY
+            .withPropagated(received.propagated())
             .withBaggage(headers.text(Headers.BAGGAGE))
             .withTrace(
                 nullIfEmpty(headers.text(Headers.TRACEPARENT)),
@@ -68,9 +85,9 @@ public final class Provider<R> {
     if (entry || chosen != null) {
       context = context.withLane(chosen);
     }
-    Call call = new Call().caller(nullIfEmpty(caller)).method(method).path(path);
+    Call call = received.call().method(method).path(path);
     return new Incoming(
-        Map.of(Headers.CALLER, caller, Headers.BAGGAGE, context.baggage()),
+        Map.of(Headers.CALLER, received.caller(), Headers.BAGGAGE, context.baggage()),
         context,
         exempt.contains(path) ? Optional.empty() : Optional.of(call.labels(labels.apply(request))));
   }

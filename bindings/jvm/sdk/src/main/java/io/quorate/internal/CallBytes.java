@@ -42,6 +42,16 @@ public final class CallBytes {
     return text(5, name).text(6, value);
   }
 
+  /** Adds a request header. */
+  public CallBytes header(String name, @Nullable String value) {
+    return text(5, name).text(10, value);
+  }
+
+  /** Whether a certificate names the caller. */
+  public CallBytes verified(boolean verified) {
+    return verified ? text(11, "") : this;
+  }
+
   /** Adds the id of an instance to avoid. */
   public CallBytes exclude(@Nullable String id) {
     return text(7, id);

@@ -1,6 +1,7 @@
 package io.quorate.internal;
 
 import java.nio.charset.StandardCharsets;
+import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -29,6 +30,37 @@ public final class Jni {
 
   /** Reports a pick, once. Times are nanoseconds, or -1 for none. */
   public static native void report(long ticket, int outcome, long latency, long retryAfter);
+
+  /** As {@link #report}, for an adapter's attempt. The status is -1 without a response. */
+  public static void finish(
+      long ticket,
+      int outcome,
+      long retryAfter,
+      int status,
+      boolean marked,
+      long latency,
+      @Nullable String traceparent) {
+    nativeFinish(ticket, outcome, retryAfter, status, marked, latency, utf8(traceparent));
+  }
+
+  /** The request headers that the routes of a service's policy read. */
+  public static List<String> routingHeaders(long client, String service) throws NativeException {
+    return names(checked(nativeRoutingHeaders(client, utf8(service))));
+  }
+
+  /** The headers that a policy limits by or propagates; null while it is not known. */
+  public static @Nullable List<String> incomingHeaders(long client, String service)
+      throws NativeException {
+    String names = checked(nativeIncomingHeaders(client, utf8(service)));
+    return names.equals("?") ? null : names(names);
+  }
+
+  /** The caller, whether it is verified, and the name and value of each propagated header. */
+  public static String[] receive(
+      long client, byte[] call, byte @Nullable [] certificate, boolean trustHeader)
+      throws NativeException {
+    return checked(nativeReceive(client, call, certificate, trustHeader)).split("\n");
+  }
 
   /** Returns {@code ticket << 1 | audited}, or 0 while the policy is not known. */
   public static long tryAdmit(long client, byte[] call) throws NativeException {
@@ -64,21 +96,37 @@ public final class Jni {
     return text(nativeMergeBaggage(utf8(own), utf8(incoming)));
   }
 
-  /** The failure is thread-local. Nothing here blocks, so a virtual thread keeps its carrier. */
+  private static List<String> names(String joined) {
+    return joined.isEmpty() ? List.of() : List.of(joined.split(","));
+  }
+
   private static long checked(long result) throws NativeException {
-    if (result >= 0) {
-      return result;
+    if (result < 0) {
+      throw failure();
     }
-    String[] fields = text(takeFailure()).split("\n", 6);
+    return result;
+  }
+
+  private static String checked(byte @Nullable [] result) throws NativeException {
+    if (result == null) {
+      throw failure();
+    }
+    return text(result);
+  }
+
+  /** The failure is thread-local. Nothing here blocks, so a virtual thread keeps its carrier. */
+  private static NativeException failure() {
+    String[] fields = text(takeFailure()).split("\n", 7);
     long retryAfter = Long.parseLong(fields[4]);
-    throw new NativeException.Failed(
+    return new NativeException.Failed(
         new RawFailure(
             fields[0],
             Integer.parseInt(fields[1]),
-            fields[5],
+            fields[6],
             Boolean.parseBoolean(fields[2]),
             fields[3],
-            retryAfter < 0 ? null : retryAfter));
+            retryAfter < 0 ? null : retryAfter,
+            fields[5].isEmpty() ? null : fields[5]));
   }
 
   private static byte @Nullable [] utf8(@Nullable String text) {
@@ -92,6 +140,22 @@ public final class Jni {
   private static native byte[] takeFailure();
 
   private static native long nativePick(long target, byte @Nullable [] call);
+
+  private static native void nativeFinish(
+      long ticket,
+      int outcome,
+      long retryAfter,
+      int status,
+      boolean marked,
+      long latency,
+      byte @Nullable [] traceparent);
+
+  private static native byte @Nullable [] nativeRoutingHeaders(long client, byte[] service);
+
+  private static native byte @Nullable [] nativeIncomingHeaders(long client, byte[] service);
+
+  private static native byte @Nullable [] nativeReceive(
+      long client, byte[] call, byte @Nullable [] certificate, boolean trustHeader);
 
   private static native long nativeTryAdmit(long client, byte[] call);
 

@@ -29,22 +29,22 @@ final class BlockingInterceptor implements BlockingLoadBalancerInterceptor {
         exchanges.begin(
             request.getMethod().name(),
             request.getURI(),
-            request.getHeaders()::get,
+            name -> HeaderAccess.get(request.getHeaders(), name),
             CallContext.current());
-    // A later interceptor may need the caller's thread-locals, such as its security context.
-    boolean isLast = execution.getClass().getSimpleName().equals("EndOfChainRequestExecution");
+    RemainingChain chain = RemainingChain.of(execution);
     return BlockingSender.send(
         exchange,
-        isLast,
+        // A later interceptor may need the caller's thread-locals, such as its security context.
+        chain.isEmpty(),
         instance -> {
           HttpRequest directed = direct(request, instance);
-          return () -> execution.execute(directed, body);
+          return () -> chain.execution().execute(directed, body);
         });
   }
 
   private HttpRequest direct(HttpRequest request, PickedInstance instance) {
     URI url = instance.direct(request.getURI());
-    HttpHeaders headers = HttpHeaders.copyOf(request.getHeaders());
+    HttpHeaders headers = HeaderAccess.copyOf(request.getHeaders());
     instance.setHeaders(headers);
     HttpRequest directed =
         new HttpRequestWrapper(request) {

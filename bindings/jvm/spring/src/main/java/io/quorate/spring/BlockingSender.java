@@ -1,6 +1,7 @@
 package io.quorate.spring;
 
 import io.quorate.Outcome;
+import io.quorate.Verdict;
 import io.quorate.adapter.Attempt;
 import java.io.IOException;
 import java.time.Duration;
@@ -32,8 +33,8 @@ final class BlockingSender {
           instance = exchange.failed(instance, failure, outcome, true).orElseThrow(() -> failure);
           continue;
         }
-        Outcome outcome = instance.responded(response.getStatusCode(), response.getHeaders());
-        Optional<PickedInstance> retry = exchange.retry(instance, outcome);
+        Verdict verdict = instance.responded(response.getStatusCode(), response.getHeaders());
+        Optional<PickedInstance> retry = exchange.retry(instance, verdict);
         if (retry.isEmpty()) {
           return exchange
               .remaining()

@@ -1,9 +1,11 @@
 package io.quorate.spring;
 
+import io.quorate.CallAttempts;
 import io.quorate.CallContext;
 import io.quorate.Outcome;
 import io.quorate.Pick;
 import io.quorate.Service;
+import io.quorate.Verdict;
 import io.quorate.adapter.Attempts;
 import io.quorate.adapter.Caller;
 import io.quorate.adapter.Headers;
@@ -13,16 +15,11 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import org.jspecify.annotations.Nullable;
 import reactor.core.publisher.Mono;
 
 /** One HTTP request to a service, for all of Spring's clients: its picks, spans and retries. */
 final class Exchange {
-  /** A second time does no more than the first (RFC 9110, 9.2.2). */
-  private static final Set<String> IDEMPOTENT =
-      Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
-
   private final Service host;
   private final String method;
   private final URI url;
@@ -51,11 +48,9 @@ final class Exchange {
         .map(name -> first(name, avoided));
   }
 
-  /** The next attempt, if the last one's outcome, the rules and the budget allow one. */
-  Optional<PickedInstance> retry(PickedInstance last, Outcome outcome) {
-    return attempts
-        .retry(last.attempt().pick(), outcome, IDEMPOTENT.contains(method))
-        .map(this::begin);
+  /** The next attempt, if the last one's response, the rules and the budget allow one. */
+  Optional<PickedInstance> retry(PickedInstance last, Verdict verdict) {
+    return retry(last, verdict, false);
   }
 
   /**
@@ -66,7 +61,9 @@ final class Exchange {
    */
   Outcome outcomeOf(PickedInstance last, Throwable failure) {
     Outcome outcome = PickedInstance.outcomeOf(failure);
-    return outcome == Outcome.CONNECT_FAIL && !IDEMPOTENT.contains(method) && last.isReachable()
+    return outcome == Outcome.CONNECT_FAIL
+            && !CallAttempts.isIdempotent(method)
+            && last.isReachable()
         ? Outcome.FAIL
         : outcome;
   }
@@ -75,9 +72,8 @@ final class Exchange {
   Optional<PickedInstance> failed(
       PickedInstance last, Throwable failure, Outcome outcome, boolean repeatable) {
     last.failed(failure, outcome);
-    // A timeout that is not the policy's is final.
-    boolean isFinal = outcome == Outcome.TIMEOUT && !(failure instanceof PolicyTimeoutException);
-    return repeatable && !isFinal ? retry(last, outcome) : Optional.empty();
+    boolean expired = failure instanceof PolicyTimeoutException;
+    return repeatable ? retry(last, Verdict.of(outcome), expired) : Optional.empty();
   }
 
   /** The policy's limit for the head of the next response. */
@@ -88,6 +84,12 @@ final class Exchange {
   /** The policy's limit for the end of the response. */
   Optional<Duration> remaining() {
     return attempts.remaining();
+  }
+
+  private Optional<PickedInstance> retry(PickedInstance last, Verdict verdict, boolean expired) {
+    return attempts
+        .retry(last.attempt().pick(), verdict, CallAttempts.isIdempotent(method), expired)
+        .map(this::begin);
   }
 
   private PickedInstance first(String name, @Nullable String avoided) {

@@ -12,7 +12,7 @@ final class HeaderChanges {
     changes.forEach(
         (name, value) -> {
           if (value.isEmpty()) {
-            headers.remove(name);
+            HeaderAccess.remove(headers, name);
           } else {
             headers.set(name, value);
           }

@@ -67,7 +67,7 @@ final class PickLoadBalancer implements ReactorServiceInstanceLoadBalancer {
         service,
         data.getHttpMethod().name(),
         data.getUrl(),
-        name -> headers == null ? null : headers.get(name),
+        name -> headers == null ? null : HeaderAccess.get(headers, name),
         context);
   }
 }

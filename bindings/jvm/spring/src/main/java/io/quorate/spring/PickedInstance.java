@@ -1,7 +1,7 @@
 package io.quorate.spring;
 
 import io.quorate.Outcome;
-import io.quorate.Report;
+import io.quorate.Verdict;
 import io.quorate.adapter.Attempt;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -9,7 +9,6 @@ import java.net.Proxy;
 import java.net.Socket;
 import java.net.URI;
 import java.util.Map;
-import java.util.Optional;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerUriTools;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.http.HttpHeaders;
@@ -43,18 +42,18 @@ final class PickedInstance extends QuorateServiceInstance {
   }
 
   /** Reports the head of a response. */
-  Outcome responded(HttpStatusCode status, HttpHeaders headers) {
-    Report report = Report.ofHttp(status.value(), headers.getFirst(HttpHeaders.RETRY_AFTER));
+  Verdict responded(HttpStatusCode status, HttpHeaders headers) {
+    Verdict verdict = Verdict.ofHttp(status.value(), headers::getFirst);
     attempt.end(
-        report,
+        verdict,
         status.value() >= 400 ? String.valueOf(status.value()) : null,
         Map.of("http.response.status_code", status.value()));
-    return report.outcome();
+    return verdict;
   }
 
   /** Reports that no response came. */
   void failed(Throwable failure, Outcome outcome) {
-    attempt.end(new Report(outcome, Optional.empty()), typeOf(failure), Map.of());
+    attempt.end(Verdict.of(outcome), typeOf(failure), Map.of());
   }
 
   /** Whether the instance accepts a connection now. */

@@ -1,10 +1,13 @@
 package io.quorate.spring;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.quorate.Admission;
 import io.quorate.Call;
 import io.quorate.CallContext;
 import io.quorate.QuorateException;
 import io.quorate.adapter.Provider;
+import io.quorate.adapter.Rejection;
 import java.net.InetSocketAddress;
 import java.security.cert.X509Certificate;
 import java.util.concurrent.CompletableFuture;
@@ -38,18 +41,27 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
       InetSocketAddress local = request.getLocalAddress();
       return local != null && local.getPort() == managementPort
           ? next.handle(request, response)
-          : Mono.defer(() -> handle(request, response, next));
+          : Mono.defer(() -> receive(request, response, next));
     };
   }
 
-  private Mono<Void> handle(
+  private Mono<Void> receive(
       ServerHttpRequest request, ServerHttpResponse response, HttpHandler next) {
+    String path = RoutedPath.of(request.getPath().pathWithinApplication().value(), basePath);
+    return orReject(
+        provider.policyKnown(path),
+        Mono.defer(() -> handle(request, path, response, next)),
+        response);
+  }
+
+  private Mono<Void> handle(
+      ServerHttpRequest request, String path, ServerHttpResponse response, HttpHandler next) {
     Provider.Incoming incoming =
         provider.read(
             request,
             request.getMethod().name(),
-            RoutedPath.of(request.getPath().pathWithinApplication().value(), basePath),
-            request.getHeaders()::get,
+            path,
+            name -> HeaderAccess.get(request.getHeaders(), name),
             peer(request.getSslInfo()));
     ServerHttpRequest rewritten =
         request
@@ -64,18 +76,25 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
 
   private Mono<Void> admit(Call call, Mono<Void> handled, ServerHttpResponse response) {
     CompletableFuture<Admission> admission = provider.admitAsync(call);
-    return Mono.fromFuture(admission)
-        .thenReturn(handled)
-        .onErrorResume(QuorateException.class, failure -> Mono.just(reject(response, failure)))
-        .flatMap(result -> result)
+    return orReject(admission, handled, response)
         .doFinally(signal -> admission.thenAccept(Admission::release));
   }
 
+  /** Only a failure of {@code check} is a rejection; one of {@code then} is the application's. */
+  private static Mono<Void> orReject(
+      CompletableFuture<?> check, Mono<Void> then, ServerHttpResponse response) {
+    return Mono.fromFuture(check)
+        .thenReturn(then)
+        .onErrorResume(QuorateException.class, failure -> Mono.just(reject(response, failure)))
+        .flatMap(result -> result);
+  }
+
   private static Mono<Void> reject(ServerHttpResponse response, QuorateException failure) {
-    Rejection rejection = Rejection.of(failure);
+    Rejection rejection = Rejection.ofHttp(failure);
     response.setRawStatusCode(rejection.status());
     response.getHeaders().setAll(rejection.headers());
-    return response.writeWith(Mono.just(response.bufferFactory().wrap(rejection.body())));
+    return response.writeWith(
+        Mono.just(response.bufferFactory().wrap(rejection.body().getBytes(UTF_8))));
   }
 
   private static @Nullable X509Certificate peer(@Nullable SslInfo tls) {

@@ -1,7 +1,7 @@
 package io.quorate.spring;
 
 import io.quorate.CallContext;
-import io.quorate.Outcome;
+import io.quorate.Verdict;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -42,7 +42,7 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
               exchanges.begin(
                   request.method().name(),
                   request.url(),
-                  request.headers()::get,
+                  name -> HeaderAccess.get(request.headers(), name),
                   context.getOrDefault(CallContext.class, CallContext.current()));
           return exchange
               .firstLater(null)
@@ -79,10 +79,10 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
     }
 
     private Mono<ClientResponse> responded(PickedInstance instance, ClientResponse response) {
-      Outcome outcome =
+      Verdict verdict =
           instance.responded(response.statusCode(), response.headers().asHttpHeaders());
       Optional<PickedInstance> retry =
-          repeatable ? exchange.retry(instance, outcome) : Optional.empty();
+          repeatable ? exchange.retry(instance, verdict) : Optional.empty();
       if (retry.isPresent()) {
         response.releaseBody().timeout(DRAIN_TIMEOUT).onErrorComplete().subscribe();
         return send(retry.get());

@@ -1,9 +1,12 @@
 package io.quorate.spring;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.quorate.Admission;
 import io.quorate.CallContext;
 import io.quorate.QuorateException;
 import io.quorate.adapter.Provider;
+import io.quorate.adapter.Rejection;
 import jakarta.servlet.AsyncEvent;
 import jakarta.servlet.AsyncListener;
 import jakarta.servlet.DispatcherType;
@@ -47,24 +50,27 @@ final class ServletAdmission extends HttpFilter {
       }
       return;
     }
-    Provider.Incoming incoming =
-        provider.read(
-            request,
-            request.getMethod(),
-            RoutedPath.of(request.getRequestURI(), request.getContextPath()),
-            name -> Collections.list(request.getHeaders(name)),
-            request.getAttribute(CERTIFICATES) instanceof X509Certificate[] chain
-                    && chain.length > 0
-                ? chain[0]
-                : null);
+    String path = RoutedPath.of(request.getRequestURI(), request.getContextPath());
+    Provider.Incoming incoming;
     Optional<Admission> admission;
     try {
+      provider.awaitPolicy(path);
+      incoming =
+          provider.read(
+              request,
+              request.getMethod(),
+              path,
+              name -> Collections.list(request.getHeaders(name)),
+              request.getAttribute(CERTIFICATES) instanceof X509Certificate[] chain
+                      && chain.length > 0
+                  ? chain[0]
+                  : null);
       admission = incoming.call().map(provider::admit);
     } catch (QuorateException failure) {
-      Rejection rejection = Rejection.of(failure);
+      Rejection rejection = Rejection.ofHttp(failure);
       response.setStatus(rejection.status());
       rejection.headers().forEach(response::setHeader);
-      response.getOutputStream().write(rejection.body());
+      response.getOutputStream().write(rejection.body().getBytes(UTF_8));
       return;
     }
     request.setAttribute(CONTEXT, incoming.context());

@@ -1,0 +1,187 @@
+//! For provider middleware: reading a request by its policy, and the response to one that is not admitted.
+
+use std::ffi::{c_char, c_void};
+
+use bumpalo::Bump;
+use quorate::exchange::{Incoming, Rejected};
+
+use crate::arguments::{bytes, optional_text, place, quorate_label_t, text, timeout};
+use crate::call::{lossy, quorate_call_t, quorate_text_t, text_entry, with_call};
+use crate::cancel::quorate_cancel_t;
+use crate::client::{client, quorate_client_t};
+use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::memory;
+use crate::operation::try_complete;
+
+/// What a provider has established about a request. More fields may follow in a newer library.
+#[repr(C)]
+pub struct quorate_received_t {
+    /// For quorate_admit(), and for the application. Empty if the caller is unnamed.
+    pub caller: *const c_char,
+    /// Whether a certificate names it.
+    pub verified: bool,
+    /// The headers for the calls that the request causes, unless they have such a header themselves.
+    pub propagated: *const quorate_label_t,
+    /// How many there are.
+    pub propagated_count: usize,
+}
+
+/// The response to a request that was not admitted. More fields may follow in a newer library.
+#[repr(C)]
+pub struct quorate_response_t {
+    /// The HTTP status or gRPC code.
+    pub status: i32,
+    /// The HTTP headers or gRPC trailers.
+    pub headers: *const quorate_label_t,
+    /// How many there are.
+    pub header_count: usize,
+    /// The HTTP body or gRPC message.
+    pub body: *const c_char,
+}
+
+fn pairs(memory: &Bump, pairs: &[(impl AsRef<str>, String)]) -> *const quorate_label_t {
+    let labels = pairs.iter().map(|(key, value)| quorate_label_t {
+        key: memory::text(memory, key.as_ref()),
+        value: memory::text(memory, value),
+    });
+    memory.alloc_slice_fill_iter(labels).as_ptr()
+}
+
+/// The request headers that the policy of `service` limits by or propagates, separated by commas.
+/// NULL while the policy is not known. Free them with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_headers(
+    client: *const quorate_client_t,
+    service: *const c_char,
+    names: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        text_entry(names, error, || {
+            let names = self::client(client)?.incoming_headers(text(service, "service")?);
+            Ok(names.map(|names| names.join(",")))
+        })
+    }
+}
+
+/// Waits until the policy of `service` is known, at most `timeout_ms` and the request timeout.
+///
+/// Errors: QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED,
+/// QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_wait(
+    client: *const quorate_client_t,
+    service: *const c_char,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let (client, service) = (
+                self::client(client)?.clone(),
+                text(service, "service")?.to_owned(),
+            );
+            let work = async move { client.policy_known(&service).await };
+            try_complete(work, timeout_ms, cancel, Ok)
+        })
+    }
+}
+
+/// Reads a request by the policy in force, from memory. `call` has the header `quorate-caller` as its
+/// `caller`, and the request's headers. `der` is the peer's verified certificate, of size 0 if the
+/// server asked for one and got none; without mutual TLS it is NULL, and `trust_header` says whether
+/// the header may name the caller. Free the result with quorate_received_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_receive(
+    client: *const quorate_client_t,
+    service: *const c_char,
+    call: *const quorate_call_t,
+    der: *const c_void,
+    der_size: usize,
+    trust_header: bool,
+    received: *mut *mut quorate_received_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(received, "received request")?;
+            let (client, service) = (self::client(client)?, text(service, "service")?);
+            let certificate = Some(bytes(der, der_size, "certificate")?).filter(|_| !der.is_null());
+            let read = with_call(call, |call| {
+                let incoming = Incoming {
+                    call: *call,
+                    certificate,
+                    trusts_header: trust_header,
+                };
+                Ok(client.receive(service, &incoming))
+            })?;
+            place.put(memory::own(|memory| quorate_received_t {
+                caller: memory::text(memory, &read.caller),
+                verified: read.is_verified,
+                propagated: pairs(memory, &read.propagated),
+                propagated_count: read.propagated.len(),
+            }));
+            Ok(())
+        })
+    }
+}
+
+/// Frees a received request and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_received_free(received: *mut *mut quorate_received_t) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { memory::free(received) });
+}
+
+/// The HTTP response, or with `grpc` the status and trailers, for an error of
+/// quorate_admit_or_refuse(): its `name` and `message`, and that call's other results. It shows the
+/// message only if the policy has rejected the call, and logs it otherwise, because it may name the
+/// registry. `refused` may be NULL. Free the result with quorate_response_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_reject(
+    name: *const c_char,
+    message: *const c_char,
+    retry_after_ms: i64,
+    refused: *const c_char,
+    grpc: bool,
+    rejection: *mut *mut quorate_response_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(rejection, "rejection")?;
+            let rejected = Rejected {
+                code: text(name, "error's name")?,
+                message: &lossy(message),
+                retry_after: timeout(retry_after_ms),
+                refused: optional_text(refused, "refusal")?,
+            };
+            let response = rejected.response(grpc);
+            place.put(memory::own(|memory| quorate_response_t {
+                status: response.status.into(),
+                headers: pairs(memory, &response.headers),
+                header_count: response.headers.len(),
+                body: memory::text(memory, &response.body),
+            }));
+            Ok(())
+        })
+    }
+}
+
+/// Frees a response and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_response_free(rejection: *mut *mut quorate_response_t) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { memory::free(rejection) });
+}

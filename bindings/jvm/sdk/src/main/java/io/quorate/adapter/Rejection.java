@@ -1,0 +1,43 @@
+package io.quorate.adapter;
+
+import io.quorate.QuorateException;
+import io.quorate.ResourceExhaustedException;
+import io.quorate.internal.QuorateKt;
+import io.quorate.internal.RawRejection;
+import java.time.Duration;
+import java.util.Map;
+
+/**
+ * The response to a request that was not admitted. It shows the error only if the policy has
+ * rejected the request. Any other is logged, because it may name the registry.
+ *
+ * @param status the HTTP status or gRPC code
+ * @param headers the HTTP headers or gRPC trailers
+ * @param body the HTTP body or gRPC message
+ */
+public record Rejection(int status, Map<String, String> headers, String body) {
+  /** The HTTP response for an admission's failure. */
+  public static Rejection ofHttp(QuorateException failure) {
+    return of(failure, false);
+  }
+
+  /** The gRPC status and trailers for an admission's failure. */
+  public static Rejection ofGrpc(QuorateException failure) {
+    return of(failure, true);
+  }
+
+  private static Rejection of(QuorateException failure, boolean grpc) {
+    Long retryAfter =
+        failure instanceof ResourceExhaustedException limit
+            ? limit.retryAfter().map(Duration::toNanos).orElse(null)
+            : null;
+    RawRejection raw =
+        QuorateKt.rejection(
+            failure.code().toString(),
+            String.valueOf(failure.getMessage()),
+            retryAfter,
+            failure.refused().orElse(null),
+            grpc);
+    return new Rejection(raw.getStatus(), raw.getHeaders(), raw.getBody());
+  }
+}

@@ -1,0 +1,66 @@
+//! The core's attempts of one request, for the HTTP adapters.
+
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use quorate::exchange::{self, Retry};
+use quorate_bridge::Inherited;
+
+use crate::arguments::duration;
+use crate::errors::raise;
+use crate::pick::{Pick, outcome_of};
+
+/// The named tuple `quorate._http.Verdict`.
+#[derive(FromPyObject)]
+pub(crate) struct Verdict(u8, Option<f64>, Option<u16>, bool);
+
+impl Verdict {
+    pub(crate) fn read(self) -> PyResult<exchange::Verdict> {
+        let Self(outcome, retry_after, status, is_marked) = self;
+        Ok(exchange::Verdict {
+            outcome: outcome_of(outcome, retry_after.map(duration).transpose()?)?,
+            status,
+            is_marked,
+        })
+    }
+}
+
+#[pyclass(module = "quorate._quorate")]
+pub(crate) struct Attempts {
+    pub(crate) attempts: Inherited<exchange::Attempts>,
+    pub(crate) is_idempotent: bool,
+}
+
+#[pymethods]
+impl Attempts {
+    fn pick(&mut self) -> PyResult<Pick> {
+        let pick = self.attempts.get_mut().and_then(exchange::Attempts::pick);
+        pick.map(Pick::from).map_err(|error| raise(&error))
+    }
+
+    fn retry(
+        &mut self,
+        instance: &str,
+        verdict: Verdict,
+        has_expired: bool,
+    ) -> PyResult<Option<Pick>> {
+        let last = Retry {
+            instance,
+            verdict: verdict.read()?,
+            is_idempotent: self.is_idempotent,
+            has_expired,
+        };
+        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        Ok(attempts.retry(last).map(Pick::from))
+    }
+
+    /// In seconds: the limit of an attempt that starts now, and that of the whole request.
+    fn time_limits(&self) -> PyResult<(Option<f64>, Option<f64>)> {
+        let attempts = self.attempts.get().map_err(|error| raise(&error))?;
+        let seconds = |limit: Option<Duration>| limit.map(|limit| limit.as_secs_f64());
+        Ok((
+            seconds(attempts.attempt_timeout()),
+            seconds(attempts.remaining()),
+        ))
+    }
+}
