@@ -1,19 +1,13 @@
 """A Spring Boot provider is called by Go, Python and Node.js consumers under one canary policy."""
 
 import json
-import os
-import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import quorate
-from servers import ROOT, TIMEOUT, fetch, run, until
+from programs import HERE, go_program, spring_program
+from servers import TIMEOUT, fetch, run, until
 
-HERE = Path(__file__).parent
-SPRING = ROOT / "bindings/jvm/spring/target"
-#: The starter must work without its optional dependencies.
-OPTIONAL = re.compile("webflux|feign|opentelemetry|context-propagation|health|actuator|valid|http-client|restclient")
 USERS = [f"user-{number}" for number in range(60)]
 POLICY = {
     "service": "shop",
@@ -31,12 +25,6 @@ POLICY = {
 
 def start_provider(servers, server):
     """Both versions of Shop.java, configured only through the environment."""
-    jars = (SPRING / "test-classpath").read_text().split(":")
-    class_path = ":".join([".", str(SPRING / "classes"), *(jar for jar in jars if not OPTIONAL.search(Path(jar).name))])
-    short_lived = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms512m", "-XX:MetaspaceSize=256m"]
-    options = [f"-J{flag}" for flag in short_lived]
-    run("javac", *options, "-proc:none", "-cp", class_path, "-d", servers.directory, HERE / "Shop.java", timeout=300)
-    library = f"-Dquorate.library={ROOT}/target/debug/libquorate_jvm.so"
     environment = {
         "QUORATE_ENDPOINTS": server.client,
         "QUORATE_REQUEST_TIMEOUT": f"{TIMEOUT}s",
@@ -44,14 +32,12 @@ def start_provider(servers, server):
         "SERVER_ADDRESS": "127.0.0.1",
         "SERVER_PORT": "0",
     }
-    return servers.spawn("shop", "java", *short_lived, library, "-cp", class_path, "Shop", 1, 2, env=environment)
+    return servers.spawn("shop", *spring_program(HERE / "Shop.java", servers.directory), 1, 2, env=environment)
 
 
 def build_consumers(directory):
-    libraries = {"PKG_CONFIG_PATH": str(ROOT / "target/debug/c/lib/pkgconfig")}
-    run("go", "build", "-o", directory / "consumer", ".", cwd=HERE / "go", env=os.environ | libraries, timeout=600)
     return {
-        "go": [directory / "consumer"],
+        "go": go_program(".", directory / "consumer"),
         "python": [sys.executable, HERE / "consumer.py"],
         "node": ["node", HERE / "consumer.mjs"],
     }
