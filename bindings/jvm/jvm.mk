@@ -36,9 +36,15 @@ $(JVM)/target/built: $(JVM_INTERFACE) $(JVM_SOURCES)
 	@$(JVM_MVN) $(if $(filter $(JVM_INTERFACE),$?),,-pl '!native') -DskipTests package
 	@mkdir -p $(@D) && touch $@
 
-# `compile` does nothing here but let the modules find each other's classes.
-test-jvm: jvm
-	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
+# The starter's tests, with the package names of Spring Boot 3.
+BOOT3_TESTS := $(JVM)/spring-boot3/target/sources
+$(BOOT3_TESTS): $(wildcard $(JVM)/spring/src/test/java/io/quorate/spring/*.java)
+	@rm -rf $@ && mkdir -p $@ && cp $^ $@
+	@sed -i 's/boot\.health\.contributor/boot.actuate.health/; s/boot\.restclient\.autoconfigure/boot.autoconfigure.web.client/' $@/*
+
+# `compile` compiles only those tests, and lets the modules find each other's classes.
+test-jvm: jvm $(BOOT3_TESTS)
+	$(JVM_MVN) -Pboot3 -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
 
 test-languages: debug jvm c node python
 	$(VENV_PYTHON) -m pytest -q tests/languages

@@ -58,6 +58,15 @@
     </dependency>
   </dependencies>
 
+  <profiles>
+    <profile>
+      <id>boot3</id>
+      <modules>
+        <module>spring-boot3</module>
+      </modules>
+    </profile>
+  </profiles>
+
   <build>
     <plugins>
       <plugin>
