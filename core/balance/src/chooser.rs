@@ -56,12 +56,15 @@ impl<P> Chooser<'_, P> {
     #[inline(always)]
     fn draw(&self, table: &Table, attempt: u32, rng: &mut Rng) -> Option<Choice> {
         let hash = self.ctx.hash;
-        self.admit(match (table, hash) {
-            (Table::Maglev, _) | (_, Some(_)) => self.pool.maglev().draw(hash, attempt, rng),
-            (Table::Random(alias), None) => alias.draw(rng),
-            (Table::Stride(stride), None) => stride.draw(&self.pool.sequence),
-            (Table::P2c(alias), None) => return self.better_of_two(alias, rng),
-        })
+        self.admit(
+            match (table, hash) {
+                (Table::Maglev, _) | (_, Some(_)) => self.pool.maglev().draw(hash, attempt, rng),
+                (Table::Random(alias), None) => alias.draw(rng),
+                (Table::Stride(stride), None) => stride.draw(&self.pool.sequence),
+                (Table::P2c(alias), None) => return self.better_of_two(alias, rng),
+            },
+            attempt == 0,
+        )
     }
 
     #[cold]
@@ -86,7 +89,7 @@ impl<P> Chooser<'_, P> {
     /// Whether the member may be called without a closer look, as nearly all are.
     #[inline(always)]
     fn is_clear(&self, member: &Member<P>) -> bool {
-        self.ctx.exclude.is_empty() && member.stats.gate.is_closed()
+        self.ctx.exclude.is_empty() && member.stats.gate.is_clear()
     }
 
     /// Whether the member may be called although it is shut. Panic spreads the load so that the healthy few are not
@@ -105,19 +108,23 @@ impl<P> Chooser<'_, P> {
     }
 
     /// The drawn member, if it may be called. One that is due for a probe is claimed.
+    ///
+    /// With `avoids_overload`, a call without a hash passes over a member that has reported overload. That applies to
+    /// the first draw alone, so that such a member is picked when two draws in a row hit one, as under `p2c`.
     #[inline(always)]
-    fn admit(&self, drawn: u32) -> Option<Choice> {
+    fn admit(&self, drawn: u32, avoids_overload: bool) -> Option<Choice> {
         let index = drawn as usize;
         if self.is_clear(&self.pool.members[index]) {
             return Some((index, self.reason(index)));
         }
-        self.examine(index)
+        self.examine(index, avoids_overload)
     }
 
     #[cold]
-    fn examine(&self, index: usize) -> Option<Choice> {
+    fn examine(&self, index: usize, avoids_overload: bool) -> Option<Choice> {
         let member = &self.pool.members[index];
-        if self.excluded(member) {
+        let has_overload = member.stats.gate.has_overload(self.ctx.now);
+        if self.excluded(member) || (has_overload && avoids_overload && self.ctx.hash.is_none()) {
             return None;
         }
         match member.stats.gate.admission(self.ctx.now) {
@@ -162,8 +169,8 @@ impl<P> Chooser<'_, P> {
     /// Two draws, with replacement: when neither is better, the first counts, and the weights hold exactly.
     #[inline(always)]
     fn better_of_two(&self, alias: &AliasTable, rng: &mut Rng) -> Option<Choice> {
-        let Some(first) = self.admit(alias.draw(rng)) else {
-            return self.admit(alias.draw(rng));
+        let Some(first) = self.admit(alias.draw(rng), false) else {
+            return self.admit(alias.draw(rng), false);
         };
         let second = alias.draw(rng) as usize;
         // A probe is not compared: its latency is that of the failures before. Nor is a second one claimed.

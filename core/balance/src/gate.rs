@@ -112,7 +112,8 @@ impl Gate {
     }
 }
 
-/// A gate that threads share.
+/// A gate that threads share. While it is closed, its upper bits hold the end of a reported overload, so that one load
+/// tells a pick that neither applies.
 #[derive(Debug, Default)]
 pub(crate) struct AtomicGate(AtomicU64);
 
@@ -123,9 +124,31 @@ impl AtomicGate {
         Gate::unpack(self.0.load(Ordering::Relaxed))
     }
 
+    /// Whether it is closed, with no overload noted.
     #[inline]
-    pub(crate) fn is_closed(&self) -> bool {
+    pub(crate) fn is_clear(&self) -> bool {
         self.0.load(Ordering::Relaxed) == Gate::Closed.pack()
+    }
+
+    /// Notes that the endpoint asked for fewer calls until then, if the gate is closed.
+    pub(crate) fn note_overload(&self, until: Moment) {
+        let noted = |word: u64| (word & 3 == 0).then(|| word.max(until.as_millis() << 2));
+        _ = self
+            .0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, noted);
+    }
+
+    /// Whether a noted overload lasts. One that has ended is forgotten.
+    pub(crate) fn has_overload(&self, now: Moment) -> bool {
+        let word = self.0.load(Ordering::Relaxed);
+        let is_noted = word != 0 && word & 3 == 0;
+        let has_ended = word >> 2 <= now.as_millis();
+        if is_noted && has_ended {
+            _ = self
+                .0
+                .compare_exchange(word, 0, Ordering::Relaxed, Ordering::Relaxed);
+        }
+        is_noted && !has_ended
     }
 
     /// What a pick may do now.

@@ -82,6 +82,11 @@ impl Estimate {
     }
 }
 
+/// The time for which an endpoint is avoided after a failure, or after an overload with this `retry_after`.
+pub(crate) fn penalty(retry_after: Option<Duration>) -> Duration {
+    retry_after.unwrap_or(PENALTY).min(MAX_PENALTY)
+}
+
 fn stamp(now: Moment) -> u32 {
     (now.as_nanos() >> UNIT_BITS) as u32
 }
@@ -114,7 +119,7 @@ impl PeakEwma {
 
     /// A request failed. Never makes an endpoint look faster than it did.
     pub(crate) fn penalise(&self, retry_after: Option<Duration>, now: Moment) {
-        let penalty = retry_after.unwrap_or(PENALTY).min(MAX_PENALTY).as_nanos() as f32;
+        let penalty = penalty(retry_after).as_nanos() as f32;
         self.update(|estimate| estimate.after(penalty.max(estimate.nanos), now));
     }
 

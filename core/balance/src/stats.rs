@@ -5,7 +5,7 @@ use crate::call::Outcome;
 use crate::config::BreakerConfig;
 use crate::endpoint::CallCounts;
 use crate::gate::{AtomicGate, Event, Gate};
-use crate::latency::PeakEwma;
+use crate::latency::{self, PeakEwma};
 use crate::moment::{Moment, saturating_nanos};
 use crate::window::{Count, Window};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
@@ -155,6 +155,10 @@ impl EndpointStats {
     ) -> Option<Shift> {
         let is_overload = matches!(report.outcome, Outcome::Overloaded { .. });
         self.overloaded.store(is_overload, Ordering::Relaxed);
+        if is_overload {
+            self.gate
+                .note_overload(report.now.after(latency::penalty(retry_after)));
+        }
         self.latency.penalise(retry_after, report.now);
         self.window.add(Count::Second, report.now);
         let row = match breaker::step(config, report.outcome) {

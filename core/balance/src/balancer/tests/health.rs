@@ -200,6 +200,50 @@ fn everything_dead_means_everything_alive() {
 }
 
 #[test]
+fn overload_lowers_the_share_of_calls_without_a_hash_for_the_time_asked() {
+    for algorithm in Algorithm::ALL {
+        let mut f = Fixture::new(config(algorithm), &[1; 4]);
+        let busy = f.pick();
+        let retry_after = Some(Duration::from_secs(20));
+        f.balancer.report(
+            busy.handle,
+            Outcome::Overloaded { retry_after },
+            Duration::ZERO,
+            f.now,
+        );
+        let calls = |f: &mut Fixture, has_hash: bool| {
+            let is_busy = |hash: &u64| {
+                let hash = has_hash.then(|| Rng::with_seed(*hash).u64(..));
+                let picked = f
+                    .balancer
+                    .pick(
+                        &PickContext {
+                            hash,
+                            ..PickContext::at(f.now)
+                        },
+                        &mut f.rng,
+                    )
+                    .unwrap();
+                f.ok(&picked);
+                picked.endpoint.id == busy.endpoint.id
+            };
+            (0..2000).filter(is_busy).count()
+        };
+        let [without, with] = [false, true].map(|has_hash| calls(&mut f, has_hash));
+        assert!(
+            without < 200 && with > 400,
+            "{algorithm}: {without} and {with} of 2000"
+        );
+        f.advance(if algorithm == Algorithm::P2c {
+            120_000
+        } else {
+            20_000
+        });
+        assert!(calls(&mut f, false) > 400, "{algorithm}");
+    }
+}
+
+#[test]
 fn an_overloaded_endpoint_is_preferred_to_dead_ones() {
     let cases = [(2, 0), (2, 1), (2, 60), (5, 60)];
     for (algorithm, (size, wait)) in Algorithm::ALL
