@@ -1,6 +1,6 @@
 # The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
 
-.PHONY: verify upgrade-test chaos simulation released-server released-sdk
+.PHONY: verify upgrade-test chaos simulation governance-simulation released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
 RELEASES := b491792 6ea089f
@@ -60,7 +60,13 @@ simulation:
 	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
 	$(SIMULATION) --lib -- --nocapture divided::simulation
 
-PARTS ?= properties conformance simulation chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
+# As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.
+GOVERNANCE_SEEDS ?= 0..10000
+governance-simulation:
+	GOVERNANCE_SEEDS=$(GOVERNANCE_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} \
+		$(CARGO_TEST) --release -p quorate-rollout --test simulation -- --nocapture
+
+PARTS ?= properties conformance simulation governance  chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -79,6 +85,8 @@ part-conformance:
 	$(MAKE) -k test-conformance test-jvm-forms
 
 part-simulation: simulation ;
+
+part-governance: governance-simulation ;
 
 part-chaos-%:
 	$(call need,unshare --user --map-root-user --net --mount true,allow unprivileged user namespaces)

@@ -71,6 +71,39 @@ def test_thin_traffic_pauses_and_a_vanished_canary_is_still_rolled_back(server, 
     assert "no instance" in cli(server, "rollout", "start", service.name, check=False).stderr
 
 
+def test_no_action_moves_calls_to_an_empty_side_unannounced(server, service):
+    service.outcome = lambda version, number: ("ok" if version == "1" or number % 3 else "fail", 0.001)
+    apply(server, service.document(hold="1h", max_error_rate="1%"))
+    service.instances["1"].deregister()
+    until("stable is gone", lambda: len(service.client.discover(service.name).instances) == 1)
+    service.keep_calling()
+    assert service.follow("start")[0] == PAUSED
+    status = service.rollout("status")
+    assert (status["percent"], [warning["action"] for warning in status["warnings"]]) == (20, ["abort"])
+    assert "the rollback waits" in status["reason"] and "more than 1% failed calls" in status["reason"]
+    service.instances["1"] = service.register("1")
+    service.await_share(0)
+
+    service.outcome = lambda version, number: ("ok", 0.001)
+    apply(server, service.document(hold="1h"))
+    service.rollout("start")
+    assert cli(server, "rollout", "promote", service.name, "--full").stderr == ""
+    service.instances["1"].deregister()
+    until("there is a warning", lambda: service.rollout("status")["warnings"])
+    assert cli(server, "rollout", "abort", service.name).stderr.count("moves 100% of the calls") == 1
+
+
+def test_a_step_waits_while_both_sides_fail(server, service):
+    service.outcome = lambda version, number: ("fail", 0.001)
+    apply(server, service.document(max_wait="1h") | {"breaker": {"backoff": "100ms", "max_backoff": "100ms"}})
+    service.keep_calling()
+    service.rollout("start")
+    until("enough calls have failed", lambda: service.rollout("status")["evidence"]["outage_calls"] > 1000)
+    status = service.rollout("status")
+    assert (status["state"], status["percent"]) == ("running", 20)
+    assert "both sides were failing" in status["reason"]
+
+
 def test_operators_steer_a_rollout_over_http_as_the_schema_describes(server, service):
     reference = json.loads(server.http("/v1/openapi.json")[1])
 

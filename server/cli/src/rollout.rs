@@ -1,6 +1,7 @@
 //! `quorate rollout`: starts, steers and follows canary rollouts.
 
 use std::cell::RefCell;
+use std::io::{IsTerminal as _, stderr, stdin};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -8,9 +9,9 @@ use quorate_proto::v1::{
     ChangeRolloutRequest, GetRolloutRequest, ListRolloutsRequest, Rollout, RolloutAction,
     RolloutState, ServiceKey,
 };
-use quorate_rollout::{ROLLBACK_SCORE, state_name, to_json};
+use quorate_rollout::{ROLLBACK_SCORE, bound_name, percentage, state_name, to_json};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
 use serde_json::Value;
 
@@ -63,10 +64,10 @@ enum Action {
         #[arg(long)]
         full: bool,
         #[command(flatten)]
-        change: Change,
+        shift: Shift,
     },
     /// Take all calls from the canary, and end the rollout
-    Abort(Change),
+    Abort(Shift),
 }
 
 #[derive(Args, Debug)]
@@ -89,7 +90,18 @@ struct Change {
     signing: Signing,
 }
 
+#[derive(Args, Debug)]
+struct Shift {
+    #[command(flatten)]
+    change: Change,
+    /// On a terminal, do not ask before moving calls to a subset without instances
+    #[arg(long, short)]
+    yes: bool,
+}
+
 pub(super) async fn run(RolloutArguments { action, connection }: RolloutArguments) -> Ending {
+    let is_confirmed =
+        matches!(&action, Some(Action::Promote { shift, .. } | Action::Abort(shift)) if shift.yes);
     let change = |action, Change { subject, signing }| (subject, Some((action, signing)));
     let (subject, change) = match action.unwrap_or(Action::List) {
         Action::List => return list(&connection).await,
@@ -97,27 +109,26 @@ pub(super) async fn run(RolloutArguments { action, connection }: RolloutArgument
         Action::Start(given) => change(RolloutAction::Start, given),
         Action::Pause(given) => change(RolloutAction::Pause, given),
         Action::Resume(given) => change(RolloutAction::Resume, given),
-        Action::Promote {
-            full: false,
-            change: given,
-        } => change(RolloutAction::Promote, given),
-        Action::Promote {
-            full: true,
-            change: given,
-        } => change(RolloutAction::PromoteFull, given),
-        Action::Abort(given) => change(RolloutAction::Abort, given),
+        Action::Promote { full: false, shift } => change(RolloutAction::Promote, shift.change),
+        Action::Promote { full: true, shift } => change(RolloutAction::PromoteFull, shift.change),
+        Action::Abort(shift) => change(RolloutAction::Abort, shift.change),
     };
     let service = service_key(&connection, &subject.service)?;
     let rollout = match change {
         None => get(&connection, &service).await?,
         Some((action, signing)) => {
+            let warned = warn_first(&connection, &service, action, is_confirmed).await?;
             let request = ChangeRolloutRequest {
                 service: Some(service.clone()),
                 action: action.into(),
                 signature: Some(signing.into()),
             };
             let send = |channel: Admin| channel.change_rollout(request);
-            once(&connection, Duration::ZERO, send).await?
+            let rollout = once(&connection, Duration::ZERO, send).await?;
+            for warning in rollout.warnings.iter().filter(|_| !warned) {
+                warn(&warning.text);
+            }
+            rollout
         }
     };
     let printer = Printer::new(connection.output);
@@ -134,6 +145,45 @@ pub(super) async fn run(RolloutArguments { action, connection }: RolloutArgument
     tokio::time::timeout(timeout, Box::pin(following))
         .await
         .map_err(late)?
+}
+
+/// Returns whether the action has a warning. On a terminal, the user must then confirm it.
+async fn warn_first(
+    connection: &Connection,
+    service: &ServiceKey,
+    action: RolloutAction,
+    is_confirmed: bool,
+) -> Result<bool, Failure> {
+    use RolloutAction::{Abort, Promote, PromoteFull};
+    if ![Promote, PromoteFull, Abort].contains(&action) {
+        return Ok(false);
+    }
+    let warnings = match get(connection, service).await {
+        Err(failure) if failure.exit() == Exit::Unavailable => return Err(failure),
+        // The change has its own checks, and can abort a split that has no rollout.
+        result => result.unwrap_or_default().warnings,
+    };
+    let Some(warning) = warnings.iter().find(|warning| warning.action() == action) else {
+        return Ok(false);
+    };
+    warn(&warning.text);
+    if is_confirmed || !stdin().is_terminal() || !stderr().is_terminal() {
+        return Ok(true);
+    }
+    eprint!("Continue? [y/N] ");
+    let line = tokio::task::spawn_blocking(|| stdin().lines().next()?.ok()).await;
+    if matches!(
+        &*line
+            .ok()
+            .flatten()
+            .unwrap_or_default()
+            .trim()
+            .to_lowercase(),
+        "y" | "yes"
+    ) {
+        return Ok(true);
+    }
+    Err(Failure::new(Exit::Failed, "the rollout is unchanged"))
 }
 
 pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result<Rollout, Failure> {
@@ -279,11 +329,24 @@ fn print(printer: &Printer, rollout: &Rollout) -> Result<(), Failure> {
         "Step:     {step} of {} ({steps} of route {route} to subset {subset})",
         plan.steps.len()
     ))?;
-    if let Some(evidence) = rollout.evidence {
+    if let Some(evidence) = &rollout.evidence {
         let (failures, slow) = (evidence.failure_score, evidence.slow_score);
         line(&format!(
             "Scores:   failures {failures:.2}, slow calls {slow:.2} ({ROLLBACK_SCORE:.2} rolls back)"
         ))?;
+        for (bound, counts) in plan.bounds.iter().zip(&evidence.bounds) {
+            let (name, max) = (bound_name(bound), percentage(bound.max_rate));
+            line(&format!(
+                "Bound:    at most {max} {name}; the canary has {} of {}",
+                counts.failures, counts.calls
+            ))?;
+        }
+        if evidence.outage_calls > 0 {
+            line(&format!(
+                "Left out: {} calls of the time in which both sides were failing",
+                evidence.outage_calls
+            ))?;
+        }
         line("")?;
         let rows =
             [("canary", evidence.canary), ("stable", evidence.stable)].map(|(name, side)| {

@@ -3,12 +3,12 @@
 use quorate_auth::ServiceRight;
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Rollout, RolloutAction};
-use quorate_rollout::Outcome;
+use quorate_rollout::{Outcome, Side};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_base::version;
 use quorate_server_catalog::{catalog, policies, rollouts};
-use quorate_server_node::member::observation;
+
 use quorate_store::Catalog;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
@@ -41,12 +41,15 @@ impl Service {
         let action = request.action();
         let signature = audit::signed(request.signature, &user);
         catalog::check_signature(&signature).map_err(from_error)?;
+        self.catch_up().await;
         if action == RolloutAction::Start {
-            self.catch_up().await;
             Box::pin(require_canary(admin, &service))
                 .await
                 .map_err(from_error)?;
         }
+        let current = current(&admin.member.catalog(), &service, action, signature.at_ms);
+        let mut warnings = Box::pin(warnings(admin, &service, &current.unwrap_or_default())).await;
+        warnings.retain(|warning| warning.action() == action);
         let scope = scope_of(service.namespace(), service.name());
         let change = |catalog: &Catalog| {
             if let Some(step) = if_step {
@@ -54,15 +57,15 @@ impl Service {
             }
             let next = changed(catalog, &service, action, &signature)?;
             let amendment = rollouts::put(catalog, &service, &next)?;
-            let verb = action.as_str_name().trim_start_matches("ROLLOUT_ACTION_");
-            let verb = verb.to_lowercase().replace('_', " --");
+            let verb = quorate_rollout::action_name(action).replace('_', " --");
             let (number, percent) = (next.number, next.percent.unwrap_or(0));
             let record = format!("rollout {verb}: number {number} of {service}, now at {percent}%");
             let amendment = catalog::audited(catalog, amendment, record, &signature)?;
             Ok((Some(amendment), next))
         };
         let change = |catalog: Catalog| std::future::ready(change(&catalog).map_err(from_error));
-        admin.amend_all(&user, vec![scope], change).await
+        let next = admin.amend_all(&user, vec![scope], change).await?;
+        Ok(Rollout { warnings, ..next })
     }
 
     pub async fn get_rollout(
@@ -75,6 +78,7 @@ impl Service {
         self.catch_up().await;
         let rollout = rollouts::get(&admin.member.catalog(), &service, now_ms());
         let mut rollout = rollout.ok_or_else(|| from_error(no_rollout(&service)))?;
+        rollout.warnings = Box::pin(warnings(admin, &service, &rollout)).await;
         if !quorate_rollout::is_active(&rollout) {
             return Ok(rollout);
         }
@@ -83,9 +87,8 @@ impl Service {
             return Ok(rollout);
         }
         match Box::pin(admin.member.observe(&admin.registry, &service, &rollout)).await {
-            Ok(mut observation) => {
-                // Only the leader's own look decides that a wait is over.
-                observation.looking_since_ms = u64::MAX;
+            // Its `looking_ms` is 0: only the leader's own look decides that a wait is over.
+            Ok(observation) => {
                 if let Outcome::Waiting(live) =
                     quorate_rollout::look(&rollout, &observation, now_ms())
                 {
@@ -149,17 +152,14 @@ fn require_step(catalog: &Catalog, service: &ServiceKey, expected: u32) -> Resul
     Err(Error::new(ErrorCode::Conflict, why))
 }
 
-fn changed(
+/// The rollout that an action applies to.
+fn current(
     catalog: &Catalog,
     service: &ServiceKey,
     action: RolloutAction,
-    signature: &v1::Signature,
-) -> Result<Rollout, Error> {
-    if catalog.is_standby() {
-        let why = "this cluster is a standby; change the rollout at the primary, or see 'quorate standby promote'";
-        return Err(Error::new(ErrorCode::FailedPrecondition, why));
-    }
-    let mut current = rollouts::get(catalog, service, signature.at_ms);
+    now_ms: u64,
+) -> Option<Rollout> {
+    let mut current = rollouts::get(catalog, service, now_ms);
     // A mirror copies a split but not its rollout. After a failover, it must still be possible to abort.
     if action == RolloutAction::Abort
         && current.as_ref().is_none_or(|known| known.percent.is_none())
@@ -178,6 +178,20 @@ fn changed(
             ..Default::default()
         });
     }
+    current
+}
+
+fn changed(
+    catalog: &Catalog,
+    service: &ServiceKey,
+    action: RolloutAction,
+    signature: &v1::Signature,
+) -> Result<Rollout, Error> {
+    if catalog.is_standby() {
+        let why = "this cluster is a standby; change the rollout at the primary, or see 'quorate standby promote'";
+        return Err(Error::new(ErrorCode::FailedPrecondition, why));
+    }
+    let current = current(catalog, service, action, signature.at_ms);
     if action != RolloutAction::Start {
         return quorate_rollout::act(
             &current.ok_or_else(|| no_rollout(service))?,
@@ -197,8 +211,13 @@ async fn require_canary(admin: &Admin, service: &ServiceKey) -> Result<(), Error
     let effective = policies::merged(&admin.member.catalog(), service);
     if let Some(policy) = effective.as_ref().map(quorate_policy::Effective::policy)
         && let Some(rollout) = &policy.rollout
-        && observation::is_up(&admin.registry, service, policy, &rollout.subset).await
-            == Some(false)
+        && let names = (&*rollout.route, &*rollout.subset)
+        && admin
+            .member
+            .rollout_targets(&admin.registry, service, names)
+            .await
+            .canary
+            == Side::Missing
     {
         let why = format!(
             "no instance of {service} in the subset {} is up; start one, and compare 'quorate instances' with the \
@@ -208,6 +227,21 @@ async fn require_canary(admin: &Admin, service: &ServiceKey) -> Result<(), Error
         return Err(Error::new(ErrorCode::FailedPrecondition, why));
     }
     Ok(())
+}
+
+async fn warnings(
+    admin: &Admin,
+    service: &ServiceKey,
+    rollout: &Rollout,
+) -> Vec<v1::RolloutWarning> {
+    let Some(plan) = rollout.plan.as_ref().filter(|_| rollout.percent.is_some()) else {
+        return Vec::new();
+    };
+    let targets =
+        admin
+            .member
+            .rollout_targets(&admin.registry, service, (&plan.route, &plan.subset));
+    targets.await.warnings(rollout)
 }
 
 fn no_rollout(service: &ServiceKey) -> Error {

@@ -85,6 +85,7 @@ export function Actions({ scope, rollout, next }: { scope: Scope; rollout: Rollo
           scope={scope}
           chosen={chosen}
           current={available.find(({ label }) => label === chosen.label)}
+          warning={rollout?.warnings.find(({ action }) => action === (chosen.full ? 'promote_full' : chosen.action))?.text}
           onClose={() => setChosen(undefined)}
         />
       )}
@@ -97,10 +98,12 @@ interface DialogProps {
   chosen: Choice;
   /** The same choice now: the rollout continues while the dialog is open. */
   current: Choice | undefined;
+  /** Set while the action would move calls to a subset without instances. */
+  warning: string | undefined;
   onClose: () => void;
 }
 
-function ActionDialog({ scope, chosen, current, onClose }: DialogProps) {
+function ActionDialog({ scope, chosen, current, warning, onClose }: DialogProps) {
   const [why, setWhy] = useState('');
   const { label, action, full, if_step } = chosen;
   const params = { path: { service: scope.service, action }, query: { namespace: scope.namespace } };
@@ -116,13 +119,18 @@ function ActionDialog({ scope, chosen, current, onClose }: DialogProps) {
     <Confirm
       title={`${label}: rollout of ${nameOf(scope)}`}
       confirm={label}
-      danger={chosen.variant === 'danger'}
+      danger={chosen.variant === 'danger' || warning !== undefined}
       disabled={isVoid}
       action={change}
       onConfirm={() => change.mutateAsync(undefined)}
       onClose={onClose}
     >
       <p>{hasMoved && !isVoid ? current?.effect : chosen.effect}</p>
+      {warning && (
+        <Notice tone="warn" title="No instance can take these calls">
+          {warning}
+        </Notice>
+      )}
       <ReasonField value={why} onChange={setWhy} />
       {isVoid && (
         <Notice tone="warn" title="The rollout has changed meanwhile">

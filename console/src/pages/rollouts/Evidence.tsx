@@ -17,7 +17,7 @@ export function Evidence({ rollout }: { rollout: Rollout }) {
     measures.push({ name: `Slower than ${duration(plan.slow_ms)}`, of: (side) => share(side.slow, side.calls) });
     scores.push({ name: 'Latency score', score: evidence.slow_score });
   }
-  if (!isActive(rollout) && canary.calls + stable.calls === 0) {
+  if (!isActive(rollout) && canary.calls + stable.calls + evidence.outage_calls === 0) {
     return (
       <Card title="Canary against baseline">
         <p className="muted">No calls were judged in the last step.</p>
@@ -49,6 +49,19 @@ export function Evidence({ rollout }: { rollout: Rollout }) {
           </div>
           <Meter label="Calls of the canary" value={Math.min(canary.calls, plan.min_calls)} max={plan.min_calls} />
         </div>
+        {evidence.outage_calls > 0 && (
+          <p className="muted small">
+            {count(evidence.outage_calls)} calls are left out, because both sides were failing at the time.
+          </p>
+        )}
+        {evidence.bounds.map(({ name, max_rate, calls, bad }) => (
+          <div key={name} className="spread">
+            <span>Bound on {name}</span>
+            <span className="num">
+              {share(bad, calls)} <span className="muted">of at most {percent(max_rate)}</span>
+            </span>
+          </div>
+        ))}
         {scores.map(({ name, score }) => (
           <div key={name}>
             <div className="spread">

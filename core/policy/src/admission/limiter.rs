@@ -27,6 +27,8 @@ pub(super) struct Limiter {
     pub(super) share: f64,
     /// Calls that needed this limit since the last report.
     pub(super) demand: u64,
+    /// Those of them that were refused.
+    pub(super) shortfall: u64,
     cells: Cells,
     /// The cell of the call that was last checked, if it matched.
     pending: Option<Place>,
@@ -70,6 +72,7 @@ impl Limiter {
                 limit,
                 share: 1.0,
                 demand: 0,
+                shortfall: 0,
                 cells: Cells::default(),
                 pending: None,
             },

@@ -124,6 +124,16 @@ impl Admitter {
             .collect()
     }
 
+    /// The calls among a fleet limit's [demand](Self::take_demand) that were refused since the last time.
+    pub fn take_shortfall(&self, limit: &str) -> u64 {
+        let mut state = self.state.lock();
+        let limiter = state
+            .limiters
+            .iter_mut()
+            .find(|limiter| &**limiter.name() == limit);
+        limiter.map_or(0, |limiter| mem::take(&mut limiter.shortfall))
+    }
+
     /// Sets this process's fraction, from 0 to 1, of a fleet limit's rate and burst. It is 1 until the first call.
     pub fn set_share(&self, limit: &str, share: f64) {
         let mut state = self.state.lock();
@@ -167,6 +177,8 @@ impl State {
             limiter.demand += u64::from(!is_refused_locally);
             if refusing.is_none() {
                 permit.slots.extend(limiter.commit(self.now));
+            } else {
+                limiter.shortfall += u64::from(!is_refused_locally);
             }
         }
         let Some(((is_per_caller, _, retry_after), limit)) = refusing else {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use quorate_balance::BalancerConfig;
 use quorate_policy::Policy;
-use quorate_proto::v1::{Rollout, RolloutAction, RolloutPlan, RolloutState, Signature};
+use quorate_proto::v1::{
+    Rollout, RolloutAction, RolloutBound, RolloutPlan, RolloutState, Signature,
+};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::json::state_name;
@@ -63,6 +65,7 @@ pub fn start(
         slow_micros: settings.slow.map_or(0, |slow| slow.as_micros() as u64),
         max_wait_ms: millis(settings.max_wait.unwrap_or(DEFAULT_MAX_WAIT)),
         slow_start_ms: millis(policy.balancer.apply(&balancer).slow_start.window),
+        bounds: bounds(settings),
     };
     let mut rollout = Rollout {
         service: Some(service.into()),
@@ -74,6 +77,25 @@ pub fn start(
     };
     go_to(&mut rollout, 0, by("started", signature), signature.at_ms);
     Ok(rollout)
+}
+
+fn bounds(settings: &quorate_policy::Rollout) -> Vec<RolloutBound> {
+    let bound = |max_rate, status, latency: Duration| RolloutBound {
+        max_rate,
+        status,
+        latency_micros: latency.as_micros() as u64,
+    };
+    let errors = settings
+        .max_error_rate
+        .map(|rate| bound(rate, 0, Duration::ZERO));
+    let latency = settings
+        .max_latency
+        .map(|latency| bound(1.0 - settings.percentile, 0, latency));
+    let statuses = settings
+        .max_status_rates
+        .iter()
+        .map(|(status, rate)| bound(*rate, *status, Duration::ZERO));
+    errors.into_iter().chain(latency).chain(statuses).collect()
 }
 
 /// The rollout after any action but a start. Repeating a pause, a resumption or an abort changes nothing.

@@ -1,13 +1,13 @@
 //! A rollout as the HTTP API and `quorate rollout --output json` show it. The comments on the types are their
 //! descriptions in OpenAPI.
 
-use quorate_proto::v1::{Rollout, RolloutCalls, RolloutState};
+use quorate_proto::v1::{Rollout, RolloutAction, RolloutCalls, RolloutState};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, Type};
 
-use crate::ROLLBACK_SCORE;
+use crate::{ROLLBACK_SCORE, bound_name};
 
 /// A service's latest rollout.
 #[derive(Debug, Serialize, ToSchema)]
@@ -31,6 +31,17 @@ pub struct RolloutDocument {
     started: Start,
     /// The oldest first; the last 50.
     events: Vec<Event>,
+    /// From a read: for each action that would now move calls to a subset without instances. From a change: for that action.
+    warnings: Vec<Warning>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutWarning)]
+struct Warning {
+    /// `promote`, `promote_full` or `abort`.
+    action: String,
+    /// For people.
+    text: String,
 }
 
 /// The policy's `rollout` section when the rollout started.
@@ -61,6 +72,23 @@ struct Evidence {
     slow_score: f64,
     /// A score that reaches this rolls the canary back.
     rollback_score: f64,
+    /// Calls of both sides that are left out, because both were failing at the time.
+    outage_calls: u64,
+    /// The plan's absolute bounds.
+    bounds: Vec<Bound>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutBound)]
+struct Bound {
+    /// For people: the calls that count against it.
+    name: String,
+    /// The highest acceptable fraction of such calls.
+    max_rate: f64,
+    /// The canary's calls that it applies to.
+    calls: u64,
+    /// Those that count against it.
+    bad: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -107,6 +135,14 @@ pub fn state_name(state: RolloutState) -> &'static str {
     }
 }
 
+/// The stable name of an action, such as `promote_full`.
+pub fn action_name(action: RolloutAction) -> String {
+    action
+        .as_str_name()
+        .trim_start_matches("ROLLOUT_ACTION_")
+        .to_lowercase()
+}
+
 fn state_schema() -> Object {
     use RolloutState::{Aborted, Paused, RolledBack, Running, Succeeded};
     let names = [Running, Paused, Succeeded, RolledBack, Aborted].map(state_name);
@@ -131,6 +167,20 @@ impl From<Rollout> for RolloutDocument {
             failures: side.failures,
             slow: side.slow,
         };
+        let counts = evidence
+            .bounds
+            .into_iter()
+            .chain(std::iter::repeat(RolloutCalls::default()));
+        let bounds = plan.bounds.iter().zip(counts).map(|(bound, counts)| Bound {
+            name: bound_name(bound),
+            max_rate: bound.max_rate,
+            calls: counts.calls,
+            bad: counts.failures,
+        });
+        let warnings = rollout.warnings.into_iter().map(|warning| Warning {
+            action: action_name(warning.action()),
+            text: warning.text,
+        });
         let events = rollout.events.into_iter().map(|event| Event {
             at_ms: event.at_ms,
             state: state_name(event.state()),
@@ -162,6 +212,8 @@ impl From<Rollout> for RolloutDocument {
                 failure_score: evidence.failure_score,
                 slow_score: evidence.slow_score,
                 rollback_score: ROLLBACK_SCORE,
+                outage_calls: evidence.outage_calls,
+                bounds: bounds.collect(),
             },
             started: Start {
                 at_ms: started.at_ms,
@@ -170,6 +222,7 @@ impl From<Rollout> for RolloutDocument {
                 why: started.why,
             },
             events: events.collect(),
+            warnings: warnings.collect(),
         }
     }
 }

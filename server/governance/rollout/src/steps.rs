@@ -5,40 +5,29 @@
 
 use std::time::Duration;
 
-use quorate_proto::v1::{Rollout, RolloutCalls, RolloutEvent, RolloutPlan, RolloutState};
+use quorate_policy::Policy;
+use quorate_proto::v1::{Rollout, RolloutEvent, RolloutPlan, RolloutState, ServiceStatistics};
 
-use crate::judge::{CallerCalls, Judgement, ROLLBACK_SCORE};
+use crate::evidence::Evidence;
+use crate::stopwatch::Elapsed;
+use crate::targets::{Side, Targets};
+use crate::verdict;
 
 const MAX_EVENTS: usize = 50;
-/// Fewer diverted calls than this can come from callers that had not yet heard of the canary.
-const MIN_DIVERTED: u64 = 20;
-
-/// The state of the canary's instances.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Canary {
-    /// At least one is up.
-    Up,
-    /// The registry is warming up, or cut off.
-    Unknown,
-    /// None is up, but one may be restarting.
-    Missing,
-    /// None has been up for some time.
-    Vanished,
-    /// The instance with this id is ejected for all callers.
-    Ejected(String),
-}
 
 /// The facts for one look.
 #[derive(Clone, Debug)]
 pub struct Observation {
-    /// The calls since the rollout's `judged_from_ms`.
-    pub callers: Vec<CallerCalls>,
-    /// Further calls to the service, which are no evidence.
-    pub untrusted_calls: u64,
-    /// The canary's instances.
-    pub canary: Canary,
-    /// Since when this leader has been looking. An outage of the servers does not use up `max_wait`.
-    pub looking_since_ms: u64,
+    /// The service's policy.
+    pub policy: Policy,
+    /// The trusted calls of the time that is [`judged`](Elapsed::judged), by caller, route and subset, with series.
+    pub statistics: ServiceStatistics,
+    /// The instances.
+    pub targets: Targets,
+    /// The times of the step.
+    pub elapsed: Elapsed,
+    /// For how long this leader has been looking. An outage of the servers does not use up `max_wait`.
+    pub looking_ms: u64,
 }
 
 /// The result of a look.
@@ -58,26 +47,40 @@ pub fn is_active(rollout: &Rollout) -> bool {
     )
 }
 
-/// Judges an active rollout.
+/// Judges an active rollout. `now_ms` is the Unix time for its history, and decides nothing.
 pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcome {
+    let Observation {
+        policy,
+        statistics,
+        targets,
+        elapsed,
+        looking_ms,
+    } = observation;
     let mut rollout = rollout.clone();
     let plan = rollout.plan.clone().unwrap_or_default();
-    let judgement = Judgement::of(&observation.callers, plan.worse);
-    rollout.evidence = Some(judgement.evidence());
-    if let Some(reason) = failure(&plan, &judgement, &observation.canary) {
-        rollout.percent = Some(0);
-        enter(&mut rollout, RolloutState::RolledBack, reason, now_ms);
-        return Outcome::Changed(rollout);
+    let evidence = Evidence::of(&plan, rollout.percent(), policy, statistics);
+    rollout.evidence = Some(evidence.summary());
+    if let Some(reason) = failure(&plan, &evidence, targets) {
+        // Instances that have crashed stay registered for a while.
+        let is_failing = evidence.is_in_outage && targets.stable == Side::Up;
+        let stable = if is_failing {
+            &Side::Unknown
+        } else {
+            &targets.stable
+        };
+        return roll_back(rollout, stable, reason, now_ms);
     }
     if rollout.state() == RolloutState::Paused {
         return Outcome::Waiting(rollout);
     }
-    let held_until = rollout.held_from_ms.saturating_add(plan.hold_ms);
-    let waiting_since = held_until.max(observation.looking_since_ms);
-    let remaining = |until: u64| time(until.saturating_sub(now_ms).div_ceil(1_000) * 1_000);
+    let waited = elapsed.held.saturating_sub(plan.hold_ms).min(*looking_ms);
+    let in_seconds = |ms: u64| time(ms.div_ceil(1_000) * 1_000);
     let percent = rollout.percent();
-    let doubt = doubt(&plan, percent, &judgement, &observation.canary);
-    let doubt = doubt.map(|doubt| match observation.untrusted_calls {
+    let doubt = match targets.canary {
+        Side::Up => verdict::doubt(&plan, percent, &evidence),
+        _ => Some(no_instance(&plan)),
+    };
+    let doubt = doubt.map(|doubt| match statistics.untrusted_calls {
         0 => doubt,
         calls => format!(
             "{doubt}; {calls} calls from untrusted callers do not count (a caller's user needs the right to register \
@@ -85,27 +88,47 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         ),
     });
     rollout.reason = match doubt {
-        _ if now_ms < rollout.judged_from_ms => {
-            format!("slow start ends in {}", remaining(rollout.judged_from_ms))
+        _ if elapsed.slow_start_left > 0 => {
+            format!("slow start ends in {}", in_seconds(elapsed.slow_start_left))
         }
-        _ if now_ms < held_until => format!("holding for another {}", remaining(held_until)),
-        Some(doubt) if now_ms < waiting_since.saturating_add(plan.max_wait_ms) => {
-            format!("waiting: {doubt}")
-        }
+        _ if elapsed.held < plan.hold_ms => format!(
+            "holding for another {}",
+            in_seconds(plan.hold_ms - elapsed.held)
+        ),
+        Some(doubt) if waited < plan.max_wait_ms => format!("waiting: {doubt}"),
         Some(doubt) => {
             let reason = format!("no verdict within {}: {doubt}", time(plan.max_wait_ms));
             enter(&mut rollout, RolloutState::Paused, reason, now_ms);
             return Outcome::Changed(rollout);
         }
         None => {
-            let failures = comparison(&judgement, |side| side.failures);
-            let reason = format!("passed at {percent}%; failed calls: {failures}");
+            let reason = format!(
+                "passed at {percent}%; failed calls: {}",
+                evidence.failures.all
+            );
             let next = rollout.step as usize + 1;
             go_to(&mut rollout, next, reason, now_ms);
             return Outcome::Changed(rollout);
         }
     };
     Outcome::Waiting(rollout)
+}
+
+/// Takes all calls from a canary that has failed, unless no other instance can take them.
+fn roll_back(mut rollout: Rollout, stable: &Side, failure: String, now_ms: u64) -> Outcome {
+    if *stable == Side::Up {
+        rollout.percent = Some(0);
+        enter(&mut rollout, RolloutState::RolledBack, failure, now_ms);
+        return Outcome::Changed(rollout);
+    }
+    let reason = format!(
+        "the rollback waits for an instance of stable that can take calls; the canary has failed: {failure}"
+    );
+    if *stable == Side::Unknown || rollout.state() == RolloutState::Paused {
+        return Outcome::Waiting(Rollout { reason, ..rollout });
+    }
+    enter(&mut rollout, RolloutState::Paused, reason, now_ms);
+    Outcome::Changed(rollout)
 }
 
 /// Records that the policy's own weights apply again, because its route changed. An active rollout is aborted.
@@ -123,79 +146,17 @@ pub fn release(rollout: &Rollout, now_ms: u64) -> Rollout {
 }
 
 /// Why the canary has failed, if it has.
-fn failure(plan: &RolloutPlan, judgement: &Judgement, canary: &Canary) -> Option<String> {
-    let failures = || comparison(judgement, |side| side.failures);
-    Some(match canary {
-        _ if judgement.failures.total >= ROLLBACK_SCORE => {
-            format!("too many failed calls: {}", failures())
-        }
-        _ if judgement.slow.total >= ROLLBACK_SCORE => format!(
-            "too many calls slower than {:?}: {}",
-            Duration::from_micros(plan.slow_micros),
-            comparison(judgement, |side| side.slow)
-        ),
-        Canary::Ejected(id) => format!("the canary instance {id} was ejected for all callers"),
-        Canary::Vanished => format!("no instance of the subset {} is up", plan.subset),
-        Canary::Up if is_shut_out(&judgement.all) => format!(
-            "circuit breakers kept {} calls from the canary; failed calls: {}",
-            judgement.all.diverted,
-            failures()
-        ),
-        Canary::Up | Canary::Unknown | Canary::Missing => return None,
-    })
+fn failure(plan: &RolloutPlan, evidence: &Evidence, targets: &Targets) -> Option<String> {
+    let ejected = targets.ejected.as_ref();
+    verdict::failure(plan, evidence)
+        .or_else(|| {
+            ejected.map(|id| format!("the canary instance {id} was ejected for all callers"))
+        })
+        .or_else(|| (targets.canary == Side::Vanished).then(|| no_instance(plan)))
 }
 
-/// Whether the callers have ejected the canary themselves. Open breakers let only their probes through, so the score
-/// would take minutes to grow: most of its calls are diverted, the rest mostly fail, and stable is well.
-fn is_shut_out(all: &CallerCalls) -> bool {
-    let (canary, stable) = (all.canary, all.stable);
-    all.diverted >= canary.calls.max(MIN_DIVERTED)
-        && canary.failures >= canary.calls.div_ceil(2).max(2)
-        && stable.failures <= stable.calls / 10
-}
-
-/// Why the canary has not passed, if it has not.
-fn doubt(
-    plan: &RolloutPlan,
-    percent: u32,
-    judgement: &Judgement,
-    state: &Canary,
-) -> Option<String> {
-    let CallerCalls { canary, stable, .. } = judgement.all;
-    // Half of what stable gets beside `min_calls` at this split, and no more than half of `min_calls`.
-    let stable_share = u64::from(100u32.saturating_sub(percent).min(percent));
-    let min_stable = plan.min_calls.saturating_mul(stable_share) / u64::from(percent.max(1)) / 2;
-    if *state != Canary::Up {
-        return Some(format!("no instance of the subset {} is up", plan.subset));
-    }
-    if canary.calls < plan.min_calls {
-        let (calls, min) = (canary.calls, plan.min_calls);
-        return Some(format!("the canary has had {calls} of {min} calls"));
-    }
-    if stable.calls < min_stable.max(1) {
-        let calls = stable.calls;
-        return Some(format!("stable has had {calls} calls, too few to compare"));
-    }
-    let failures = comparison(judgement, |side| side.failures);
-    let slow = comparison(judgement, |side| side.slow);
-    [
-        ("failed", judgement.failures, failures),
-        ("slow", judgement.slow, slow),
-    ]
-    .into_iter()
-    .find_map(|(kind, score, counts)| {
-        if score.highest >= ROLLBACK_SCORE {
-            Some(format!("one caller has too many {kind} calls: {counts}"))
-        } else {
-            (score.total > 0.0).then(|| format!("{kind} calls are inconclusive: {counts}"))
-        }
-    })
-}
-
-fn comparison(judgement: &Judgement, bad: fn(&RolloutCalls) -> u64) -> String {
-    let [canary, stable] = [judgement.all.canary, judgement.all.stable]
-        .map(|side| format!("{} of {}", bad(&side), side.calls));
-    format!("canary {canary}, stable {stable}")
+fn no_instance(plan: &RolloutPlan) -> String {
+    format!("no instance of the subset {} is up", plan.subset)
 }
 
 /// Begins a step. The rollout has succeeded after the last one, and at 100%, where nothing is left to compare with.
@@ -207,7 +168,7 @@ pub(crate) fn go_to(rollout: &mut Rollout, step: usize, reason: String, now_ms: 
     if step > reached || rollout.percent() >= 100 {
         return enter(rollout, RolloutState::Succeeded, reason, now_ms);
     }
-    // A promotion does not cut slow start short.
+    // For a leader of a release that has no stopwatches.
     rollout.judged_from_ms = rollout.judged_from_ms.max(now_ms);
     rollout.held_from_ms = rollout.judged_from_ms;
     rollout.evidence = None;

@@ -1,9 +1,17 @@
-//! Transitions, and seeded simulations of whole rollouts.
+//! Transitions. `tests/simulation` runs whole rollouts.
+
+mod evidence;
+
+use std::time::Duration;
 
 use quorate_policy::{Document, Effective};
 use quorate_proto::v1::RolloutState::{Aborted, Paused, RolledBack, Running, Succeeded};
-use quorate_proto::v1::{Rollout, RolloutAction, RolloutCalls, Signature};
-use quorate_types::{ErrorCode, ServiceKey};
+use quorate_proto::v1::{
+    AdmissionTraffic, Rollout, RolloutAction, ServiceStatistics, Signature, TrafficCounts,
+    TrafficName, TrafficPoint, TrafficRow,
+};
+use quorate_traffic::Counts as _;
+use quorate_types::{ErrorCode, Instance, ServiceKey, latency};
 
 use super::*;
 
@@ -33,31 +41,84 @@ fn started(json: &str) -> Rollout {
     start(&service, effective(json).policy(), None, &at(0)).unwrap()
 }
 
-/// Calls and failures of each side.
-fn caller(canary: (u64, u64), stable: (u64, u64)) -> CallerCalls {
-    let side = |(calls, failures)| RolloutCalls {
-        calls,
-        failures,
-        slow: 0,
-    };
-    CallerCalls {
-        canary: side(canary),
-        stable: side(stable),
-        diverted: 0,
+/// One caller's calls of the canary and of stable.
+type Calls = [TrafficCounts; 2];
+
+/// Calls and failures, which take `millis` each.
+fn counts((calls, fail): (u64, u64), millis: u64) -> TrafficCounts {
+    TrafficCounts {
+        ok: calls - fail,
+        fail,
+        first_bucket: latency::bucket(Duration::from_millis(millis)) as u32,
+        latency: vec![calls],
+        ..TrafficCounts::default()
     }
 }
 
-fn seen(callers: &[CallerCalls]) -> Observation {
+fn caller(canary: (u64, u64), stable: (u64, u64)) -> Calls {
+    [counts(canary, 1), counts(stable, 1)]
+}
+
+fn seen(callers: &[Calls]) -> Observation {
+    seen_in(&[callers.to_vec()])
+}
+
+/// The same callers in several periods.
+fn seen_in(periods: &[Vec<Calls>]) -> Observation {
+    let mut rows = Vec::new();
+    for caller in 0..periods[0].len() {
+        for (side, subset) in ["canary", "stable"].into_iter().enumerate() {
+            let mut row = TrafficRow {
+                caller: Some(TrafficName {
+                    name: caller.to_string(),
+                    ..TrafficName::default()
+                }),
+                route: "main".to_owned(),
+                subset: subset.to_owned(),
+                ..TrafficRow::default()
+            };
+            for (from_ms, period) in (0..).zip(periods) {
+                let counts = &period[caller][side];
+                row.counts.get_or_insert_default().add(counts);
+                let (calls, errors) = (counts.ok + counts.errors(), counts.errors());
+                row.series.push(TrafficPoint {
+                    from_ms,
+                    calls,
+                    errors,
+                    ..TrafficPoint::default()
+                });
+            }
+            rows.push(row);
+        }
+    }
     Observation {
-        untrusted_calls: 0,
-        callers: callers.to_vec(),
-        canary: Canary::Up,
-        looking_since_ms: 0,
+        policy: effective(DOCUMENT).policy().clone(),
+        statistics: ServiceStatistics {
+            rows,
+            ..ServiceStatistics::default()
+        },
+        targets: Targets {
+            canary: Side::Up,
+            stable: Side::Up,
+            ejected: None,
+        },
+        elapsed: Elapsed::default(),
+        looking_ms: u64::MAX,
     }
 }
 
+/// The look of a member that saw the step begin at its stored time.
 fn after(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Rollout {
-    let (Outcome::Waiting(next) | Outcome::Changed(next)) = look(rollout, observation, now_ms);
+    let (service, mut watches) = (
+        ServiceKey::new("default", "shop").unwrap(),
+        Stopwatches::default(),
+    );
+    watches.read(&service, rollout, rollout.events.last().unwrap().at_ms);
+    let observation = Observation {
+        elapsed: watches.read(&service, rollout, now_ms),
+        ..observation.clone()
+    };
+    let (Outcome::Waiting(next) | Outcome::Changed(next)) = look(rollout, &observation, now_ms);
     next
 }
 
@@ -114,7 +175,7 @@ fn thin_traffic_pauses_but_an_outage_of_the_servers_does_not() {
         10,
         "within 10m",
     );
-    nothing.looking_since_ms = MAX_WAIT;
+    nothing.looking_ms = HOLD;
     assert_is(
         &after(&rollout, &nothing, HOLD + MAX_WAIT),
         Running,
@@ -138,9 +199,14 @@ fn a_canary_without_a_stable_side_does_not_pass() {
 fn failures_slow_calls_ejection_and_absence_roll_back_even_while_paused() {
     let paused = act(&started(DOCUMENT), RolloutAction::Pause, &at(1)).unwrap();
     let (mut slow, mut shut_out) = (caller((100, 0), (900, 0)), caller((5, 5), (900, 0)));
-    (slow.canary.slow, shut_out.diverted) = (20, 85);
-    let with = |canary| Observation {
-        canary,
+    slow[0].add(&counts((20, 0), 400));
+    shut_out[1].fallbacks = 85;
+    let with = |canary, ejected| Observation {
+        targets: Targets {
+            canary,
+            stable: Side::Up,
+            ejected,
+        },
         ..seen(&[])
     };
     for (observation, words) in [
@@ -151,17 +217,17 @@ fn failures_slow_calls_ejection_and_absence_roll_back_even_while_paused() {
         (seen(&[slow]), "slower than 300ms"),
         (seen(&[shut_out]), "circuit breakers kept 85 calls"),
         (
-            with(Canary::Ejected("a".to_owned())),
+            with(Side::Up, Some("a".to_owned())),
             "instance a was ejected",
         ),
-        (with(Canary::Vanished), "no instance"),
+        (with(Side::Vanished, None), "no instance"),
     ] {
         assert_is(&after(&paused, &observation, 2), RolledBack, 0, words);
     }
     let healthy = seen(&[caller((100, 0), (900, 0))]);
     assert_is(&after(&paused, &healthy, HOLD), Paused, 10, "paused");
     assert_is(
-        &after(&paused, &with(Canary::Missing), HOLD),
+        &after(&paused, &with(Side::Missing, None), HOLD),
         Paused,
         10,
         "paused",
@@ -173,13 +239,13 @@ fn a_minority_caller_blocks_a_step_but_needs_a_second_one_for_a_rollback() {
     let rollout = started(DOCUMENT);
     let (large, broken) = (caller((1_000, 10), (9_000, 90)), caller((50, 50), (450, 0)));
     assert_is(
-        &after(&rollout, &seen(&[large, broken]), HOLD),
+        &after(&rollout, &seen(&[large, broken.clone()]), HOLD),
         Running,
         10,
         "one caller",
     );
     let large = caller((1_000, 0), (9_000, 0));
-    let both = seen(&[large, broken, broken]);
+    let both = seen(&[large, broken.clone(), broken]);
     assert_is(&after(&rollout, &both, HOLD), RolledBack, 0, "failed calls");
     // Nor can it hide a bad canary.
     let hiding = seen(&[caller((1_000, 50), (9_000, 0)), caller((0, 0), (900, 900))]);
@@ -205,7 +271,7 @@ fn a_caller_that_sticks_to_one_side_neither_hides_nor_fakes_a_fault() {
         "failed calls",
     );
     assert_is(
-        &verdict(healthy, caller((150_000, 7_500), (0, 0))),
+        &verdict(healthy.clone(), caller((150_000, 7_500), (0, 0))),
         Running,
         10,
         "one caller",
@@ -294,76 +360,5 @@ fn a_split_outlasts_every_change_but_one_of_its_route() {
         ("main", "other"),
     ] {
         assert!(changed(from, to).is_none(), "{to}");
-    }
-}
-
-/// The percentage of 400 rollouts that is rolled back at a 25% step, with a look after each of ten intervals.
-/// `rates` gives the failure rates of the canary and of stable in an interval.
-fn rolled_back(callers: usize, canary_calls: u64, rates: impl Fn(u64) -> (f64, f64)) -> f64 {
-    let rollout = started(&DOCUMENT.replace("[10,", "[25,"));
-    let mut random = fastrand::Rng::with_seed(19);
-    let runs = (0..400).filter(|_| {
-        let mut observation = seen(&vec![CallerCalls::default(); callers]);
-        (0..10).any(|interval| {
-            let (canary, stable) = rates(interval);
-            let calls = canary_calls / callers as u64;
-            for sum in &mut observation.callers {
-                let canary = (calls, binomial(&mut random, calls, canary));
-                sum.add(&caller(
-                    canary,
-                    (3 * calls, binomial(&mut random, 3 * calls, stable)),
-                ));
-            }
-            after(&rollout, &observation, interval).state() == RolledBack
-        })
-    });
-    runs.count() as f64 / 4.0
-}
-
-/// Counts geometric gaps, so the cost is per failure and not per call.
-fn binomial(random: &mut fastrand::Rng, calls: u64, rate: f64) -> u64 {
-    let gaps = std::iter::repeat_with(|| (random.f64().ln() / (-rate).ln_1p()).floor() + 1.0);
-    let positions = gaps.scan(0.0, |position, gap| {
-        *position += gap;
-        Some(*position)
-    });
-    positions
-        .take_while(|position| *position <= calls as f64)
-        .count() as u64
-}
-
-#[test]
-fn simulated_healthy_canaries_are_rarely_rolled_back() {
-    let outage = |interval| {
-        if interval == 4 {
-            (0.3, 0.3)
-        } else {
-            (0.005, 0.005)
-        }
-    };
-    for (callers, calls) in [(1, 50), (1, 500), (5, 500), (25, 500)] {
-        let steady = rolled_back(callers, calls, |_| (0.005, 0.005));
-        let shared_outage = rolled_back(callers, calls, outage);
-        println!(
-            "{callers} callers, {calls} calls a look: {steady}%, with an outage {shared_outage}%"
-        );
-        assert!(
-            steady <= 1.5 && shared_outage <= 1.5,
-            "{steady} {shared_outage}"
-        );
-    }
-}
-
-#[test]
-fn simulated_faulty_canaries_are_rolled_back() {
-    for (callers, calls, rate) in [
-        (1, 500, 0.02),
-        (5, 500, 0.02),
-        (25, 500, 0.02),
-        (1, 50, 0.1),
-    ] {
-        let caught = rolled_back(callers, calls, |_| (rate, 0.005));
-        println!("{callers} callers, {calls} calls a look, failing {rate}: {caught}%");
-        assert!(caught >= 99.0, "{caught}");
     }
 }

@@ -302,7 +302,6 @@ impl Pending {
     }
 
     fn take(&mut self, now: u64, timing: Timing) -> (Collected, [u64; 2]) {
-        // A time far ahead is left from before the clock was set back.
         let memory = BURST * timing.interval;
         self.clients
             .retain(|_, pace| pace.due.abs_diff(now) < memory);

@@ -28,6 +28,9 @@ pub trait Counts {
     /// The latency that the part `quantile` (0 to 1) of the histogram does not exceed; `None` if it is empty.
     fn quantile(&self, quantile: f64) -> Option<Duration>;
 
+    /// The attempts in the histogram. The load reports of xDS clients have none.
+    fn measured(&self) -> u64;
+
     /// The attempts in the buckets above that of `threshold`, which rounds the threshold up by at most 9 %.
     fn slower_than(&self, threshold: Duration) -> u64;
 
@@ -46,6 +49,7 @@ impl Counts for TrafficCounts {
             (&mut self.overloaded, other.overloaded),
             (&mut self.cancelled, other.cancelled),
             (&mut self.refused, other.refused),
+            (&mut self.with_status, other.with_status),
             (&mut self.no_endpoints, other.no_endpoints),
             (&mut self.retries, other.retries),
             (&mut self.fallbacks, other.fallbacks),
@@ -101,8 +105,7 @@ impl Counts for TrafficCounts {
     }
 
     fn mean(&self) -> Option<Duration> {
-        // The load reports of xDS clients count calls without their latency.
-        let measured = match sum(buckets(self).map(|(_, count)| count)) {
+        let measured = match self.measured() {
             0 => timed(self),
             measured => measured.min(timed(self)),
         };
@@ -112,7 +115,7 @@ impl Counts for TrafficCounts {
     }
 
     fn quantile(&self, quantile: f64) -> Option<Duration> {
-        let total = sum(buckets(self).map(|(_, count)| count));
+        let total = self.measured();
         let rank = ((total as f64 * quantile).ceil() as u64).min(total);
         let mut seen = 0u64;
         let (bucket, _) = buckets(self).find(|(_, count)| {
@@ -120,6 +123,10 @@ impl Counts for TrafficCounts {
             seen >= rank
         })?;
         Some(Duration::from_secs_f64(midpoint(bucket)))
+    }
+
+    fn measured(&self) -> u64 {
+        sum(buckets(self).map(|(_, count)| count))
     }
 
     fn slower_than(&self, threshold: Duration) -> u64 {

@@ -25,6 +25,12 @@ pub struct Demand {
     pub limit: String,
     /// The demand divided by the limit's rate.
     pub ratio: f64,
+    /// The same for the calls that were refused.
+    pub refused_ratio: f64,
+    /// The limit's rate.
+    pub per_second: f64,
+    /// The limit's burst.
+    pub burst: u32,
 }
 
 #[derive(Default)]
@@ -99,6 +105,8 @@ impl Demands {
                 let limit = limits.entry(key(demand)).or_default();
                 limit.clients.push(*client);
                 limit.values.push(demand.ratio);
+                limit.admitted.push(demand.ratio - demand.refused_ratio);
+                (limit.per_second, limit.burst) = (demand.per_second, demand.burst);
             }
         }
         let limits = limits.into_iter().map(|((key, name), mut limit)| {

@@ -1,12 +1,13 @@
-//! The call graph and its history, fleet ejection and fleet limits. No I/O and no clock: times are Unix milliseconds
-//! that the caller passes in.
+//! The call graph and its history, fleet ejection and fleet limits. No I/O and no clock: the caller passes in the time, as
+//! milliseconds on a clock that never steps. Each node has its own, so times are translated between nodes.
 //!
 //! ```text
 //! SDK ──report, demand──► Collector ──batch, each tick──► Replica (every replica of the service's slot)
 //!     ◄─ejections, share─ (session node) ◄──shares─────── (its primary)      ▲ queries, from any node
 //! ```
 //!
-//! - `counts`: arithmetic on outcomes and histograms; `sums`: bounded tables of them; `name`, `timing`: names and periods;
+//! - `counts`: arithmetic on outcomes and histograms; `samples`: statuses and traces; `sums`: bounded tables of them;
+//! - `name`, `timing`: names and periods;
 //! - `report`: checks what a client sends; `collector`: adds it up; `totals`: the counters for Prometheus;
 //! - `demands`: the clients' demand for fleet limits; `link`: which batches are sent;
 //! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;

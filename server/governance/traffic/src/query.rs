@@ -14,7 +14,7 @@ use crate::graph::{Graph, NOT_KEPT, PAGE_BYTES, Subscribers};
 use crate::history::Frame;
 use crate::name::{order, refused_caller, traffic_name};
 use crate::sums::{MAX_EDGES, MAX_INSTANCES, Sums, Table};
-use crate::timing::{RETENTION, Timing};
+use crate::timing::{Offset, RETENTION, Timing};
 
 const DEFAULT_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 1_000;
@@ -25,8 +25,8 @@ const DEFAULT_INTERVALS: u64 = 6;
 pub enum Period {
     /// The latest whole report intervals; six if it is zero.
     Last(Duration),
-    /// Only calls made after this Unix time, in milliseconds.
-    Since(u64),
+    /// Only calls that were made within this time before now.
+    Within(Duration),
 }
 
 /// Sets a query's window; `None` is the default.
@@ -113,6 +113,33 @@ impl Query {
         })
     }
 
+    /// One service's trusted calls by caller, route and subset, for a sender whose clock shows `clock_ms`. Those
+    /// [`Within`](Period::Within) a time come with their series.
+    #[must_use]
+    pub fn of_evidence(service: &ServiceKey, period: Period, clock_ms: u64) -> Self {
+        let (window_ms, since_ms) = match period {
+            Period::Last(window) => ((window.as_millis() as u64).min(RETENTION), 0),
+            Period::Within(time) => (0, clock_ms.saturating_sub(time.as_millis() as u64).max(1)),
+        };
+        let wire = TrafficQuery {
+            namespace: service.namespace().to_owned(),
+            service: service.name().to_owned(),
+            by_caller: true,
+            by_route: true,
+            by_subset: true,
+            trusted_only: true,
+            series: since_ms > 0,
+            window_ms,
+            since_ms,
+            ..TrafficQuery::default()
+        };
+        Self {
+            wire,
+            scope: Scope::Service(service.clone()),
+            after: None,
+        }
+    }
+
     /// The query as it was given.
     #[must_use]
     pub fn wire(&self) -> &TrafficQuery {
@@ -150,6 +177,7 @@ impl Query {
         graph: &Graph,
         slots: &[u32],
         timing: Timing,
+        offset: Offset,
         ejections: impl Fn(&ServiceKey) -> Vec<FleetEjection>,
     ) -> Selected {
         let to = graph.closed;
@@ -157,7 +185,9 @@ impl Query {
             (0, 0) => to.saturating_sub(DEFAULT_INTERVALS * timing.interval),
             (0, window) => timing.floor(to.saturating_sub(window)),
             // A report covers the interval before it, and reaches the replica up to a tick later.
-            (since, _) => timing.next(since.min(to) + timing.interval + timing.tick - 1),
+            (since, _) => {
+                timing.next(offset.undo(since).min(to) + timing.interval + timing.tick - 1)
+            }
         };
         let from = from.clamp(to.saturating_sub(RETENTION), to);
         let is_in_period = |frame: &&Frame| match self.wire.since_ms {
@@ -170,6 +200,7 @@ impl Query {
         };
         let mut selected = Selected {
             query: self.wire.clone(),
+            offset,
             services: Vec::new(),
             more: false,
             missing_ms: slots.iter().map(missing).collect(),
@@ -214,8 +245,8 @@ impl Query {
             selected.services.push(Selection {
                 statistics: ServiceStatistics {
                     service: Some(traffic_name(key)),
-                    from_ms: from.max(began).min(first),
-                    to_ms: to,
+                    from_ms: offset.apply(from.max(began).min(first)),
+                    to_ms: offset.apply(to),
                     ejections: ejections(key),
                     ..ServiceStatistics::default()
                 },
@@ -231,6 +262,8 @@ impl Query {
 /// The frames of one page.
 pub struct Selected {
     query: TrafficQuery,
+    /// From the replica's clock to the query's.
+    offset: Offset,
     services: Vec<Selection>,
     more: bool,
     missing_ms: Vec<u64>,
@@ -250,7 +283,9 @@ impl Selected {
     pub fn answer(self) -> TrafficSlotAnswer {
         let services = self.services.into_iter();
         TrafficSlotAnswer {
-            services: services.map(|one| one.add_up(&self.query)).collect(),
+            services: services
+                .map(|one| one.add_up(&self.query, self.offset))
+                .collect(),
             more: self.more,
             missing_ms: self.missing_ms,
         }
@@ -282,7 +317,7 @@ impl Row {
 }
 
 impl Selection {
-    fn add_up(self, query: &TrafficQuery) -> ServiceStatistics {
+    fn add_up(self, query: &TrafficQuery, offset: Offset) -> ServiceStatistics {
         let (mut rows, mut refusals) = (Table::<RowKey, Row>::default(), Sums::default());
         let mut room = usize::MAX;
         let key = |caller: Option<TrafficName>, route, subset| {
@@ -347,7 +382,7 @@ impl Selection {
                 let (current, refused) = std::mem::take(&mut row.current);
                 row.counts.add(&current);
                 if query.series && (current.calls() > 0 || refused > 0) {
-                    row.series.push(point(frame, &current, refused));
+                    row.series.push(point(frame, offset, &current, refused));
                 }
             }
             let admissions = ServiceTraffic {
@@ -392,11 +427,14 @@ fn place(row: &TrafficRow) -> impl Ord {
     (row.overflow, caller, &row.route, &row.subset, &row.instance)
 }
 
-fn point(frame: &Frame, counts: &TrafficCounts, refused: u64) -> TrafficPoint {
+fn point(frame: &Frame, offset: Offset, counts: &TrafficCounts, refused: u64) -> TrafficPoint {
     let micros = |latency: Option<Duration>| latency.unwrap_or_default().as_micros() as u64;
     TrafficPoint {
-        from_ms: frame.wire.from_ms,
-        to_ms: frame.wire.to_ms,
+        from_ms: offset.apply(frame.wire.from_ms),
+        to_ms: offset.apply(frame.wire.to_ms),
+        undecided: [counts.overloaded, counts.refused]
+            .into_iter()
+            .fold(counts.cancelled, u64::saturating_add),
         calls: counts.calls(),
         errors: counts.errors(),
         mean_us: micros(counts.mean()),

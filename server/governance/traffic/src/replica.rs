@@ -11,14 +11,14 @@ use quorate_types::ServiceKey;
 
 use crate::ejection::Ejections;
 use crate::evidence::Evidence;
-use crate::graph::Graph;
+use crate::graph::{Graph, NOT_KEPT};
 use crate::name::{service_key, traffic_name};
 use crate::query::{Query, Selected};
 use crate::quota::Quotas;
-use crate::timing::Timing;
+use crate::timing::{Offset, Timing};
 
-/// A clock that is set back by more milliseconds than this invalidates all state. A smaller step is waited out.
-const MAX_STEP_BACK: u64 = 10_000;
+/// Fetched history is shifted by multiples of at least so many milliseconds: twice the time that a page may take.
+const MIN_CLOCK_UNIT: u64 = 10_000;
 
 /// A node with sessions that sends no batch for this many milliseconds does not reach this one.
 const SILENCE: u64 = 10_000;
@@ -55,9 +55,6 @@ impl Replica {
 
     /// Sets the time of the calls that follow.
     pub fn at(&mut self, now: u64) -> &mut Self {
-        if now + MAX_STEP_BACK < self.now {
-            *self = Self::new(self.timing, now);
-        }
         self.now = self.now.max(now);
         self.graph.close(self.now);
         self
@@ -100,7 +97,6 @@ impl Replica {
             if batch.sent_before > known.map_or(0, |(_, sent)| sent) {
                 self.graph.missed(now);
             }
-            self.quotas.withdraw(now, from);
         }
         for traffic in batch.services {
             self.graph.add(now, traffic);
@@ -112,6 +108,9 @@ impl Replica {
             }
         }
         self.quotas.add(now, from, &batch.demands);
+        if !batch.newcomers_only {
+            self.quotas.withdraw(now, from, &batch.demands);
+        }
         // Until every session node has sent its demands, the first would get the whole limit.
         let warm_up = 2 * self.timing.tick + 1_000;
         let divides = |key: ServiceKey| {
@@ -186,10 +185,14 @@ impl Replica {
         counts.collect()
     }
 
-    /// Selects the frames for one page of a query. Decoding them needs no access to the replica.
+    /// Selects the frames for one page of a query. Decoding them needs no access to the replica. The times of the query
+    /// and of its result are on a clock that now shows `clock_ms`.
     #[must_use]
-    pub fn select(&self, query: &Query, slots: &[u32]) -> Selected {
-        query.select(&self.graph, slots, self.timing, |key| self.ejections(key))
+    pub fn select(&self, query: &Query, slots: &[u32], clock_ms: u64) -> Selected {
+        let offset = Offset::between(self.now, clock_ms, 1_000);
+        query.select(&self.graph, slots, self.timing, offset, |key| {
+            self.ejections(key)
+        })
     }
 
     /// The slots whose history should now be fetched from their other replicas.
@@ -200,11 +203,26 @@ impl Replica {
     /// One page of history for another replica.
     #[must_use]
     pub fn fetch(&self, request: &TrafficFetch) -> TrafficFetched {
-        self.graph.fetch(request)
+        TrafficFetched {
+            clock_ms: self.now,
+            ..self.graph.fetch(request)
+        }
     }
 
     /// Installs a page that was fetched for these slots.
-    pub fn install(&mut self, slots: &[u32], page: TrafficFetched) {
+    pub fn install(&mut self, slots: &[u32], mut page: TrafficFetched) {
+        let unit = MIN_CLOCK_UNIT.next_multiple_of(self.timing.interval);
+        let offset = Offset::between(page.clock_ms, self.now, unit);
+        for frame in page.services.iter_mut().flat_map(|one| &mut one.frames) {
+            (frame.from_ms, frame.to_ms) = (offset.apply(frame.from_ms), offset.apply(frame.to_ms));
+        }
+        for since in page
+            .complete_since_ms
+            .iter_mut()
+            .filter(|since| **since != NOT_KEPT)
+        {
+            *since = offset.apply(*since);
+        }
         self.graph.install(self.now, slots, page);
     }
 

@@ -137,6 +137,7 @@ fn size(counts: &mut Option<TrafficCounts>) -> u64 {
         counts.fallbacks,
         buckets,
         statuses,
+        counts.with_status,
     ];
     claims.into_iter().fold(0, u64::max)
 }

@@ -52,3 +52,28 @@ impl Timing {
         self.floor(time).saturating_add(self.interval)
     }
 }
+
+/// The difference between two clocks, to be added to a time on the first.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offset(i64);
+
+impl Offset {
+    /// From readings that were taken about together. It is a multiple of `unit`, so that the delay of a message does not
+    /// count. A reading of 0 is from a member that sends none, and its clock is taken to be equal.
+    pub(crate) fn between(from: u64, to: u64, unit: u64) -> Self {
+        let units = (to as f64 - from as f64) / unit as f64;
+        Self(if from == 0 || to == 0 {
+            0
+        } else {
+            (units.round() as i64).saturating_mul(unit as i64)
+        })
+    }
+
+    pub(crate) fn apply(self, time: u64) -> u64 {
+        time.saturating_add_signed(self.0)
+    }
+
+    pub(crate) fn undo(self, time: u64) -> u64 {
+        time.saturating_add_signed(self.0.saturating_neg())
+    }
+}

@@ -40,6 +40,7 @@ use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevoke};
 use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason, ServiceScope};
 use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, ProposeError, Reply, Suffrage, Timing};
+use quorate_rollout::Stopwatches;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::ClusterVersion;
@@ -141,6 +142,7 @@ struct Inner {
     /// The way to the other members.
     peers: Arc<dyn Peers>,
     traffic: Traffic,
+    stopwatches: parking_lot::Mutex<Stopwatches>,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
@@ -187,6 +189,7 @@ impl Member {
             store,
             peers,
             traffic,
+            stopwatches: parking_lot::Mutex::default(),
             options,
             stopping,
             draining: CancellationToken::new(),
@@ -201,6 +204,11 @@ impl Member {
 
     pub fn traffic(&self) -> &Traffic {
         &self.0.traffic
+    }
+
+    /// The times of the active rollouts' steps.
+    pub(crate) fn stopwatches(&self) -> parking_lot::MutexGuard<'_, Stopwatches> {
+        self.0.stopwatches.lock()
     }
 
     proposals! {

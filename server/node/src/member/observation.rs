@@ -1,10 +1,14 @@
 //! The traffic and the instances that a rollout is judged by.
 
+use std::time::Duration;
+
 use quorate_policy::Policy;
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Rollout};
 use quorate_registry::Registry;
-use quorate_rollout::{CallerCalls, Canary, Observation};
+use quorate_rollout::{Observation, Targets};
+use quorate_server_base::clock::steady_ms;
+use quorate_server_catalog::policies;
 use quorate_traffic::Period;
 use quorate_types::{Error, InstanceStatus, ServiceKey};
 
@@ -23,31 +27,28 @@ pub async fn snapshot(registry: &Registry, service: &ServiceKey) -> Option<v1::S
     registry.discover(&request).await.ok()?.snapshot
 }
 
-/// Whether a subset has an instance that can take calls; `None` while the registry cannot rule one out.
-pub async fn is_up(
-    registry: &Registry,
-    service: &ServiceKey,
-    policy: &Policy,
-    subset: &str,
-) -> Option<bool> {
-    let selector = &policy
-        .subsets
-        .iter()
-        .find(|one| &*one.name == subset)?
-        .selector;
-    let snapshot = snapshot(registry, service).await?;
-    let is_up = snapshot.instances.iter().any(|one| {
-        let has_label =
-            |key: &str, value: &str| one.metadata.get(key).is_some_and(|own| own == value);
-        one.weight > 0
-            && is_healthy(one)
-            && selector.admits(one.zone.as_bytes(), one.version.as_bytes(), has_label)
-    });
-    (is_up || snapshot.complete).then_some(is_up)
-}
-
 impl Member {
-    /// The current step's calls, and the canary's instances.
+    /// Whether the canary and the other targets of a route have instances that can take calls.
+    pub async fn rollout_targets(
+        &self,
+        registry: &Registry,
+        service: &ServiceKey,
+        names: (&str, &str),
+    ) -> Targets {
+        let ejections = self.traffic().ejections(service.clone()).await;
+        let snapshot = snapshot(registry, service).await.unwrap_or_default();
+        let instances = snapshot.instances.into_iter();
+        let instances =
+            Vec::from_iter(instances.filter_map(|one| convert::instance(Some(one)).ok()));
+        Targets::of(
+            names,
+            &self.authored_policy(service),
+            (&instances, snapshot.complete),
+            &ejections,
+        )
+    }
+
+    /// The current step's calls and times, and the instances of both sides.
     ///
     /// # Errors
     /// `Unavailable` if no replica of the service's traffic responds.
@@ -58,25 +59,25 @@ impl Member {
         rollout: &Rollout,
     ) -> Result<Observation, Error> {
         let plan = rollout.plan.clone().unwrap_or_default();
-        let period = Period::Since(rollout.judged_from_ms);
+        let elapsed = self.stopwatches().read(service, rollout, steady_ms());
+        let period = Period::Within(Duration::from_millis(elapsed.judged));
         let (statistics, _) = self.traffic().recent(service, period).await?;
-        let is_up = match registry.policy(service) {
-            Some(current) => is_up(registry, service, &current.policy, &plan.subset).await,
-            None => None,
-        };
-        let mut ejections = statistics.ejections.into_iter();
-        let canary =
-            match ejections.find(|one| one.subset.split(',').any(|name| name == plan.subset)) {
-                Some(ejection) => Canary::Ejected(ejection.id),
-                None if is_up == Some(true) => Canary::Up,
-                None if is_up == Some(false) => Canary::Missing,
-                None => Canary::Unknown,
-            };
         Ok(Observation {
-            callers: CallerCalls::of(&plan, &statistics.rows),
-            untrusted_calls: statistics.untrusted_calls,
-            canary,
-            looking_since_ms: 0,
+            policy: self.authored_policy(service),
+            targets: self
+                .rollout_targets(registry, service, (&plan.route, &plan.subset))
+                .await,
+            statistics,
+            elapsed,
+            looking_ms: 0,
         })
+    }
+
+    /// A service's effective policy, without the split of its rollout.
+    fn authored_policy(&self, service: &ServiceKey) -> Policy {
+        let effective = policies::merged(&self.catalog(), service);
+        effective
+            .map(|one| one.policy().clone())
+            .unwrap_or_default()
     }
 }

@@ -1,12 +1,13 @@
 //! The leader looks at each rollout once per report interval, and stores its transitions.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use quorate_proto::v1::{Rollout, RolloutState};
 use quorate_registry::Registry;
-use quorate_rollout::{Canary, Outcome};
-use quorate_server_base::clock::now_ms;
+use quorate_rollout::{Outcome, Side};
+use quorate_server_base::clock::{now_ms, steady_ms};
 use quorate_server_catalog::rollouts;
 use quorate_types::{Error, ServiceKey};
 
@@ -22,13 +23,32 @@ const RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Runs until this future is dropped.
 pub async fn advance(member: Member, registry: Registry) {
+    tokio::join!(time_steps(&member), judge(&member, &registry));
+}
+
+/// Every member notes when a step begins, so that a new leader continues with the same hold and evidence.
+async fn time_steps(member: &Member) {
+    let mut changes = member.store().catalog();
+    loop {
+        let catalog = changes.borrow_and_update().clone();
+        let all = HashMap::from_iter(rollouts::all(&catalog));
+        member.stopwatches().update(&all, steady_ms());
+        // Other documents can change many times a second.
+        tokio::time::sleep(member.traffic().interval().min(Duration::from_secs(1))).await;
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn judge(member: &Member, registry: &Registry) {
     let (mut last_term, mut since_ms) = (None, 0);
     let mut absences = HashMap::<ServiceKey, u32>::new();
     loop {
         tokio::time::sleep(member.traffic().interval()).await;
-        let term = leading::term(&member);
+        let term = leading::term(member);
         if std::mem::replace(&mut last_term, term) != term {
-            since_ms = now_ms();
+            since_ms = steady_ms();
             absences.clear();
         }
         if term.is_none() {
@@ -78,10 +98,10 @@ async fn look(
             return Ok(());
         }
         let mut observation = Box::pin(member.observe(&registry, &service, &rollout)).await?;
-        observation.looking_since_ms = since_ms;
-        is_missing = observation.canary == Canary::Missing;
+        observation.looking_ms = steady_ms() - since_ms;
+        is_missing = observation.targets.canary == Side::Missing;
         if is_missing && absences + 1 >= MAX_ABSENCES {
-            observation.canary = Canary::Vanished;
+            observation.targets.canary = Side::Vanished;
         }
         match quorate_rollout::look(&rollout, &observation, now_ms()) {
             Outcome::Changed(next) => store(&member, &service, &rollout, Some(next)).await,

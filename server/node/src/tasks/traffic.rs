@@ -9,7 +9,7 @@ use quorate_proto::v1::session_event::Body as Event;
 use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubscribers};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
-use quorate_server_base::clock::now_ms;
+use quorate_server_base::clock::steady_ms;
 use quorate_traffic::{NodeState, Replica, traffic_name};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -35,10 +35,10 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
     let mut last_interval = 0;
     loop {
         tokio::select! {
-            () = sleep(traffic.timing().until_tick(now_ms())) => {}
+            () = sleep(traffic.timing().until_tick(steady_ms())) => {}
             () = hurry_newcomers(&traffic, &registry, &queues) => {}
         }
-        let interval = now_ms() / traffic.interval().as_millis() as u64;
+        let interval = steady_ms() / traffic.interval().as_millis() as u64;
         let begins_interval = std::mem::replace(&mut last_interval, interval) != interval;
         if begins_interval {
             review(&traffic, &registry).await;
@@ -54,7 +54,9 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
                 ejections: traffic.with_replica(|replica| replica.decided(|key| local.leads(key))),
             };
             let replicas = |slot| local.replicas(slot);
-            let batches = traffic.collector().flush(now_ms(), state, &nodes, replicas);
+            let batches = traffic
+                .collector()
+                .flush(steady_ms(), state, &nodes, replicas);
             (nodes, batches)
         });
         let (nodes, batches) = batches.await.unwrap_or_default();
@@ -82,7 +84,7 @@ async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues
         let registry = registry.clone();
         let batches = traffic.blocking(move |traffic| {
             let replicas = |slot| registry.replicas(slot);
-            traffic.collector().newcomers(now_ms(), replicas)
+            traffic.collector().newcomers(steady_ms(), replicas)
         });
         for (node, batch) in batches.await.unwrap_or_default() {
             // They must not displace statistics at a slow node.

@@ -138,6 +138,8 @@ fn demand(shared: &Shared, elapsed: Duration) -> Option<v1::FleetDemand> {
                 service: Some(report::name(&provider.key)),
                 limit: limit.to_string(),
                 per_second: calls as f64 / elapsed.as_secs_f64(),
+                refused_per_second: provider.admitter.take_shortfall(&limit) as f64
+                    / elapsed.as_secs_f64(),
             });
         }
     }

@@ -186,14 +186,58 @@ fn pages_list_each_service_once_when_replicas_share_the_slots() {
 }
 
 #[test]
-fn a_clock_that_is_set_back_does_not_stop_the_history() {
+fn times_are_translated_to_the_clock_of_the_reader() {
     let mut world = World::new();
-    run(&mut world, 2);
-    world.now -= 86_400_000;
-    for node in &mut world.nodes {
-        node.replica.at(world.now).keep(&NODES, |_| true);
-    }
-    world.intervals(1);
-    run(&mut world, 1);
-    assert_eq!(total(&world.query(query("orders"))).calls(), 300);
+    run(&mut world, 5);
+    let (day, slots) = (86_400_000, [key("orders").slot().number().into()]);
+    let read = |replica: &Replica, clock_ms| {
+        let query = Query::of_evidence(
+            &key("orders"),
+            Period::Within(Duration::from_secs(45)),
+            clock_ms,
+        );
+        let service = replica
+            .select(&query, &slots, clock_ms)
+            .answer()
+            .services
+            .remove(0);
+        let row = &service.rows[0];
+        (
+            row.counts.as_ref().unwrap().calls(),
+            clock_ms - service.to_ms,
+            clock_ms - row.series[0].from_ms,
+        )
+    };
+    let expected = read(&world.nodes[0].replica, world.now);
+    assert_eq!(read(&world.nodes[0].replica, world.now + day), expected);
+    assert_eq!(read(&world.nodes[0].replica, world.now - day), expected);
+
+    // A replica whose clock is a day behind fetches the history.
+    let mut behind = Node::new(world.now - day - 3 * INTERVAL).replica;
+    behind.at(world.now - day).await_batches(&[]);
+    (0..11).for_each(|_| behind.await_batches(&[7]));
+    world.intervals(2);
+    let expected = total(&world.query(TrafficQuery {
+        window_ms: 600_000,
+        ..query("orders")
+    }));
+    let slots = behind.at(world.now - day).take_incomplete();
+    let page = world.nodes[0].replica.fetch(&TrafficFetch {
+        slots: slots.clone(),
+        after: None,
+    });
+    behind.install(&slots, page);
+    world
+        .nodes
+        .iter_mut()
+        .skip(1)
+        .for_each(|node| node.is_up = false);
+    world.nodes[0].replica = behind;
+    assert_eq!(
+        total(&world.query(TrafficQuery {
+            window_ms: 600_000,
+            ..query("orders")
+        })),
+        expected
+    );
 }

@@ -217,7 +217,7 @@ impl World {
         let mut gather = Gather::new(&query);
         for node in self.up() {
             let slots: Vec<_> = gather.incomplete().collect();
-            let selected = self.nodes[node].replica.select(&query, &slots);
+            let selected = self.nodes[node].replica.select(&query, &slots, self.now);
             gather.add(&slots, selected.answer());
         }
         gather.finish().unwrap()

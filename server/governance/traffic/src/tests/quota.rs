@@ -27,6 +27,9 @@ impl World {
             service: key("orders"),
             limit: "total".to_owned(),
             ratio,
+            refused_ratio: 0.0,
+            per_second: LIMIT,
+            burst: 1_000,
         };
         let collector = self.collector(client);
         collector.demand(self.now, source(client), [demand].into_iter());

@@ -15,7 +15,7 @@ use quorate_proto::v1::{FleetEjection, Refusal, RefusalReason};
 use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
-use quorate_server_base::clock::now_ms;
+use quorate_server_base::clock::{now_ms, steady_ms};
 use quorate_traffic::{Collector, Query, Replica, Timing};
 use quorate_types::ServiceKey;
 use tokio::sync::{Notify, Semaphore};
@@ -42,7 +42,7 @@ struct Inner {
 impl Traffic {
     /// Also makes the registry's sessions report here.
     pub fn new(id: u64, interval: Duration, registry: &Registry, peers: Arc<dyn Peers>) -> Self {
-        let (timing, now) = (Timing::new(interval), now_ms());
+        let (timing, now) = (Timing::new(interval), steady_ms());
         let traffic = Self(Arc::new(Inner {
             id,
             timing,
@@ -85,14 +85,14 @@ impl Traffic {
 
     /// Waits until a client of this node has just begun to enforce a fleet limit.
     pub(crate) async fn newcomers(&self) {
-        while !self.0.collector.has_newcomers(now_ms()) {
+        while !self.0.collector.has_newcomers(steady_ms()) {
             self.0.newcomer.notified().await;
         }
     }
 
     /// Works on the replica. That can take long, or wait for work that does: call it on a blocking thread.
     pub fn with_replica<T>(&self, work: impl FnOnce(&mut Replica) -> T) -> T {
-        work(self.0.replica.lock().at(now_ms()))
+        work(self.0.replica.lock().at(steady_ms()))
     }
 
     /// Runs `work` on a blocking thread; `None` if it panics.
@@ -196,7 +196,11 @@ impl Traffic {
             }
             PeerRequest::TrafficQuery(request) => {
                 let query = Query::new(request.query.clone()?).ok()?;
-                let selected = self.with_replica(|replica| replica.select(&query, &request.slots));
+                let clock_ms = Some(request.clock_ms)
+                    .filter(|ms| *ms > 0)
+                    .unwrap_or_else(now_ms);
+                let selected =
+                    self.with_replica(|replica| replica.select(&query, &request.slots, clock_ms));
                 PeerAnswer::TrafficAnswer(selected.answer())
             }
             PeerRequest::TrafficFetch(request) => {

@@ -1,7 +1,8 @@
 //! Sends a query to the replicas of the slots that it concerns.
 
+use quorate_server_base::clock::now_ms;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_proto::v1::{ServiceStatistics, TrafficQuery, TrafficResponse, TrafficSlotQuery};
@@ -28,7 +29,7 @@ impl Traffic {
     ) -> Result<TrafficResponse, Error> {
         let limit = Query::new(query.clone())?.limit();
         loop {
-            let mut page = Box::pin(self.page(Query::new(query.clone())?)).await?;
+            let mut page = Box::pin(self.page(Query::new(query.clone())?, now_ms())).await?;
             page.services.retain(|one| {
                 service_key(one.service.as_ref()).is_some_and(|key| is_visible(&key))
             });
@@ -53,22 +54,9 @@ impl Traffic {
         service: &ServiceKey,
         period: Period,
     ) -> Result<(ServiceStatistics, bool), Error> {
-        let (window_ms, since_ms) = match period {
-            Period::Last(window) => (window.as_millis() as u64, 0),
-            Period::Since(time) => (0, time),
-        };
-        let query = TrafficQuery {
-            namespace: service.namespace().to_owned(),
-            service: service.name().to_owned(),
-            by_caller: true,
-            by_route: true,
-            by_subset: true,
-            trusted_only: true,
-            window_ms,
-            since_ms,
-            ..TrafficQuery::default()
-        };
-        let mut page = self.query(query).await?;
+        let clock_ms = now_ms();
+        let query = Query::of_evidence(service, period, clock_ms);
+        let mut page = Box::pin(self.page(query, clock_ms)).await?;
         let statistics = match page.services.pop() {
             Some(statistics) => statistics,
             None => ServiceStatistics {
@@ -95,7 +83,9 @@ impl Traffic {
         nodes
     }
 
-    async fn page(&self, query: Query) -> Result<TrafficResponse, Error> {
+    /// The times of the query and of its result are on the clock that now shows `clock_ms`.
+    async fn page(&self, query: Query, clock_ms: u64) -> Result<TrafficResponse, Error> {
+        let began = Instant::now();
         let (mut gather, mut silent) = (Gather::new(&query), Vec::new());
         for rank in 0.. {
             let mut nodes = self.by_replica(gather.incomplete(), rank);
@@ -108,6 +98,7 @@ impl Traffic {
                 let request = PeerRequest::TrafficQuery(Box::new(TrafficSlotQuery {
                     query: Some(query.wire().clone()),
                     slots: slots.clone(),
+                    clock_ms: clock_ms + began.elapsed().as_millis() as u64,
                 }));
                 self.call(*node, request, REPLICA_TIMEOUT)
             });

@@ -8,7 +8,7 @@ use quorate_registry::{Registry, Reporter, TrafficSink};
 use quorate_traffic::{Demand, Report, Role, Source, service_key};
 use quorate_types::ServiceKey;
 
-use super::{Inner, Traffic, now_ms};
+use super::{Inner, Traffic, steady_ms};
 
 /// Weak, because the registry holds it.
 pub(super) struct Sink(pub(super) Weak<Inner>);
@@ -34,7 +34,7 @@ impl TrafficSink for Sink {
             Role::Provider => is_provider(from, service),
         };
         let report = Report::check(report, caller.as_ref(), inner.timing, has_role);
-        inner.collector.report(now_ms(), source(from), report);
+        inner.collector.report(steady_ms(), source(from), report);
     }
 
     fn demand(&self, from: &Reporter<'_>, demand: FleetDemand) {
@@ -48,18 +48,21 @@ impl TrafficSink for Sink {
             match limits.find(|limit| *limit.name == *wire.limit)?.kind {
                 LimitKind::Rate {
                     per_second,
+                    burst,
                     fleet: true,
-                    ..
                 } if is_provider(from, &service) => Some(Demand {
                     service,
                     limit: wire.limit,
                     ratio: wire.per_second / per_second,
+                    refused_ratio: wire.refused_per_second / per_second,
+                    per_second,
+                    burst,
                 }),
                 _ => None,
             }
         };
         let demands = demand.limits.into_iter().filter_map(checked);
-        let now = now_ms();
+        let now = steady_ms();
         inner.collector.demand(now, source(from), demands);
         if inner.collector.has_newcomers(now) {
             inner.newcomer.notify_one();
@@ -83,7 +86,7 @@ impl Traffic {
             Role::Provider => false,
         };
         let report = Report::check(report, caller, self.0.timing, has_role);
-        self.0.collector.report(now_ms(), source, report);
+        self.0.collector.report(steady_ms(), source, report);
     }
 }
 

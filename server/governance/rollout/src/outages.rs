@@ -1,0 +1,54 @@
+//! The periods of a step whose failures are not the canary's own, because stable had them too.
+//!
+//! Only stable's calls decide that. If the canary had a say, its bad periods would be the ones that are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::judge::Rate;
+
+/// Fewer failures in a period begin no outage, whatever their fraction.
+const MIN_FAILURES: u64 = 5;
+
+/// Periods, by their start.
+#[derive(Debug, Default)]
+pub(crate) struct Outages {
+    /// Those in which stable was failing, or failed more than usual. The periods around an outage count too: as it begins
+    /// and ends, circuit breakers move failing calls between the sides.
+    pub(crate) periods: BTreeSet<u64>,
+    /// Those in which stable was failing, as it was before and after.
+    pub(crate) inner: BTreeSet<u64>,
+    /// Whether stable was failing in the latest period.
+    pub(crate) lasts: bool,
+}
+
+impl Outages {
+    /// `stable` has its failures in each period.
+    pub(crate) fn of(stable: &BTreeMap<u64, Rate>, failing_rate: f64) -> Self {
+        let (mut outages, mut previous, mut in_a_row) = (Self::default(), None, 0);
+        for (&start, rate) in stable {
+            let (was_failing, is_bad) = (outages.lasts, rate.ratio() >= failing_rate);
+            outages.lasts = match was_failing {
+                true => is_bad || rate.calls == 0,
+                false => is_bad && rate.bad >= MIN_FAILURES,
+            };
+            if outages.lasts || was_failing {
+                outages.periods.extend(previous.into_iter().chain([start]));
+            }
+            in_a_row = if outages.lasts { in_a_row + 1 } else { 0 };
+            outages.inner.extend(previous.filter(|_| in_a_row >= 3));
+            previous = Some(start);
+        }
+        // The first seconds of an outage, or a short one in a long period, stay below the failing rate.
+        let others = || {
+            stable
+                .iter()
+                .filter(|(start, _)| !outages.periods.contains(start))
+        };
+        let all = others().fold(Rate::default(), |sum, (_, rate)| sum.plus(*rate));
+        let unusual = others()
+            .filter(|(_, rate)| rate.bad >= MIN_FAILURES && rate.is_clearly_above(all.ratio()));
+        let unusual = Vec::from_iter(unusual.map(|(start, _)| *start));
+        outages.periods.extend(unusual);
+        outages
+    }
+}

@@ -1,0 +1,298 @@
+//! Outages, refusals, bounds, empty sides and clocks.
+
+use super::*;
+
+fn with_settings(settings: &str) -> Rollout {
+    started(&DOCUMENT.replace(r#""slow": "300ms""#, settings))
+}
+
+#[test]
+fn a_step_waits_while_both_sides_fail_and_passes_on_the_calls_after_that() {
+    let (rollout, outage) = (started(DOCUMENT), vec![caller((500, 500), (4_500, 4_500))]);
+    let during = after(&rollout, &seen(&outage), HOLD);
+    assert_is(&during, Running, 10, "both sides were failing");
+    assert_eq!(during.evidence.unwrap().outage_calls, 5_000);
+    let then = |canary| {
+        seen_in(&[
+            outage.clone(),
+            vec![caller((50, 40), (900, 9))],
+            vec![caller(canary, (9_000, 45))],
+        ])
+    };
+    assert_is(
+        &after(&rollout, &then((1_000, 5)), HOLD),
+        Running,
+        50,
+        "canary 5 of 1000",
+    );
+    assert_is(
+        &after(&rollout, &then((1_000, 25)), HOLD),
+        RolledBack,
+        0,
+        "canary 25 of 1000",
+    );
+}
+
+#[test]
+fn an_outage_in_thin_traffic_passes_no_step() {
+    let periods = vec![vec![caller((1, 1), (4, 4))]; 100];
+    assert_is(
+        &after(&started(DOCUMENT), &seen_in(&periods), HOLD),
+        Running,
+        10,
+        "canary's calls fail",
+    );
+}
+
+#[test]
+fn a_stable_side_that_always_fails_still_lets_a_different_canary_be_judged() {
+    let verdict = |rollout: &Rollout, canary| {
+        after(
+            rollout,
+            &seen_in(&vec![vec![caller(canary, (9_000, 1_800))]; 4]),
+            HOLD,
+        )
+    };
+    assert_is(
+        &verdict(&started(DOCUMENT), (1_000, 5)),
+        Running,
+        50,
+        "passed",
+    );
+    assert_is(
+        &verdict(&started(DOCUMENT), (1_000, 600)),
+        RolledBack,
+        0,
+        "failed calls",
+    );
+    assert_is(
+        &verdict(&started(DOCUMENT), (1_000, 200)),
+        Running,
+        10,
+        "both sides",
+    );
+    assert_is(
+        &verdict(&with_settings(r#""max_error_rate": 0.3"#), (1_000, 200)),
+        Running,
+        50,
+        "passed",
+    );
+}
+
+#[test]
+fn refusals_neither_hide_a_fault_nor_fake_one() {
+    let limit = r#""limits": [{"name": "fair", "rate": "1/s", "per": "labels.user"}], "subsets""#;
+    let verdict = |mut calls: Calls, side: usize, limited: Option<u64>| {
+        calls[side].overloaded = 5_000;
+        let mut observation = seen(&[calls]);
+        if let Some(limited) = limited {
+            observation.policy = effective(&DOCUMENT.replace(r#""subsets""#, limit))
+                .policy()
+                .clone();
+            let limit = "fair".to_owned();
+            observation.statistics.admissions = vec![AdmissionTraffic {
+                limit,
+                limited,
+                ..Default::default()
+            }];
+        }
+        after(&started(DOCUMENT), &observation, HOLD)
+    };
+    let healthy = || caller((100, 0), (900, 0));
+    assert_is(
+        &verdict(caller((100, 20), (900, 0)), 1, None),
+        RolledBack,
+        0,
+        "canary 20 of 100",
+    );
+    assert_is(&verdict(healthy(), 0, Some(4_900)), Running, 50, "passed");
+    assert_is(
+        &verdict(healthy(), 0, Some(10)),
+        Running,
+        10,
+        "overloaded calls",
+    );
+    assert_is(&verdict(healthy(), 0, None), RolledBack, 0, "overload");
+}
+
+#[test]
+fn the_refusals_that_an_xds_client_counts_as_successes_are_taken_from_the_side_above_its_share() {
+    let verdict = |canary, stable| {
+        let mut calls = caller(canary, stable);
+        calls.iter_mut().for_each(|side| side.latency.clear());
+        let mut observation = seen(&[calls]);
+        observation.statistics.admissions = vec![AdmissionTraffic {
+            denied: 50_000,
+            ..Default::default()
+        }];
+        after(&with_settings(r#""worse": 2"#), &observation, HOLD)
+    };
+    assert_is(
+        &verdict((51_000, 50), (9_000, 90)),
+        RolledBack,
+        0,
+        "canary 50 of 1000",
+    );
+    assert_is(
+        &verdict((1_000, 10), (59_000, 90)),
+        Running,
+        50,
+        "stable 90 of 9000",
+    );
+}
+
+#[test]
+fn a_bound_rolls_back_only_a_canary_that_is_clearly_above_it_alone() {
+    type Change = fn(&mut TrafficCounts, u64);
+    let cases: [(&str, Change, &str); 3] = [
+        (
+            r#""max_error_rate": "1%", "worse": 100"#,
+            |one, bad| (one.ok, one.fail) = (one.ok - bad, bad),
+            "1% failed calls",
+        ),
+        (
+            r#""max_latency": "200ms""#,
+            |one, bad| one.add(&counts((bad, 0), 250)),
+            "1% calls slower than 200ms",
+        ),
+        (
+            r#""max_status_rate": {"404": "1%"}"#,
+            |one, bad| one.statuses = [(404, bad)].into(),
+            "1% calls with status 404",
+        ),
+    ];
+    for (settings, change, words) in cases {
+        let verdict = |bad: [u64; 2]| {
+            let mut calls = caller((1_000, 0), (1_000, 0));
+            for (side, bad) in calls.iter_mut().zip(bad) {
+                side.with_status = 1_000;
+                change(side, bad);
+            }
+            after(&with_settings(settings), &seen(&[calls]), HOLD)
+        };
+        assert_is(&verdict([9, 9]), Running, 50, "passed");
+        assert_is(&verdict([13, 9]), Running, 10, words);
+        assert_is(&verdict([30, 30]), Running, 10, words);
+        assert_is(&verdict([30, 9]), RolledBack, 0, words);
+    }
+}
+
+#[test]
+fn calls_without_a_latency_or_a_status_prove_nothing_about_them() {
+    let mut calls = caller((1_000, 0), (9_000, 0));
+    calls.iter_mut().for_each(|side| side.latency.clear());
+    let verdict = |settings| after(&with_settings(settings), &seen(&[calls.clone()]), HOLD);
+    assert_is(&verdict(r#""worse": 2"#), Running, 50, "passed");
+    assert_is(
+        &verdict(r#""slow": "1s""#),
+        Running,
+        10,
+        "the latency of only 0",
+    );
+    assert_is(
+        &verdict(r#""max_latency": "1s""#),
+        Running,
+        10,
+        "the latency of only 0",
+    );
+    assert_is(
+        &verdict(r#""max_status_rate": {"not_found": 0}"#),
+        Running,
+        10,
+        "the status of only 0",
+    );
+}
+
+fn targets(versions: &[&str], is_complete: bool) -> Targets {
+    let instance = |version: &&str| {
+        let mut instance = Instance::new("host:1");
+        instance.version = (*version).to_owned();
+        instance
+    };
+    let instances = Vec::from_iter(versions.iter().map(instance));
+    Targets::of(
+        ("main", "canary"),
+        effective(DOCUMENT).policy(),
+        (&instances, is_complete),
+        &[],
+    )
+}
+
+#[test]
+fn a_rollback_waits_for_an_instance_of_stable() {
+    let failing = |targets| Observation {
+        targets,
+        ..seen(&[caller((100, 20), (900, 1))])
+    };
+    let rollout = started(DOCUMENT);
+    assert_is(
+        &after(&rollout, &failing(targets(&["2"], false)), 1),
+        Running,
+        10,
+        "rollback waits",
+    );
+    let (calm, crashed) = (
+        vec![caller((100, 20), (900, 1))],
+        vec![caller((100, 20), (50, 50))],
+    );
+    assert_is(
+        &after(&rollout, &seen_in(&[calm.clone(), calm, crashed]), 1),
+        Running,
+        10,
+        "rollback waits",
+    );
+    let paused = after(&rollout, &failing(targets(&["2"], true)), 1);
+    assert_is(&paused, Paused, 10, "rollback waits");
+    assert_eq!(
+        after(&paused, &failing(targets(&["2"], true)), 2).events,
+        paused.events
+    );
+    assert_is(
+        &after(&paused, &failing(targets(&["1", "2"], true)), 3),
+        RolledBack,
+        0,
+        "failed calls",
+    );
+}
+
+#[test]
+fn actions_that_move_calls_to_an_empty_side_have_a_warning() {
+    let warned = |rollout: &Rollout, versions: &[&str]| {
+        let warnings = targets(versions, true).warnings(rollout);
+        Vec::from_iter(warnings.iter().map(|warning| action_name(warning.action())))
+    };
+    let running = started(DOCUMENT);
+    let done = act(&running, RolloutAction::PromoteFull, &at(1)).unwrap();
+    assert!(warned(&running, &["1", "2"]).is_empty() && warned(&done, &["1"]).is_empty());
+    assert_eq!(warned(&running, &["1"]), ["promote", "promote_full"]);
+    assert_eq!(warned(&done, &["2"]), ["abort"]);
+}
+
+#[test]
+fn a_stopwatch_ignores_the_stored_times() {
+    let (service, mut watches) = (
+        ServiceKey::new("default", "shop").unwrap(),
+        Stopwatches::default(),
+    );
+    let mut read = |rollout: &Rollout, now| {
+        let Elapsed { judged, held, .. } = watches.read(&service, rollout, now);
+        (judged, held)
+    };
+    let then = |rollout: &Rollout, action, wall| act(rollout, action, &at(wall)).unwrap();
+    let first = started(DOCUMENT);
+    assert_eq!([read(&first, 100), read(&first, 130)], [(0, 0), (30, 30)]);
+    let resumed = then(
+        &then(&first, RolloutAction::Pause, u64::MAX),
+        RolloutAction::Resume,
+        u64::MAX,
+    );
+    assert_eq!(
+        [read(&resumed, 140), read(&resumed, 150)],
+        [(40, 0), (50, 10)]
+    );
+    let second = then(&resumed, RolloutAction::Promote, 5);
+    assert_eq!(
+        [read(&second, 160), read(&first, 165), read(&second, 170)],
+        [(0, 0), (0, 0), (10, 10)]
+    );
+}

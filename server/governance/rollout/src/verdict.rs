@@ -1,0 +1,170 @@
+//! The conclusions that a step's evidence allows: that the canary has failed, or that it has not passed yet.
+
+use std::time::Duration;
+
+use quorate_proto::v1::{RolloutBound, RolloutPlan};
+use quorate_types::status;
+
+use crate::evidence::{Evidence, is_on_errors};
+use crate::judge::{ROLLBACK_SCORE, Sides};
+
+/// Fewer diverted calls than this can come from callers that had not yet heard of the canary.
+const MIN_DIVERTED: u64 = 20;
+/// Latencies and statuses must be known for at least one in so many of `min_calls`.
+const MEASURED_PART: u64 = 10;
+
+/// Why the calls show that the canary has failed, if they do.
+pub(crate) fn failure(plan: &RolloutPlan, evidence: &Evidence) -> Option<String> {
+    let Evidence {
+        failures,
+        overload,
+        slow,
+        diverted,
+        ..
+    } = evidence;
+    if failures.total >= ROLLBACK_SCORE {
+        return Some(format!("too many failed calls: {}", failures.all));
+    }
+    if overload.total >= ROLLBACK_SCORE && !evidence.is_overload_ambiguous {
+        return Some(format!(
+            "too many failed calls, from overload: {}",
+            overload.all
+        ));
+    }
+    if slow.total >= ROLLBACK_SCORE {
+        return Some(format!(
+            "too many {}: {}",
+            slower_than(plan.slow_micros),
+            slow.all
+        ));
+    }
+    let mut bounds = plan.bounds.iter().zip(&evidence.bounds);
+    let exceeded = bounds.find(|(bound, sides)| {
+        sides.canary.is_clearly_above(bound.max_rate) && sides.stable.ratio() <= bound.max_rate
+    });
+    exceeded
+        .map(|(bound, sides)| excess(bound, sides))
+        .or_else(|| {
+            is_shut_out(evidence).then(|| {
+                format!(
+                    "circuit breakers kept {diverted} calls from the canary; failed calls: {}",
+                    failures.all
+                )
+            })
+        })
+}
+
+/// Whether the callers have ejected the canary themselves. Open breakers let only their probes through, so the score
+/// would take minutes to grow: most of its calls are diverted, the rest mostly fail, and stable has been well.
+fn is_shut_out(evidence: &Evidence) -> bool {
+    let Sides { canary, stable } = evidence.failures.all;
+    evidence.diverted >= canary.calls.max(MIN_DIVERTED)
+        && canary.bad >= canary.calls.div_ceil(2).max(2)
+        && stable.ratio() <= evidence.failing_rate
+        && evidence.outage == Sides::default()
+}
+
+/// Why the calls do not show that the canary works, if they do not.
+pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Option<String> {
+    let Evidence {
+        failures,
+        overload,
+        slow,
+        outage,
+        failing_rate,
+        ..
+    } = evidence;
+    let Sides { canary, stable } = failures.all;
+    // Half of what stable gets beside `min_calls` at this split, and no more than half of `min_calls`.
+    let stable_share = u64::from(100u32.saturating_sub(percent).min(percent));
+    let min_stable = plan.min_calls.saturating_mul(stable_share) / u64::from(percent.max(1)) / 2;
+    if canary.calls < plan.min_calls {
+        let calls = format!(
+            "the canary has had {} of {} calls",
+            canary.calls, plan.min_calls
+        );
+        return Some(match outage.stable.calls {
+            0 => calls,
+            _ => format!(
+                "{calls}, not counting the time in which both sides were failing (failed calls: {outage})"
+            ),
+        });
+    }
+    if stable.calls < min_stable.max(1) {
+        return Some(format!(
+            "stable has had {} calls, too few to compare",
+            stable.calls
+        ));
+    }
+    let compared = [
+        ("failed", failures),
+        ("overloaded", overload),
+        ("slow", slow),
+    ];
+    if let Some((kind, one)) = compared
+        .iter()
+        .find(|(_, one)| one.highest >= ROLLBACK_SCORE)
+    {
+        return Some(format!("one caller has too many {kind} calls: {}", one.all));
+    }
+    if canary.ratio() >= *failing_rate {
+        return Some(format!(
+            "{} or more of the canary's calls fail ({}); if that is normal, set rollout.max_error_rate",
+            percentage(*failing_rate),
+            failures.all
+        ));
+    }
+    let min_measured = plan.min_calls.div_ceil(MEASURED_PART);
+    let unmeasured = |what: &str, sides: &Sides| {
+        let calls = sides.canary.calls;
+        (calls < min_measured).then(|| {
+            format!("the {what} of only {calls} of the canary's calls is known, of the {min_measured} needed; see 'quorate policy status'")
+        })
+    };
+    let mut bounds = plan.bounds.iter().zip(&evidence.bounds);
+    let bounds = bounds.find_map(|(bound, sides)| {
+        unmeasured(
+            if bound.status == 0 {
+                "latency"
+            } else {
+                "status"
+            },
+            sides,
+        )
+        .or_else(|| (sides.canary.ratio() > bound.max_rate).then(|| excess(bound, sides)))
+    });
+    let inconclusive = [("failed", failures), ("slow", slow)]
+        .into_iter()
+        .find(|(_, one)| one.total > 0.0);
+    bounds
+        .or_else(|| unmeasured("latency", &slow.all).filter(|_| plan.slow_micros > 0))
+        .or_else(|| {
+            inconclusive.map(|(kind, one)| format!("{kind} calls are inconclusive: {}", one.all))
+        })
+}
+
+/// The calls that count against a bound, such as `calls with status 404`.
+pub fn bound_name(bound: &RolloutBound) -> String {
+    match bound.status {
+        _ if is_on_errors(bound) => "failed calls".to_owned(),
+        0 => slower_than(bound.latency_micros),
+        code => format!("calls with status {}", status::name(code)),
+    }
+}
+
+fn excess(bound: &RolloutBound, sides: &Sides) -> String {
+    format!(
+        "more than {} {}: {sides}",
+        percentage(bound.max_rate),
+        bound_name(bound)
+    )
+}
+
+fn slower_than(micros: u64) -> String {
+    format!("calls slower than {:?}", Duration::from_micros(micros))
+}
+
+/// A fraction such as `0.5%`.
+pub fn percentage(fraction: f64) -> String {
+    format!("{}%", (fraction * 1e8).round() / 1e6)
+}

@@ -1,0 +1,93 @@
+//! Seeded simulations with known ground truth. They drive the real balancer, limits, statistics and judge on a simulated
+//! clock; only the network, the registry and the instances' failures are made up.
+//!
+//! `GOVERNANCE_SEEDS` is a range such as `0..10000`, or one seed, whose scenario and events are then printed.
+
+mod cluster;
+mod fleet;
+mod limits;
+mod scenario;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quorate_proto::v1::RolloutState::{self, RolledBack, Succeeded};
+use quorate_rollout::state_name;
+
+use self::scenario::{Scenario, Truth};
+
+fn seeds() -> Range<u64> {
+    let text = std::env::var("GOVERNANCE_SEEDS").unwrap_or_else(|_| "0..36".to_owned());
+    let number = |text: &str| {
+        text.parse()
+            .expect("GOVERNANCE_SEEDS is a seed or a range such as 0..100")
+    };
+    match text.split_once("..") {
+        Some((start, end)) => number(start)..number(end),
+        None => number(&text)..number(&text) + 1,
+    }
+}
+
+#[test]
+fn rollouts_reach_the_right_verdict() {
+    let (seeds, threads) = (
+        seeds(),
+        std::thread::available_parallelism().map_or(1, usize::from),
+    );
+    let run = |seed| {
+        let scenario = Scenario::new(seed);
+        let rollout = fleet::run(&scenario);
+        if seeds.end - seeds.start == 1 {
+            println!("{scenario:#?}\n{:#?}", rollout.events);
+        }
+        (
+            format!("seed {seed}: {}", rollout.reason),
+            scenario.truth,
+            rollout.state(),
+        )
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let part = |first| seeds.clone().skip(first).step_by(threads).map(run);
+        let workers: Vec<_> = (0..threads)
+            .map(part)
+            .map(|part| scope.spawn(|| Vec::from_iter(part)))
+            .collect();
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
+    });
+    let mut table = BTreeMap::<_, u32>::new();
+    for (_, truth, state) in &results {
+        *table.entry((truth, state_name(*state))).or_default() += 1;
+    }
+    println!("{table:?}");
+    let check = |truth: Truth, wrong: RolloutState, max_rate: f64| {
+        let all: Vec<_> = results.iter().filter(|one| one.1 == truth).collect();
+        let wrong = Vec::from_iter(all.iter().filter(|one| one.2 == wrong).map(|one| &one.0));
+        println!(
+            "{truth:?}: {} wrong of {}: {wrong:#?}",
+            wrong.len(),
+            all.len()
+        );
+        wrong.len() as f64 <= max_rate * all.len() as f64
+    };
+    assert_eq!(
+        [
+            check(Truth::Good, RolledBack, 0.02),
+            check(Truth::Faulty, Succeeded, 0.001),
+            check(Truth::Dead, Succeeded, 0.0)
+        ],
+        [true; 3]
+    );
+    // A judge that always waits would pass the above.
+    let is_right = |one: &&(_, _, _)| {
+        one.2
+            == if one.1 == Truth::Good {
+                Succeeded
+            } else {
+                RolledBack
+            }
+    };
+    assert!(results.len() == 1 || results.iter().filter(is_right).count() * 4 >= results.len() * 3);
+}

@@ -1,0 +1,159 @@
+//! A random service, its callers, and the faults that it meets during one rollout. Times are seconds from the start.
+
+use std::ops::Range;
+
+use fastrand::Rng;
+use serde_json::{Value, json};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Truth {
+    /// It fails as often as stable, and none of its instances crashes.
+    Good,
+    /// It fails five times as often.
+    Faulty,
+    /// It fails every call.
+    Dead,
+}
+
+/// A caller's way of reporting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Sdk,
+    /// Takes every refusal for overload.
+    OlderSdk,
+    /// Reports only successes and errors, without latencies. A refusal counts as a success.
+    Xds,
+}
+
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(crate) kind: Kind,
+    pub(crate) processes: usize,
+    /// The fraction of its calls that stable fails.
+    pub(crate) failure_rate: f64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Event {
+    /// The instance fails every call until the registry removes it.
+    Crash(usize),
+    /// The instance deregisters.
+    Stop(usize),
+    LeaderChange,
+    /// Every server restarts.
+    Restart,
+    /// The wall clock of one member steps by so many milliseconds.
+    ClockStep(usize, i64),
+}
+
+#[derive(Debug)]
+pub(crate) struct Scenario {
+    pub(crate) seed: u64,
+    pub(crate) truth: Truth,
+    pub(crate) calls_per_second: u64,
+    /// The first instances are the canary's.
+    pub(crate) canaries: usize,
+    pub(crate) instances: usize,
+    pub(crate) callers: Vec<Caller>,
+    /// The fraction of the calls that one user makes.
+    pub(crate) heavy_user: f64,
+    /// Times at which both sides fail this fraction of their calls.
+    pub(crate) outages: Vec<(Range<u64>, f64)>,
+    pub(crate) events: Vec<(u64, Event)>,
+    pub(crate) document: Value,
+}
+
+impl Scenario {
+    pub(crate) fn new(seed: u64) -> Self {
+        let random = &mut Rng::with_seed(seed);
+        let truth = [
+            Truth::Good,
+            Truth::Faulty,
+            Truth::Good,
+            Truth::Faulty,
+            Truth::Dead,
+        ][seed as usize % 5];
+        let calls_per_second = match random.u8(..20) {
+            0 => 2,
+            _ => (20.0 * 20f64.powf(random.f64())) as u64,
+        };
+        // About the time that a good canary needs.
+        let duration = 52_000 / calls_per_second.max(15) + 180;
+        let canaries = random.usize(1..=3);
+        let instances = canaries + random.usize(2..=6);
+        let callers = (0..random.usize(1..=3)).map(|_| Caller {
+            kind: random
+                .choice([Kind::Sdk, Kind::Sdk, Kind::OlderSdk, Kind::Xds])
+                .unwrap(),
+            processes: random.usize(1..=3),
+            failure_rate: random.choice([0.005, 0.005, 0.01, 0.02]).unwrap(),
+        });
+        let callers = callers.collect();
+        let outages = (0..random.choice([0, 0, 1, 3]).unwrap()).map(|_| {
+            let start = random.u64(..duration);
+            (
+                start..start + random.u64(3..200),
+                random.choice([0.3, 0.6, 1.0, 1.0]).unwrap(),
+            )
+        });
+        let outages = outages.collect();
+        let mut events = Vec::new();
+        for _ in 0..random.usize(..5) {
+            let (at, canary) = (random.u64(..duration), random.usize(..canaries));
+            match random.u8(..20) {
+                0 => events.extend((canaries..instances).map(|one| (at, Event::Crash(one)))),
+                1..5 => events.push((at, Event::Crash(random.usize(canaries + 1..instances)))),
+                5..8 if truth != Truth::Good => events.push((at, Event::Crash(canary))),
+                5..8 if canary > 0 => events.push((at, Event::Stop(canary))),
+                8..12 => events.push((at, Event::LeaderChange)),
+                12 => events.push((at, Event::Restart)),
+                _ => events.push((
+                    at,
+                    Event::ClockStep(random.usize(..2), random.i64(-7_200_000..7_200_000)),
+                )),
+            }
+        }
+        Self {
+            heavy_user: random.choice([0.0, 0.3]).unwrap(),
+            document: document(random, calls_per_second),
+            seed,
+            truth,
+            calls_per_second,
+            canaries,
+            instances,
+            callers,
+            outages,
+            events,
+        }
+    }
+}
+
+fn document(random: &mut Rng, calls_per_second: u64) -> Value {
+    let algorithm = random
+        .choice(["p2c", "weighted_random", "weighted_round_robin"])
+        .unwrap();
+    let mut document = json!({
+        "service": "default/shop",
+        "balance": {"algorithm": algorithm},
+        "subsets": {"stable": "version=1", "canary": "version=2"},
+        "call": {"attempts": random.u8(1..=3)},
+        "routes": [{"name": "main", "to": [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 100}]}],
+        "rollout": {"route": "main", "subset": "canary", "hold": "1m", "max_wait": "1h"},
+    });
+    if random.bool() {
+        document["routes"][0]["sticky"] = json!("user");
+    }
+    if random.u8(..4) == 0 {
+        document["rollout"]["slow"] = json!("300ms");
+    }
+    let mut limits = Vec::new();
+    if random.bool() {
+        limits.push(json!({"name": "fair", "rate": "1/s", "per": "labels.user"}));
+    }
+    if random.u8(..3) == 0 {
+        let rate = calls_per_second * random.choice([80, 125]).unwrap() / 100;
+        limits.push(json!({"name": "total", "rate": format!("{rate}/s"), "scope": "fleet"}));
+    }
+    document["limits"] = limits.into();
+    document
+}
