@@ -1,6 +1,9 @@
 """Rollouts, with real servers and SDK traffic."""
 
 import json
+import pathlib
+import struct
+import subprocess
 
 import jsonschema
 import pytest
@@ -102,6 +105,36 @@ def test_a_step_waits_while_both_sides_fail(server, service):
     status = service.rollout("status")
     assert (status["state"], status["percent"]) == ("running", 20)
     assert "both sides were failing" in status["reason"]
+
+
+def test_a_stepping_wall_clock_neither_ends_a_hold_nor_hides_a_fault(servers, tmp_path):
+    library, offset = tmp_path / "preload.so", tmp_path / "offset"
+    source = pathlib.Path(__file__).parents[1] / "tests/chaos/preload.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+    offset.write_bytes(bytes(8))
+
+    def step(seconds):
+        with offset.open("r+b") as file:
+            file.write(struct.pack("q", seconds))
+
+    def judged_calls():
+        status = service.rollout("status")
+        assert (status["state"], status["percent"]) == ("running", 20)
+        return status["evidence"]["canary"]["calls"]
+
+    server = servers.member("serve", *FAST)
+    server.env |= {"LD_PRELOAD": str(library), "CLOCK_STEP_FILE": str(offset)}
+    with Service([server.start().wait()], "shop") as service:
+        apply(server, service.document(hold="30m"))
+        service.keep_calling()
+        step(7200)
+        service.rollout("start")
+        for seconds in (14400, 0):
+            before = judged_calls()
+            step(seconds)
+            until("the evidence grows", lambda before=before: judged_calls() > before + 100)
+        service.outcome = lambda version, number: ("ok" if version == "1" or number % 3 else "fail", 0.001)
+        assert service.follow("status")[0] == ROLLED_BACK
 
 
 def test_operators_steer_a_rollout_over_http_as_the_schema_describes(server, service):

@@ -117,6 +117,8 @@ def test_an_invalid_url_is_rejected_without_being_shown(tmp_path, value):
 def test_a_user_sees_only_the_rollouts_and_alerts_of_its_services(servers):
     server = servers.start("serve", *FAST, "--bcrypt-cost", "4")
     for name in ("hidden", "open"):
+        stable = '{"address": "127.0.0.1:3", "version": "1", "ttl": "1h"}'
+        assert server.http(f"/v1/services/{name}/instances/lasting", stable, method="PUT")[0] == 200
         with Service([server], name) as service:
             apply(server, service.document())
             service.rollout("start")

@@ -85,7 +85,9 @@ export function Actions({ scope, rollout, next }: { scope: Scope; rollout: Rollo
           scope={scope}
           chosen={chosen}
           current={available.find(({ label }) => label === chosen.label)}
-          warning={rollout?.warnings.find(({ action }) => action === (chosen.full ? 'promote_full' : chosen.action))?.text}
+          warning={
+            rollout?.warnings.find(({ action }) => action === (chosen.full ? 'promote_full' : chosen.action))?.text
+          }
           onClose={() => setChosen(undefined)}
         />
       )}

@@ -131,13 +131,13 @@ fn the_refusals_that_an_xds_client_counts_as_successes_are_taken_from_the_side_a
         &verdict((51_000, 50), (9_000, 90)),
         RolledBack,
         0,
-        "canary 50 of 1000",
+        "canary 50 of 10",
     );
     assert_is(
         &verdict((1_000, 10), (59_000, 90)),
         Running,
         50,
-        "stable 90 of 9000",
+        "canary 10 of 10",
     );
 }
 
