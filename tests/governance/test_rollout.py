@@ -208,8 +208,8 @@ def test_a_new_leader_continues_a_rollout_and_repeats_no_alert(servers):
         service.keep_calling()
         assert service.follow("status")[0] == ROLLED_BACK
         assert "too many failed calls" in webhook.wait("firing", alertname="RolloutFailed")["annotations"]["summary"]
-        service.instances["3"] = service.register("3")
         service.rollout("abort")
+        apply(others[0], service.document(hold="1h") | {"alerts": {"min_healthy": 1}})
         for name in ("ServiceTooFewInstances", "RolloutFailed"):
             webhook.wait("resolved", alertname=name, service="shop")
             assert [one["status"] for one in webhook.alerts(alertname=name, service="shop")] == ["firing", "resolved"]

@@ -441,6 +441,6 @@ fn point(frame: &Frame, offset: Offset, counts: &TrafficCounts, refused: u64) ->
         p50_us: micros(counts.quantile(0.5)),
         p90_us: micros(counts.quantile(0.9)),
         p99_us: micros(counts.quantile(0.99)),
-        refused,
+        refused: refused.max(counts.refused),
     }
 }

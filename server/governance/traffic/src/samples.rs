@@ -43,7 +43,7 @@ mod tests {
 
     fn traces(traces: &[(u8, bool, u64)]) -> TrafficCounts {
         let trace = |&(id, failed, latency_us): &(u8, bool, u64)| TraceSample {
-            trace_id: vec![id; TRACE_ID_BYTES].into(),
+            trace_id: vec![id; TRACE_ID_BYTES],
             failed,
             latency_us,
         };
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn invalid_and_surplus_details_are_left_out() {
         let mut newer = traces(&[(1, true, 1)]);
-        newer.traces[0].trace_id = vec![1; 1000].into();
+        newer.traces[0].trace_id = vec![1; 1000];
         newer.statuses = (0..1000).map(|code| (code, 1)).collect();
         let mut sum = TrafficCounts::default();
         add(&mut sum, &newer);

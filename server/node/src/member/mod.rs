@@ -8,7 +8,7 @@ pub(crate) mod hash_check;
 mod leases;
 pub mod limits;
 
-pub mod observation;
+mod observation;
 pub mod policy_census;
 mod propose_error;
 pub mod quota;

@@ -10,16 +10,12 @@ use quorate_rollout::{Observation, Targets};
 use quorate_server_base::clock::steady_ms;
 use quorate_server_catalog::policies;
 use quorate_traffic::Period;
-use quorate_types::{Error, InstanceStatus, ServiceKey};
+use quorate_types::{Error, ServiceKey};
 
 use super::Member;
 
-pub fn is_healthy(instance: &v1::Instance) -> bool {
-    convert::status(instance.status).is_ok_and(|status| status == InstanceStatus::Up)
-}
-
 /// A service's instances; `None` if the registry cannot be reached.
-pub async fn snapshot(registry: &Registry, service: &ServiceKey) -> Option<v1::ServiceSnapshot> {
+async fn snapshot(registry: &Registry, service: &ServiceKey) -> Option<v1::ServiceSnapshot> {
     let request = v1::DiscoverRequest {
         service: Some(service.into()),
         selector: String::new(),
