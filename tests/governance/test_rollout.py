@@ -9,6 +9,7 @@ import jsonschema
 import pytest
 import quorate
 from canary import FAST, Service, apply, cli, leader_of, shown
+from python_support import Site
 from servers import QUORATE, run, until
 from webhook import Webhook
 
@@ -94,6 +95,29 @@ def test_no_action_moves_calls_to_an_empty_side_unannounced(server, service):
     service.instances["1"].deregister()
     until("there is a warning", lambda: service.rollout("status")["warnings"])
     assert cli(server, "rollout", "abort", service.name).stderr.count("moves 100% of the calls") == 1
+
+
+def test_a_canary_that_returns_404_is_rolled_back_by_its_bound(server):
+    with Site(server) as site:
+        for version, status in [("1", "200 OK"), ("2", "404 Not Found")]:
+            address = site.wsgi(lambda _, start, status=status: start(status, []) and [])
+            site.register("shop", address, version=version)
+        call, name = site.adapter("httpx", "web"), f"{site.namespace}/shop"
+        site.apply(
+            "shop",
+            subsets={"stable": "version=1", "canary": "version=2"},
+            routes=[{"name": "main", "to": [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 1}]}],
+            rollout={"route": "main", "subset": "canary", "steps": [50], "max_status_rate": {"404": "1%"}},
+        )
+        cli(server, "rollout", "start", name)
+
+        def rolled_back():
+            for _ in range(10):
+                call("GET", "http://shop/")
+            status = shown(server, "rollout", "status", name)
+            return status["state"] == "rolled_back" and status
+
+        assert "more than 1% calls with status 404" in until("it is rolled back", rolled_back)["reason"]
 
 
 def test_a_step_waits_while_both_sides_fail(server, service):

@@ -258,6 +258,12 @@ impl Limit {
         self.per.is_some() || !callers.is_empty() || !values.is_empty()
     }
 
+    /// Whether a refusal by this limit shows that the instance is overloaded. That of a fleet limit does not.
+    #[must_use]
+    pub fn shows_overload(&self) -> bool {
+        !self.is_per_caller() && !matches!(self.kind, LimitKind::Rate { fleet: true, .. })
+    }
+
     pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> {
         let per = match &self.per {
             Some(LimitKey::Value(attribute)) => Some(attribute),

@@ -375,6 +375,9 @@ impl Pick {
         let measured = latency.unwrap_or_else(|| now.since(self.picked));
         self.report_in_place(verdict.outcome, latency);
         let is_counted = !self.is_retry || verdict.outcome != Outcome::Cancelled;
+        if is_counted && verdict.status.is_some() {
+            self.service.traffic.status_seen(self.series);
+        }
         if is_counted
             && let Some(detail) = Detail::of(verdict.outcome, verdict.status, measured, traceparent)
         {

@@ -88,6 +88,11 @@ impl Recorder {
         crate::metrics::count(&self.get(id).refused);
     }
 
+    /// Counts an attempt whose status is known, whatever it is.
+    pub(crate) fn status_seen(&self, id: SeriesId) {
+        crate::metrics::count(&self.get(id).with_status);
+    }
+
     /// Counts an attempt after a call's first.
     pub(crate) fn retry(&self, id: SeriesId) {
         crate::metrics::count(&self.get(id).retries);

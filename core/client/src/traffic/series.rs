@@ -31,6 +31,7 @@ pub(super) struct Series {
     pub(super) retries: AtomicU64,
     pub(super) fallbacks: AtomicU64,
     pub(super) refused: AtomicU64,
+    pub(super) with_status: AtomicU64,
     pub(super) details: Mutex<Details>,
 }
 
@@ -44,6 +45,7 @@ impl Default for Series {
             retries: AtomicU64::new(0),
             fallbacks: AtomicU64::new(0),
             refused: AtomicU64::new(0),
+            with_status: AtomicU64::new(0),
             details: Mutex::default(),
         }
     }
@@ -101,6 +103,7 @@ impl Series {
         counts.retries = take(&self.retries);
         counts.fallbacks = take(&self.fallbacks);
         counts.refused = take(&self.refused);
+        counts.with_status = take(&self.with_status);
         std::mem::take(&mut *self.details.lock()).write(&mut counts);
         (counts != v1::TrafficCounts::default()).then_some(counts)
     }

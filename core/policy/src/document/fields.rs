@@ -240,7 +240,7 @@ fn rollout() -> Vec<Field> {
 #[rustfmt::skip]
 fn alerts() -> Vec<Field> {
     vec![
-        field("min_healthy", Scalar::Count(0, MAX_COUNT), "Alert with fewer healthy instances"),
+        field("min_healthy", Scalar::Count(0, MAX_COUNT), "Alert if fewer instances can take calls, or a route has none; 0 turns it off"),
         field("error_rate", Scalar::Number(0.0, 1.0), "Alert above this fraction of failed calls"),
         field("refusal_rate", Scalar::Number(0.0, 1.0), "Alert above this fraction of calls that caller lists and limits refuse"),
         field("latency", duration(), "Alert when the latency at `percentile` is above this"),

@@ -4,7 +4,6 @@
 //! those that a provider refused because of their caller, their key or a fleet limit.
 
 use crate::outages::Outages;
-use crate::refusals::Unreported;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -49,12 +48,7 @@ struct Rows<'a> {
 
 impl Evidence {
     /// `statistics` has rows by caller, route and subset, with their series.
-    pub(crate) fn of(
-        plan: &RolloutPlan,
-        percent: u32,
-        policy: &Policy,
-        statistics: &ServiceStatistics,
-    ) -> Self {
+    pub(crate) fn of(plan: &RolloutPlan, policy: &Policy, statistics: &ServiceStatistics) -> Self {
         // A call without a subset took a lane, or found no instance.
         let rows = statistics
             .rows
@@ -67,34 +61,8 @@ impl Evidence {
         let on_errors = plan.bounds.iter().filter(|bound| is_on_errors(bound));
         let failing_rate = on_errors.fold(FAILING_RATE, |rate, bound| rate.max(bound.max_rate));
         let mut outages = Outages::of(&rows.stable_periods(), failing_rate);
-        let refusals = Unreported::of(policy, statistics);
-        // Only xDS clients report no latencies.
-        let unmeasured = |counts: &TrafficCounts| counts.ok.saturating_sub(counts.measured());
-        let successes = rows
-            .compare(|_, counts| Rate {
-                calls: unmeasured(counts),
-                bad: 0,
-            })
-            .all;
-        let admitted = refusals.admitted([successes.canary.calls, successes.stable.calls], percent);
-        let without_refusals = |row: &TrafficRow, counts: &TrafficCounts, rate: Rate| {
-            let refused = unmeasured(counts) as f64
-                * (1.0 - admitted[usize::from(row.subset != plan.subset)]);
-            let calls =
-                rate.calls.saturating_sub(rate.bad) as f64 * refused / counts.ok.max(1) as f64;
-            rate.less(Rate {
-                calls: calls as u64,
-                bad: 0,
-            })
-        };
         let without = |starts: &BTreeSet<u64>| {
-            rows.compare(|row, counts| {
-                without_refusals(
-                    row,
-                    counts,
-                    failures(counts).less(failures_during(row, starts)),
-                )
-            })
+            rows.compare(|row, counts| failures(counts).less(failures_during(row, starts)))
         };
         let during =
             |starts: &BTreeSet<u64>| rows.compare(|row, _| failures_during(row, starts)).all;
@@ -119,7 +87,10 @@ impl Evidence {
                 .saturating_add(counts.overloaded),
             bad: counts.overloaded,
         });
-        if refusals.explain(overload.all.canary.plus(overload.all.stable).bad) {
+        // Callers and providers report at different times, so their counts differ a little.
+        let overloaded = overload.all.canary.plus(overload.all.stable).bad;
+        let excused = unreported_refusals(policy, statistics);
+        if excused.is_some_and(|excused| overloaded <= excused.saturating_add(excused / 4)) {
             overload = Comparison::default();
         }
         let stable_rows = rows
@@ -133,7 +104,7 @@ impl Evidence {
                 micros => rows.compare(|_, counts| slower_than(counts, micros)),
             },
             diverted: stable_rows.fold(0, |sum, (_, counts)| counts.fallbacks.saturating_add(sum)),
-            is_overload_ambiguous: refusals.are_possible,
+            is_overload_ambiguous: excused.is_some(),
             is_in_outage: outages.lasts,
 
             failures,
@@ -249,4 +220,26 @@ fn with_status(counts: &TrafficCounts, status: u32) -> Rate {
         calls: counts.with_status,
         bad: counts.statuses.get(&status).copied().unwrap_or(0),
     }
+}
+
+/// The refusals that show no overload, and that no caller has reported as `refused`: those of fleet limits, and those
+/// that an older SDK has met. `None` if the policy has no such limit.
+fn unreported_refusals(policy: &Policy, statistics: &ServiceStatistics) -> Option<u64> {
+    let limits = policy.limits.iter().filter(|limit| !limit.shows_overload());
+    let names: BTreeSet<&str> = limits.map(|limit| &*limit.name).collect();
+    let by_providers = statistics.admissions.iter().map(|one| {
+        let is_excused = one.overflow || names.contains(&*one.limit);
+        one.denied
+            .saturating_add(if is_excused { one.limited } else { 0 })
+    });
+    let by_callers = statistics
+        .rows
+        .iter()
+        .flat_map(|row| &row.counts)
+        .map(|counts| counts.refused);
+    let [made, known] = [
+        by_providers.fold(0, u64::saturating_add),
+        by_callers.fold(0, u64::saturating_add),
+    ];
+    (!names.is_empty()).then_some(made.saturating_sub(known))
 }

@@ -1,6 +1,6 @@
 //! Canary rollouts, without I/O or clocks.
 //!
-//! - `evidence`, `outages`, `refusals`: the calls that count; `judge`: the sequential test that compares a canary with the
+//! - `evidence`, `outages`: the calls that count; `judge`: the sequential test that compares a canary with the
 //!   other targets of its route;
 //! - `verdict`: what may be concluded; `targets`: each side's instances; `stopwatch`: the times of a step;
 //! - `steps`: what the server does with a rollout after each look at its traffic; `actions`: what operators do;
@@ -11,7 +11,6 @@ mod evidence;
 mod json;
 mod judge;
 mod outages;
-mod refusals;
 mod split;
 mod steps;
 mod stopwatch;

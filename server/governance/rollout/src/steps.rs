@@ -58,7 +58,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     } = observation;
     let mut rollout = rollout.clone();
     let plan = rollout.plan.clone().unwrap_or_default();
-    let evidence = Evidence::of(&plan, rollout.percent(), policy, statistics);
+    let evidence = Evidence::of(&plan, policy, statistics);
     rollout.evidence = Some(evidence.summary());
     if let Some(reason) = failure(&plan, &evidence, targets) {
         // Instances that have crashed stay registered for a while.

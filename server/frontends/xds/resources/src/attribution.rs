@@ -54,12 +54,13 @@ pub fn route_and_subset<'a>(policy: &'a Policy, group: &'a Group) -> (&'a str, &
     }
 }
 
-/// Whether a client's errors may include refusals of its caller or of one key. gRPC reports every status but `OK` as
-/// an error, so such calls must not count in a rollout.
+/// Whether a client's errors may include refusals of its caller, of one key or by a fleet limit. gRPC reports every status
+/// but `OK` as an error, so such calls must not count in a rollout.
 #[must_use]
 pub fn hides_refusals(policy: &Policy, dialect: Dialect, caller: Option<&str>) -> bool {
     let is_denied = !policy.callers.audit && !policy.callers.permits(caller);
     let mut limits = policy.limits.iter();
     dialect == Dialect::Grpc
-        && (is_denied || limits.any(|it| it.is_per_caller() && it.condition.matches_caller(caller)))
+        && (is_denied
+            || limits.any(|it| !it.shows_overload() && it.condition.matches_caller(caller)))
 }

@@ -1,7 +1,7 @@
 //! The parts of a policy that a kind of client ignores or only approximates.
 
 use quorate_balance::{Algorithm, BalancerConfig, Setting};
-use quorate_policy::{Attribute, CallSettings, Limit, Policy, Route};
+use quorate_policy::{Attribute, CallSettings, Policy, Route};
 
 use crate::Dialect;
 use crate::translate::matching::header_name;
@@ -227,9 +227,9 @@ impl List<'_> {
             let is_grpc = self.dialect == Dialect::Grpc;
             let cases = [
                 (
-                    is_grpc && policy.limits.iter().any(Limit::is_per_caller),
+                    is_grpc && policy.limits.iter().any(|limit| !limit.shows_overload()),
                     "rollout",
-                    "does not see this client's calls if a limit per caller or key covers it, because its load reports count refusals as errors",
+                    "does not see this client's calls if a fleet limit or a limit per caller or key covers it, because its load reports count refusals as errors",
                 ),
                 (plan.slow.is_some(), "rollout.slow", reason),
                 (plan.max_latency.is_some(), "rollout.max_latency", reason),

@@ -72,6 +72,7 @@ pub fn counts<'a>(
             500.. | 2 | 4 | 12..=15 => add(&mut failed),
             _ => {}
         }
+        add(&mut counts.with_status);
         if status::is_error(status) {
             add(counts.statuses.entry(status).or_default());
         }

@@ -519,6 +519,7 @@ fn grpcs_errors_are_no_evidence_where_they_may_be_refusals() {
             "limits: {name: a, rate: 1/s, match: {caller: other}}",
             false,
         ),
+        ("limits: {name: a, rate: 1/s, scope: fleet}", true),
         ("callers: {allow: web}", false),
         ("callers: {deny: web}", true),
         ("callers: {deny: web, mode: audit}", false),
@@ -548,6 +549,7 @@ fn envoys_metrics_separate_refusals_and_overload_from_successes() {
         let it = responses::counts(successes, errors, &metrics);
         assert_eq!([it.ok, it.refused, it.overloaded, it.fail], [57, 23, 10, 5]);
         assert_eq!(it.statuses, [(404, 7), (429, 10), (500, 5)].into());
+        assert_eq!(it.with_status, 72);
     }
     let absurd = responses::counts(1, 0, &metrics);
     assert_eq!(

@@ -116,32 +116,6 @@ fn refusals_neither_hide_a_fault_nor_fake_one() {
 }
 
 #[test]
-fn the_refusals_that_an_xds_client_counts_as_successes_are_taken_from_the_side_above_its_share() {
-    let verdict = |canary, stable| {
-        let mut calls = caller(canary, stable);
-        calls.iter_mut().for_each(|side| side.latency.clear());
-        let mut observation = seen(&[calls]);
-        observation.statistics.admissions = vec![AdmissionTraffic {
-            denied: 50_000,
-            ..Default::default()
-        }];
-        after(&with_settings(r#""worse": 2"#), &observation, HOLD)
-    };
-    assert_is(
-        &verdict((51_000, 50), (9_000, 90)),
-        RolledBack,
-        0,
-        "canary 50 of 10",
-    );
-    assert_is(
-        &verdict((1_000, 10), (59_000, 90)),
-        Running,
-        50,
-        "canary 10 of 10",
-    );
-}
-
-#[test]
 fn a_bound_rolls_back_only_a_canary_that_is_clearly_above_it_alone() {
     type Change = fn(&mut TrafficCounts, u64);
     let cases: [(&str, Change, &str); 3] = [

@@ -221,6 +221,7 @@ impl<'a> Fleet<'a> {
             .iter()
             .filter(|(time, _)| time.contains(&self.second));
         let outage = outages.fold(0.0, |worst, (_, rate)| rate.max(worst));
+        let is_sdk = matches!(caller.kind, Kind::Sdk | Kind::OlderSdk);
         let mut tried = Vec::<Arc<str>>::new();
         loop {
             let exclude = Vec::from_iter(tried.iter().map(|id| &**id));
@@ -254,8 +255,11 @@ impl<'a> Fleet<'a> {
                 (Some(Ok(_)), _) if random.f64() < failure_rate || random.f64() < outage => {
                     Outcome::Fail
                 }
-                (Some(Ok(_)), _) | (Some(Err(_)), Kind::Xds) => Outcome::Ok,
-                (Some(Err(Refusal::Limited { limit, .. })), Kind::Sdk) if &*limit == "fair" => {
+                (Some(Ok(_)), _) => Outcome::Ok,
+                (Some(Err(_)), Kind::Grpc) => Outcome::Fail,
+                (Some(Err(Refusal::Limited { limit, .. })), Kind::Sdk | Kind::Envoy)
+                    if &*limit == "fair" =>
+                {
                     Outcome::Cancelled
                 }
                 (Some(Err(refusal)), _) => Outcome::Overloaded {
@@ -271,10 +275,10 @@ impl<'a> Fleet<'a> {
                 Outcome::Ok => &mut counts.ok,
                 Outcome::Cancelled => &mut counts.refused,
                 Outcome::Overloaded { .. } => &mut counts.overloaded,
-                Outcome::ConnectFail if caller.kind != Kind::Xds => &mut counts.connect_fail,
+                Outcome::ConnectFail if is_sdk => &mut counts.connect_fail,
                 _ => &mut counts.fail,
             } += 1;
-            if caller.kind != Kind::Xds {
+            if is_sdk {
                 timed[speed] += u64::from(matches!(outcome, Outcome::Ok | Outcome::Fail));
                 counts.fallbacks += u64::from(pick.fallback.is_some());
             }
@@ -308,7 +312,15 @@ impl<'a> Fleet<'a> {
         for (index, process) in self.processes.iter_mut().enumerate() {
             process.balancer.tick(now);
             if self.second % INTERVAL == process.phase {
-                let traffic = process.take_report();
+                // As the xDS front end does.
+                let is_grpc = self.scenario.callers[process.caller].kind == Kind::Grpc;
+                let hides_refusals = is_grpc
+                    && self
+                        .policy
+                        .limits
+                        .iter()
+                        .any(|limit| !limit.shows_overload());
+                let traffic = process.take_report(if hides_refusals { "" } else { "main" });
                 self.cluster
                     .report(100 + index, Some(&process.name), traffic);
             }
@@ -375,7 +387,7 @@ impl<'a> Fleet<'a> {
 }
 
 impl Process {
-    fn take_report(&mut self) -> ServiceTraffic {
+    fn take_report(&mut self, route: &str) -> ServiceTraffic {
         let mut traffic = ServiceTraffic::default();
         for (subset, (mut counts, timed)) in
             SUBSETS.into_iter().zip(std::mem::take(&mut self.counts))
@@ -389,7 +401,7 @@ impl Process {
                 });
             }
             if counts.calls() > 0 {
-                let (route, subset) = ("main".to_owned(), subset.to_owned());
+                let (route, subset) = (route.to_owned(), subset.to_owned());
                 traffic.edges.push(EdgeTraffic {
                     route,
                     subset,

@@ -21,8 +21,10 @@ pub(crate) enum Kind {
     Sdk,
     /// Takes every refusal for overload.
     OlderSdk,
-    /// Reports only successes and errors, without latencies. A refusal counts as a success.
-    Xds,
+    /// Reports no latencies and no fallbacks.
+    Envoy,
+    /// Nor refusals, which it takes for failures.
+    Grpc,
 }
 
 #[derive(Debug)]
@@ -83,7 +85,13 @@ impl Scenario {
         let instances = canaries + random.usize(2..=6);
         let callers = (0..random.usize(1..=3)).map(|_| Caller {
             kind: random
-                .choice([Kind::Sdk, Kind::Sdk, Kind::OlderSdk, Kind::Xds])
+                .choice([
+                    Kind::Sdk,
+                    Kind::Sdk,
+                    Kind::OlderSdk,
+                    Kind::Envoy,
+                    Kind::Grpc,
+                ])
                 .unwrap(),
             processes: random.usize(1..=3),
             failure_rate: random.choice([0.005, 0.005, 0.01, 0.02]).unwrap(),
