@@ -96,7 +96,7 @@ def test_a_silence_outlasts_its_leader_and_holds_back_an_alert_until_it_ends(ser
     leader = leader_of(members)
     survivors = [member for member in members if member is not leader]
     server = survivors[0]
-    cli(server, "alerts", "silence", "quiet", "--for", "1h", "--why", "planned")
+    assert "no known service" in cli(server, "alerts", "silence", "quiet", "--for", "1h", "--why", "planned").stderr
     cli(server, "alerts", "silence", "brief", "--for", "1h", "--alert", "servicetoofewinstances")
     for service in ("quiet", "brief"):
         require(server, service)
@@ -111,7 +111,7 @@ def test_a_silence_outlasts_its_leader_and_holds_back_an_alert_until_it_ends(ser
     assert not webhook.alerts(service="quiet") and not webhook.alerts(service="brief")
     assert shown(server, "alerts", "history", "brief")[0]["silence"]["alert"] == "ServiceTooFewInstances"
 
-    cli(server, "alerts", "silence", "quiet", "--for", "1s")
+    assert cli(server, "alerts", "silence", "quiet", "--for", "1s").stderr == ""
     webhook.wait("firing", service="quiet")
     assert [one["service"] for one in shown(server, "alerts", "silences")] == ["brief"]
     cli(server, "alerts", "silence", "*/*", "--for", "1h")

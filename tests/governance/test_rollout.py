@@ -83,8 +83,9 @@ def test_no_action_moves_calls_to_an_empty_side_unannounced(server, service):
     service.keep_calling()
     assert service.follow("start")[0] == PAUSED
     status = service.rollout("status")
-    assert (status["percent"], [warning["action"] for warning in status["warnings"]]) == (20, ["abort"])
-    assert "the rollback waits" in status["reason"] and "more than 1% failed calls" in status["reason"]
+    warned = [warning["action"] for warning in status["warnings"]]
+    assert (status["percent"], warned) == (20, ["promote", "promote_full", "abort"])
+    assert "the rollback waits" in status["reason"] and "failed calls exceed 1%" in status["reason"]
     service.instances["1"] = service.register("1")
     service.await_share(0)
 
@@ -117,7 +118,7 @@ def test_a_canary_that_returns_404_is_rolled_back_by_its_bound(server):
             status = shown(server, "rollout", "status", name)
             return status["state"] == "rolled_back" and status
 
-        assert "more than 1% calls with status 404" in until("it is rolled back", rolled_back)["reason"]
+        assert "calls with status 404 exceed 1%" in until("it is rolled back", rolled_back)["reason"]
 
 
 def test_a_step_waits_while_both_sides_fail(server, service):
@@ -129,6 +130,8 @@ def test_a_step_waits_while_both_sides_fail(server, service):
     status = service.rollout("status")
     assert (status["state"], status["percent"]) == ("running", 20)
     assert "both sides were failing" in status["reason"]
+    findings = [one["problem"] for one in shown(server, "doctor") if one["code"] == "calls_failing"]
+    assert any(service.name in problem for problem in findings)
 
 
 def test_a_stepping_wall_clock_neither_ends_a_hold_nor_hides_a_fault(servers, tmp_path):

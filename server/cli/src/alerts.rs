@@ -137,8 +137,9 @@ pub(super) async fn run(AlertsArguments { action, connection }: AlertsArguments)
             print_alerts(connection, &listed.alerts, &times)?;
         }
         Action::Silence { change, duration } => {
+            let target = target(connection, &change.service, change.alert)?;
             let request = SetSilenceRequest {
-                target: Some(target(connection, &change.service, change.alert)?),
+                target: Some(target.clone()),
                 duration_ms: duration.as_millis().try_into().unwrap_or(u64::MAX),
                 signature: Some(change.signing.into()),
             };
@@ -147,6 +148,14 @@ pub(super) async fn run(AlertsArguments { action, connection }: AlertsArguments)
                 connection,
                 vec![once(connection, Duration::ZERO, send).await?],
             )?;
+            if Box::pin(is_unknown(connection, &target))
+                .await
+                .unwrap_or(false)
+            {
+                warn(
+                    "no known service or firing alert matches this silence; check its name and namespace",
+                );
+            }
         }
         Action::Unsilence(change) => {
             let request = ClearSilenceRequest {
@@ -191,6 +200,25 @@ fn target(
         service,
         alert,
     })
+}
+
+/// Whether a target matches neither a service nor a firing alert, as after a typing error.
+async fn is_unknown(connection: &Connection, target: &AlertTarget) -> Result<bool, Failure> {
+    if target.namespace == "*" {
+        return Ok(false);
+    }
+    let services = super::services::list(connection, &target.namespace)
+        .await?
+        .services;
+    let send = |server: Admin| server.list_alerts(ListAlertsRequest::default());
+    let alerts = query(connection, send).await?.alerts;
+    let names = services.into_iter().map(|one| one.service);
+    let mut names = names
+        .chain(alerts.into_iter().map(|one| one.service))
+        .flatten();
+    Ok(!names.any(|key| {
+        key.namespace == target.namespace && ["", &key.name].contains(&&*target.service)
+    }))
 }
 
 /// A column's name, and the JSON pointer to its value.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::output::Format;
 use super::survey::{Direct, survey};
-use super::{Context, Ending, reach, services};
+use super::{Context, Ending, reach, services, traffic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +32,11 @@ pub struct DoctorArguments {
 pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
     let connection = &context.connection;
     let listing = tokio::time::timeout(connection.request_timeout, services::list(connection, "*"));
-    let (survey, listed) = tokio::join!(Box::pin(survey(context, Direct::All)), Box::pin(listing));
+    let (survey, listed, failing) = tokio::join!(
+        Box::pin(survey(context, Direct::All)),
+        Box::pin(listing),
+        Box::pin(traffic::failing(connection, "*", false))
+    );
     survey.require_access()?;
     let failed = survey.endpoints.iter().filter_map(|endpoint| {
         let error = endpoint.result.as_ref().err()?;
@@ -45,7 +49,7 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
     }
     let mut findings = diagnose(&survey.clusters, &failed);
     match listed {
-        Ok(Ok(listed)) => findings.extend(check_services(&listed.services)),
+        Ok(Ok(listed)) => findings.extend(check_services(&listed.services, &failing)),
         Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),
         Err(_) => warn("services were not checked: no list in time"),
     }

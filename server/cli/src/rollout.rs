@@ -9,7 +9,7 @@ use quorate_proto::v1::{
     ChangeRolloutRequest, GetRolloutRequest, ListRolloutsRequest, Rollout, RolloutAction,
     RolloutState, ServiceKey,
 };
-use quorate_rollout::{ROLLBACK_SCORE, bound_name, percentage, state_name, to_json};
+use quorate_rollout::{ROLLBACK_SCORE, action_name, bound_name, percentage, state_name, to_json};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
@@ -94,7 +94,7 @@ struct Change {
 struct Shift {
     #[command(flatten)]
     change: Change,
-    /// On a terminal, do not ask before moving calls to a subset without instances
+    /// On a terminal, do not ask before moving calls to a subset without instances, or to a canary that has failed
     #[arg(long, short)]
     yes: bool,
 }
@@ -329,6 +329,10 @@ fn print(printer: &Printer, rollout: &Rollout) -> Result<(), Failure> {
         "Step:     {step} of {} ({steps} of route {route} to subset {subset})",
         plan.steps.len()
     ))?;
+    for warning in &rollout.warnings {
+        let action = action_name(warning.action()).replace('_', " --");
+        line(&format!("Warning:  {action}: {}", warning.text))?;
+    }
     if let Some(evidence) = &rollout.evidence {
         let (failures, slow) = (evidence.failure_score, evidence.slow_score);
         line(&format!(
@@ -337,7 +341,7 @@ fn print(printer: &Printer, rollout: &Rollout) -> Result<(), Failure> {
         for (bound, counts) in plan.bounds.iter().zip(&evidence.bounds) {
             let (name, max) = (bound_name(bound), percentage(bound.max_rate));
             line(&format!(
-                "Bound:    at most {max} {name}; the canary has {} of {}",
+                "Bound:    {name} must not exceed {max}; the canary has {} of {}",
                 counts.failures, counts.calls
             ))?;
         }

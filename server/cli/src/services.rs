@@ -42,7 +42,7 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     let services = context.call(context.client.list_services(named)).await?;
     let (listed, mut failing) = tokio::join!(
         Box::pin(list(connection, namespace)),
-        Box::pin(failing(connection, namespace))
+        Box::pin(failing(connection, namespace, true))
     );
     let listed = listed.unwrap_or_default();
     warn_if_filtered(listed.filtered);

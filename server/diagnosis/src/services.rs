@@ -1,7 +1,9 @@
 //! The findings of `quorate doctor` about services. They are warnings, because the cluster itself works.
 
+use std::collections::HashMap;
+
 use quorate_alert::Problem;
-use quorate_proto::v1::ServiceSummary;
+use quorate_proto::v1::{ServiceKey, ServiceSummary};
 
 use super::checks::{Finding, warning};
 
@@ -16,7 +18,11 @@ pub fn problems_of(service: &ServiceSummary) -> Vec<Problem> {
 }
 
 /// Outages first. A service whose instances have all deregistered was stopped on purpose, and is no finding.
-pub fn check_services(services: &[ServiceSummary]) -> Vec<Finding> {
+/// `failing` describes the calls of the services that fail many.
+pub fn check_services(
+    services: &[ServiceSummary],
+    failing: &HashMap<ServiceKey, String>,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     for service in services {
         let has_lost = service
@@ -35,7 +41,19 @@ pub fn check_services(services: &[ServiceSummary]) -> Vec<Finding> {
             );
         }
     }
-    found.sort_by_key(|(_, problem)| !problem.outage);
+    found.extend(failing.iter().map(|(key, text)| {
+        let advice = "see the callers and instances that fail with 'quorate top'";
+        (
+            key,
+            Problem {
+                code: "calls_failing",
+                outage: true,
+                text: text.clone(),
+                advice,
+            },
+        )
+    }));
+    found.sort_by_key(|(key, problem)| (!problem.outage, &key.namespace, &key.name));
     let more = found.len().saturating_sub(MAX_FINDINGS);
     let shown = found.into_iter().take(MAX_FINDINGS).map(|(key, problem)| {
         let text = format!("service {}/{}: {}", key.namespace, key.name, problem.text);

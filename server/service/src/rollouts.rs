@@ -220,8 +220,8 @@ async fn require_canary(admin: &Admin, service: &ServiceKey) -> Result<(), Error
             == Side::Missing
     {
         let why = format!(
-            "no instance of {service} in the subset {} is up; start one, and compare 'quorate instances' with the \
-             subset's selector",
+            "no instance of {service} in the subset {} can take calls; start one, and check its labels, status, weight \
+             and overrides with 'quorate instances'",
             rollout.subset
         );
         return Err(Error::new(ErrorCode::FailedPrecondition, why));

@@ -100,7 +100,7 @@ interface DialogProps {
   chosen: Choice;
   /** The same choice now: the rollout continues while the dialog is open. */
   current: Choice | undefined;
-  /** Set while the action would move calls to a subset without instances. */
+  /** Set while the action would move calls to a subset without instances, or to a canary that has failed. */
   warning: string | undefined;
   onClose: () => void;
 }
@@ -129,7 +129,7 @@ function ActionDialog({ scope, chosen, current, warning, onClose }: DialogProps)
     >
       <p>{hasMoved && !isVoid ? current?.effect : chosen.effect}</p>
       {warning && (
-        <Notice tone="warn" title="No instance can take these calls">
+        <Notice tone="warn" title="These calls may fail">
           {warning}
         </Notice>
       )}

@@ -94,19 +94,25 @@ pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<Strin
     ejections.map(|one| one.id).collect()
 }
 
-/// The services whose calls fail or are refused, each with its figures in words.
+/// The services whose calls fail, or `with_refusals` are refused, each with its figures in words.
 pub(super) async fn failing(
     connection: &Connection,
     namespace: &str,
+    with_refusals: bool,
 ) -> HashMap<ServiceKey, String> {
     let services = Traffic::from(for_listing(connection, namespace, "").await).services;
     let failing = services.into_iter().filter_map(|one| {
         let figures = &one.rows.first()?.figures;
-        let text = format!("calls are failing ({})", figures.summary());
+        let verb = match figures.is_failing() {
+            true => "failing",
+            false if with_refusals && figures.is_unhealthy() => "being refused",
+            false => return None,
+        };
         let (namespace, name) = (one.namespace, one.name);
-        figures
-            .is_unhealthy()
-            .then_some((ServiceKey { namespace, name }, text))
+        Some((
+            ServiceKey { namespace, name },
+            format!("calls are {verb} ({})", figures.summary()),
+        ))
     });
     failing.collect()
 }

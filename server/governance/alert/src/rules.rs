@@ -92,14 +92,18 @@ pub fn instances(
     if callable >= min && capacity.gaps.iter().all(|gap| gap.callable > 0) {
         return None;
     }
-    let mut summary =
-        format!("healthy instances of {service}: {callable}, and the minimum is {min}");
+    let problems = problems(capacity, 0);
+    let outage = problems.iter().find(|one| one.outage);
+    let count = format!("healthy instances of {service}: {callable}, and the minimum is {min}");
     // That instances are missing needs no explanation, but that those which are up do not count does.
-    if (callable > 0 || capacity.unrouted > 0)
-        && let Some(outage) = problems(capacity, 0).iter().find(|one| one.outage)
-    {
-        summary = format!("{summary}; {}", outage.text);
-    }
+    let summary = match (outage, capacity.unrouted) {
+        (Some(outage), _) if callable >= min => format!("{service}: {}", outage.text),
+        (Some(outage), unrouted) if callable > 0 || unrouted > 0 => {
+            format!("{count}; {}", outage.text)
+        }
+        (_, 0) => count,
+        (_, unrouted) => format!("{count}; no route reaches the other {unrouted}"),
+    };
     Some(finding(
         TOO_FEW_INSTANCES,
         service,

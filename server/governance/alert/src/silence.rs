@@ -50,12 +50,12 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
 pub fn check(target: &AlertTarget, duration_ms: u64) -> Result<(), Error> {
     if target.alert == EVICTION_BUDGET && target.namespace != ALL_NAMESPACES {
         return Err(invalid(format!(
-            "{EVICTION_BUDGET} concerns the whole cluster; silence it in all namespaces ('*')"
+            "{EVICTION_BUDGET} concerns the whole cluster; silence '*/*', or over HTTP the namespace '*'"
         )));
     }
     if !(MIN_DURATION_MS..=MAX_DURATION_MS).contains(&duration_ms) {
         return Err(invalid(
-            "a silence must last from 1s to 30d; set it again to extend it",
+            "a silence must last from 1s to 30d; set it again to extend it, and end it with 'quorate alerts unsilence'",
         ));
     }
     Ok(())

@@ -31,7 +31,8 @@ pub struct RolloutDocument {
     started: Start,
     /// The oldest first; the last 50.
     events: Vec<Event>,
-    /// From a read: for each action that would now move calls to a subset without instances. From a change: for that action.
+    /// From a read: for each action that would now move calls to a subset without instances, or to a canary that has
+    /// failed. From a change: for that action.
     warnings: Vec<Warning>,
 }
 

@@ -59,8 +59,12 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     let mut rollout = rollout.clone();
     let plan = rollout.plan.clone().unwrap_or_default();
     let evidence = Evidence::of(&plan, policy, statistics);
-    rollout.evidence = Some(evidence.summary());
-    if let Some(reason) = failure(&plan, &evidence, targets) {
+    // A verdict outlasts its evidence, which is in memory.
+    let stored = Some(rollout.failure.clone()).filter(|failure| !failure.is_empty());
+    if stored.is_none() {
+        rollout.evidence = Some(evidence.summary());
+    }
+    if let Some(reason) = stored.or_else(|| failure(&plan, &evidence, targets)) {
         // Instances that have crashed stay registered for a while.
         let is_failing = evidence.is_in_outage && targets.stable == Side::Up;
         let stable = if is_failing {
@@ -124,11 +128,11 @@ fn roll_back(mut rollout: Rollout, stable: &Side, failure: String, now_ms: u64) 
     let reason = format!(
         "the rollback waits for an instance of stable that can take calls; the canary has failed: {failure}"
     );
-    if *stable == Side::Unknown || rollout.state() == RolloutState::Paused {
+    if *stable == Side::Unknown || !rollout.failure.is_empty() {
         return Outcome::Waiting(Rollout { reason, ..rollout });
     }
     enter(&mut rollout, RolloutState::Paused, reason, now_ms);
-    Outcome::Changed(rollout)
+    Outcome::Changed(Rollout { failure, ..rollout })
 }
 
 /// Records that the policy's own weights apply again, because its route changed. An active rollout is aborted.
@@ -156,7 +160,7 @@ fn failure(plan: &RolloutPlan, evidence: &Evidence, targets: &Targets) -> Option
 }
 
 fn no_instance(plan: &RolloutPlan) -> String {
-    format!("no instance of the subset {} is up", plan.subset)
+    format!("no instance of the subset {} can take calls", plan.subset)
 }
 
 /// Begins a step. The rollout has succeeded after the last one, and at 100%, where nothing is left to compare with.
@@ -177,6 +181,7 @@ pub(crate) fn go_to(rollout: &mut Rollout, step: usize, reason: String, now_ms: 
 
 pub(crate) fn enter(rollout: &mut Rollout, state: RolloutState, reason: String, now_ms: u64) {
     rollout.set_state(state);
+    rollout.failure.clear();
     rollout.reason.clone_from(&reason);
     record(rollout, reason, now_ms);
 }

@@ -1,5 +1,7 @@
 //! Whether each side of a rollout has an instance to take its calls.
 
+use std::cmp::Ordering;
+
 use quorate_policy::Policy;
 use quorate_policy::router::Capacity;
 use quorate_proto::v1::{FleetEjection, Rollout, RolloutAction, RolloutWarning, Signature};
@@ -68,7 +70,7 @@ impl Targets {
         }
     }
 
-    /// A warning for each action of an operator that would move calls to a side without instances.
+    /// A warning for each action of an operator that would move calls to a side without instances, or to a failed canary.
     pub fn warnings(&self, rollout: &Rollout) -> Vec<RolloutWarning> {
         let warning = |action: RolloutAction| {
             let plan = rollout.plan.as_ref()?;
@@ -77,20 +79,25 @@ impl Targets {
                 rollout.percent?,
                 act(rollout, action, &Signature::default()).ok()?.percent?,
             );
-            let empty = match (&self.canary, &self.stable) {
-                (Side::Missing, _) if to > from => {
-                    format!("the subset {subset}, which has no instance")
-                }
-                (_, Side::Missing) if to < from => {
-                    format!("its targets other than {subset}, which have no instance")
-                }
-                _ => return None,
+            let (side, name) = match to.cmp(&from) {
+                Ordering::Greater => (&self.canary, format!("the subset {subset}")),
+                Ordering::Less => (&self.stable, format!("its targets other than {subset}")),
+                Ordering::Equal => return None,
             };
-            let (moved, action) = (to.abs_diff(from), action.into());
+            let risk = match side {
+    Side::Up if to > from && !rollout.failure.is_empty() => format!("which has failed: {}", rollout.failure),
+    Side::Up => return None,
+    Side::Unknown => "where no instance is known to take calls, and the registry is warming up or cut off".to_owned(),
+    Side::Missing | Side::Vanished => "where no instance can take calls; see 'quorate instances'".to_owned(),
+};
             let text = format!(
-                "this moves {moved}% of the calls of route {route} to {empty} that can take calls; see 'quorate instances'"
+                "this moves {}% of the calls of route {route} to {name}, {risk}",
+                to.abs_diff(from)
             );
-            Some(RolloutWarning { action, text })
+            Some(RolloutWarning {
+                action: action.into(),
+                text,
+            })
         };
         let actions = [
             RolloutAction::Promote,

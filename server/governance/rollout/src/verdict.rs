@@ -10,6 +10,8 @@ use crate::judge::{ROLLBACK_SCORE, Sides};
 
 /// Fewer diverted calls than this can come from callers that had not yet heard of the canary.
 const MIN_DIVERTED: u64 = 20;
+/// A bound rolls back no canary on fewer calls, unless `min_calls` is lower: the first ones are often slow.
+const MIN_BOUNDED_CALLS: u64 = 100;
 /// Latencies and statuses must be known for at least one in so many of `min_calls`.
 const MEASURED_PART: u64 = 10;
 
@@ -40,7 +42,9 @@ pub(crate) fn failure(plan: &RolloutPlan, evidence: &Evidence) -> Option<String>
     }
     let mut bounds = plan.bounds.iter().zip(&evidence.bounds);
     let exceeded = bounds.find(|(bound, sides)| {
-        sides.canary.is_clearly_above(bound.max_rate) && sides.stable.ratio() <= bound.max_rate
+        sides.canary.calls >= plan.min_calls.min(MIN_BOUNDED_CALLS)
+            && sides.canary.is_clearly_above(bound.max_rate)
+            && sides.stable.ratio() <= bound.max_rate
     });
     exceeded
         .map(|(bound, sides)| excess(bound, sides))
@@ -86,7 +90,7 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
         return Some(match outage.stable.calls {
             0 => calls,
             _ => format!(
-                "{calls}, not counting the time in which both sides were failing (failed calls: {outage})"
+                "{calls}; no verdict rests on the time in which stable or both sides were failing (failed calls then: {outage})"
             ),
         });
     }
@@ -154,9 +158,9 @@ pub fn bound_name(bound: &RolloutBound) -> String {
 
 fn excess(bound: &RolloutBound, sides: &Sides) -> String {
     format!(
-        "more than {} {}: {sides}",
-        percentage(bound.max_rate),
-        bound_name(bound)
+        "{} exceed {}: {sides}",
+        bound_name(bound),
+        percentage(bound.max_rate)
     )
 }
 

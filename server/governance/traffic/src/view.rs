@@ -291,12 +291,17 @@ impl Row {
 }
 
 impl Figures {
+    /// Whether at least 5% of the calls fail.
+    #[must_use]
+    pub fn is_failing(&self) -> bool {
+        self.error_ratio.is_some_and(|ratio| ratio >= FAILING_RATIO)
+    }
+
     /// Whether at least 5% of the calls fail or are refused. Refusals among an unknown number of calls count as that.
     #[must_use]
     pub fn is_unhealthy(&self) -> bool {
         let is_high = |ratio: f64| ratio >= FAILING_RATIO;
-        self.error_ratio.is_some_and(is_high)
-            || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
+        self.is_failing() || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
     }
 
     /// Such as `12.5/s, 0.4% errors, 20% refused, p99 31ms`.

@@ -113,7 +113,7 @@ impl SilenceRequest {
             || (self.namespace.is_none() && self.service.is_none())
         {
             return Err(HttpError::invalid(
-                "a silence needs a 'service' or a 'namespace', and no name may be empty; omit a field to match any",
+                "a silence needs a 'service' or a 'namespace', and no name may be empty; the namespace '*' matches all",
             ));
         }
         Ok(v1::ClearSilenceRequest {

@@ -122,17 +122,17 @@ fn a_bound_rolls_back_only_a_canary_that_is_clearly_above_it_alone() {
         (
             r#""max_error_rate": "1%", "worse": 100"#,
             |one, bad| (one.ok, one.fail) = (one.ok - bad, bad),
-            "1% failed calls",
+            "failed calls exceed 1%",
         ),
         (
             r#""max_latency": "200ms""#,
             |one, bad| one.add(&counts((bad, 0), 250)),
-            "1% calls slower than 200ms",
+            "slower than 200ms exceed 1%",
         ),
         (
             r#""max_status_rate": {"404": "1%"}"#,
             |one, bad| one.statuses = [(404, bad)].into(),
-            "1% calls with status 404",
+            "status 404 exceed 1%",
         ),
     ];
     for (settings, change, words) in cases {
@@ -149,6 +149,17 @@ fn a_bound_rolls_back_only_a_canary_that_is_clearly_above_it_alone() {
         assert_is(&verdict([30, 30]), Running, 10, words);
         assert_is(&verdict([30, 9]), RolledBack, 0, words);
     }
+}
+
+#[test]
+fn the_first_few_calls_break_no_bound() {
+    let cold = seen(&[[counts((5, 0), 250), counts((45, 0), 1)]]);
+    assert_is(
+        &after(&with_settings(r#""max_latency": "200ms""#), &cold, 1),
+        Running,
+        10,
+        "holding",
+    );
 }
 
 #[test]
@@ -221,12 +232,17 @@ fn a_rollback_waits_for_an_instance_of_stable() {
         after(&paused, &failing(targets(&["2"], true)), 2).events,
         paused.events
     );
+    let warning = targets(&["2"], true).warnings(&paused).remove(0).text;
+    assert!(warning.contains("which has failed: too many"), "{warning}");
+    // Also after a restart, which loses the evidence.
     assert_is(
-        &after(&paused, &failing(targets(&["1", "2"], true)), 3),
+        &after(&paused, &seen(&[]), 3),
         RolledBack,
         0,
-        "failed calls",
+        "canary 20 of 100",
     );
+    let resumed = act(&paused, RolloutAction::Resume, &at(4)).unwrap();
+    assert_is(&after(&resumed, &seen(&[]), 5), Running, 10, "holding");
 }
 
 #[test]
@@ -240,6 +256,11 @@ fn actions_that_move_calls_to_an_empty_side_have_a_warning() {
     assert!(warned(&running, &["1", "2"]).is_empty() && warned(&done, &["1"]).is_empty());
     assert_eq!(warned(&running, &["1"]), ["promote", "promote_full"]);
     assert_eq!(warned(&done, &["2"]), ["abort"]);
+    assert!(
+        targets(&["2"], false).warnings(&done)[0]
+            .text
+            .contains("warming up")
+    );
 }
 
 #[test]
