@@ -9,6 +9,9 @@ use crate::judge::Rate;
 /// Fewer failures in a period begin no outage, whatever their fraction.
 const MIN_FAILURES: u64 = 5;
 
+/// By this factor, stable's failures in the latest period must exceed its usual ones to suggest an outage.
+const LATEST_FACTOR: f64 = 1.5;
+
 /// Periods, by their start.
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
@@ -38,7 +41,7 @@ impl Outages {
             outages.inner.extend(previous.filter(|_| in_a_row >= 3));
             previous = Some(start);
         }
-        // The first seconds of an outage, or a short one in a long period, stay below the failing rate.
+        // A short outage in a long period stays below the failing rate.
         let others = || {
             stable
                 .iter()
@@ -48,7 +51,13 @@ impl Outages {
         let unusual = others()
             .filter(|(_, rate)| rate.bad >= MIN_FAILURES && rate.is_clearly_above(all.ratio()));
         let unusual = Vec::from_iter(unusual.map(|(start, _)| *start));
-        outages.periods.extend(unusual);
+        // So do the first seconds of one. If the latest period may have those, it waits for the next look.
+        let latest = stable.last_key_value().filter(|(_, rate)| {
+            rate.bad >= MIN_FAILURES && rate.ratio() > LATEST_FACTOR * all.less(**rate).ratio()
+        });
+        outages
+            .periods
+            .extend(unusual.into_iter().chain(latest.map(|(start, _)| *start)));
         outages
     }
 }

@@ -59,8 +59,9 @@ fn caller(canary: (u64, u64), stable: (u64, u64)) -> Calls {
     [counts(canary, 1), counts(stable, 1)]
 }
 
+/// The calls of a period that is not the latest.
 fn seen(callers: &[Calls]) -> Observation {
-    seen_in(&[callers.to_vec()])
+    seen_in(&[callers.to_vec(), vec![Calls::default(); callers.len()]])
 }
 
 /// The same callers in several periods.

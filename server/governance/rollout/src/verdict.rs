@@ -94,6 +94,11 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
             ),
         });
     }
+    if evidence.is_in_outage {
+        return Some(format!(
+            "stable or both sides are failing (failed calls: {outage})"
+        ));
+    }
     if stable.calls < min_stable.max(1) {
         return Some(format!(
             "stable has had {} calls, too few to compare",

@@ -12,11 +12,20 @@ fn a_step_waits_while_both_sides_fail_and_passes_on_the_calls_after_that() {
     let during = after(&rollout, &seen(&outage), HOLD);
     assert_is(&during, Running, 10, "both sides were failing");
     assert_eq!(during.evidence.unwrap().outage_calls, 5_000);
+    let calm = vec![caller((1_000, 5), (9_000, 45))];
+    let later = seen_in(&[calm.clone(), calm, outage.clone()]);
+    assert_is(
+        &after(&rollout, &later, HOLD),
+        Running,
+        10,
+        "both sides are failing",
+    );
     let then = |canary| {
         seen_in(&[
             outage.clone(),
             vec![caller((50, 40), (900, 9))],
             vec![caller(canary, (9_000, 45))],
+            vec![Calls::default()],
         ])
     };
     assert_is(
@@ -30,6 +39,20 @@ fn a_step_waits_while_both_sides_fail_and_passes_on_the_calls_after_that() {
         RolledBack,
         0,
         "canary 25 of 1000",
+    );
+}
+
+#[test]
+fn the_first_seconds_of_an_outage_roll_nothing_back() {
+    let periods = [
+        vec![caller((700, 4), (3_600, 18))],
+        vec![caller((440, 41), (1_100, 12))],
+    ];
+    assert_is(
+        &after(&started(DOCUMENT), &seen_in(&periods), 1),
+        Running,
+        10,
+        "holding",
     );
 }
 
