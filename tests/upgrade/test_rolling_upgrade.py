@@ -153,7 +153,7 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(servers, 
         # Now the release can neither come back nor join, and its attempts do no harm.
         stop(three)
         assert start(three, OLD).process.wait(TIMEOUT) != 0
-        assert "format" in three.output()
+        assert ("format" if old == 1 else "run the newer release") in three.output()
         start(three, NEW).wait()
         late = start(servers.member("serve", name="late"), OLD, "--join", one.peer)
         until("the release is rejected", lambda: "too old for this cluster's version" in late.output())
