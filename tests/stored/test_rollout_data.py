@@ -24,10 +24,23 @@ routes: [{name: main, to: [{subset: canary, weight: 0}, {subset: stable, weight:
 rollout: {route: main, subset: canary, steps: [5, 25, 100], slow: 300ms}
 alerts: {min_healthy: 2, for: 0s, labels: {team: checkout}}
 """
+BOUNDS = "slow: 300ms, max_error_rate: 1%, max_latency: 1s, max_status_rate: {404: 2%}"
+# They are not stored.
+COMPUTED = ("warnings", "rollback_score")
 
 
 def describe(address):
-    return {"rollout": cli(address, "rollout", "status", "shop"), "alerts": cli(address, "alerts")}
+    alerts = [alert for alert in cli(address, "alerts") if alert["name"] == "ServiceTooFewInstances"]
+    return {"rollout": cli(address, "rollout", "status", "shop"), "alerts": alerts}
+
+
+def assert_has(found, expected):
+    """A later release may show further fields."""
+    if isinstance(expected, dict):
+        for name in expected.keys() - COMPUTED:
+            assert_has(found[name], expected[name])
+    else:
+        assert found == expected
 
 
 @pytest.mark.parametrize("directory", ["data", "restored"])
@@ -42,18 +55,18 @@ def test_a_rollout_and_an_alert_open_and_the_split_still_matches_its_file(archiv
     with serving(directory) as address:
         Path("policy.yaml").write_text(POLICY + "call: {timeout: 1s}")
         cli(address, "policy", "apply", "policy.yaml")
-        assert describe(address) == json.loads(Path("expected.json").read_text())
+        assert_has(describe(address), json.loads(Path("expected.json").read_text()))
 
 
 def write_rollout():
     with serving("data", "--traffic-interval", "100ms") as address:
-        Path("policy.yaml").write_text(POLICY)
+        Path("policy.yaml").write_text(POLICY.replace("slow: 300ms", BOUNDS))
         cli(address, "persistent", "add", "shop", "127.0.0.1:2", "--zone", "b")
         until("the instance is listed", lambda: cli(address, "instances", "shop"))
         cli(address, "policy", "apply", "policy.yaml")
         for action in ("start", "promote", "pause"):
             cli(address, "rollout", action, "shop", "--by", "ci", "--why", "release 2")
-        until("an alert fires", lambda: cli(address, "alerts"))
+        until("an alert fires", lambda: describe(address)["alerts"])
         cli(address, "snapshot", "save", "backup.db")
         return describe(address)
 
