@@ -156,7 +156,8 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(servers, 
         assert ("format" if old == 1 else "run the newer release") in three.output()
         start(three, NEW).wait()
         late = start(servers.member("serve", name="late"), OLD, "--join", one.peer)
-        until("the release is rejected", lambda: "too old for this cluster's version" in late.output())
+        rejection = "too old for this cluster's version" if old == 1 else "run the newer release"
+        until("the release is rejected", lambda: rejection in late.output())
         assert set(versions(one)[1]) == {"one", "two", "three"}
     else:
         # The version has not changed, so the way back stays open without a hold.
