@@ -121,6 +121,13 @@ def test_a_canary_that_returns_404_is_rolled_back_by_its_bound(server):
         assert "calls with status 404 exceed 1%" in until("it is rolled back", rolled_back)["reason"]
 
 
+def test_a_dry_run_warns_that_requiring_certificates_can_deny_current_callers(server, service):
+    service.keep_calling()
+    document = json.dumps({"service": service.name, "callers": {"verified": True}})
+    dry_run = ("policy", "apply", "-", "--dry-run")
+    until("it warns", lambda: "without a client certificate" in cli(server, *dry_run, stdin=document).stdout)
+
+
 def test_a_step_waits_while_both_sides_fail(server, service):
     service.outcome = lambda version, number: ("fail", 0.001)
     apply(server, service.document(max_wait="1h") | {"breaker": {"backoff": "100ms", "max_backoff": "100ms"}})

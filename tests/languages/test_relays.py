@@ -203,6 +203,13 @@ def test_only_the_named_headers_reach_the_next_hop(relay, backend):
     assert not any(name in headers for _, headers in shop.requests for name in ("x-other", "authorization", "cookie"))
 
 
+def test_the_values_of_a_repeated_header_are_joined_with_commas(relay, backend):
+    shop = backend("1")
+    # The two names differ only in their letter case.
+    relay.call(shop, x_user="a", X_User="b, c")
+    assert shop.requests[0][1].get_all("x-user") == ["a,b, c"]
+
+
 def test_a_header_keeps_a_user_on_the_version_that_every_client_picks(relay, backend, server):
     split = {
         "name": "main",

@@ -80,12 +80,21 @@ function incoming(request: RawRequest): Incoming {
     // Routers also accept a request target with a scheme and a host.
     path: target?.replace(/^[a-z][a-z\d+.-]*:\/\/[^/?#]*\/?/i, '/'),
     certificate: certificateOf(request.socket as TLSSocket),
-    header: (name) => (Object.hasOwn(headers, name) ? headers[name]?.toString() : undefined),
+    header: (name) => headerOf(request, name),
     setHeader(name, value) {
       if (value === '') delete headers[name];
       else headers[name] = value;
     },
   };
+}
+
+/** Node.js joins the values of a repeated header with a comma and a space, and a policy with a comma alone. */
+function headerOf({ headers, rawHeaders }: RawRequest, name: string): string | undefined {
+  const value = Object.hasOwn(headers, name) ? headers[name]?.toString() : undefined;
+  if (!value?.includes(', ')) return value;
+  const values = rawHeaders?.filter((_, at) => at % 2 === 1 && rawHeaders[at - 1]?.toLowerCase() === name);
+  // Earlier middleware may have replaced the header.
+  return values?.join(', ') === value ? values.join(',') : value;
 }
 
 /** The certificates of connections, because reading one is slow. */

@@ -207,6 +207,12 @@ fn estimate(
     } else {
         "denied"
     };
+    if has_traffic && after.callers.verified && !before.callers.verified {
+        warnings.push(format!(
+            "calls without a client certificate that names their caller would be {verdict}; reports do not show \
+             which calls have one"
+        ));
+    }
     for (caller, rate) in denied {
         warnings.push(format!(
             "calls from {caller} ({rate:.1} per second) would be {verdict}"
