@@ -30,7 +30,7 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
 
     diagram.get_by_role("link", name="orders").press("Enter")
     expect(page.get_by_role("heading", level=1)).to_have_text(f"{name}/orders")
-    expect(edge(page, r"\(unnamed callers\)", "orders")).to_be_visible()
+    expect(edge(page, r"\(unnamed\)", "orders")).to_be_visible()
     expect(edge(page, "payments", "bank")).to_have_count(0)
     expand = button(diagram, f"Neighbours of {name}/payments")
     expand.press("Enter")
@@ -102,3 +102,22 @@ def test_a_user_sees_only_calls_to_services_that_it_may_discover(secured, visit,
     expect(edge(page, "web", "orders")).to_be_visible()
     expect(page.get_by_role("main")).not_to_contain_text("secret")
     api(secured, "GET", path.replace("orders", "secret"), user=user, status=403)
+
+
+def test_a_call_that_a_plain_limit_rejects_shows_once_as_overloaded(server, visit, connect, name):
+    apply(server, name, "service: orders\nlimits: [{name: few, rate: 1/h, burst: 3}]\n")
+    client = connect(server, namespace=name, caller="web")
+    client.register("orders", "10.0.0.1:1", keep=True)
+    client.discover("orders")
+    for _ in range(4):
+        try:
+            client.admit("orders", caller=f"{name}/web").release()
+            client.pick("orders").report(quorate.Outcome.OK)
+        except quorate.ResourceExhaustedError:
+            client.pick("orders").report(quorate.Outcome.OVERLOADED)
+    path = f"/v1/inventory/edges?namespace={name}&window=1m"
+    until("it is reported", lambda: [(e["calls"], e["limited"]) for e in api(server, "GET", path)["edges"]] == [(4, 1)])
+    for where, label in [(address("graph", name), "Edges"), (address("services", name, tab="traffic"), "Callers")]:
+        table = visit(server, where).get_by_role("table", name=label)
+        expect(table).to_contain_text(re.compile("Overloaded.*25%"))
+        expect(table).not_to_contain_text("Refused")

@@ -48,10 +48,11 @@ struct TopService {
     name: String,
     /// Calls per second.
     rate: f64,
-    /// From 0 to 1.
+    /// Errors as a part of the calls that were neither cancelled nor refused, from 0 to 1.
     error_ratio: f64,
     /// The calls that caller lists and limits refused, from 0 to 1. They are not errors.
     refusal_ratio: f64,
+    shares: view::Shares,
     /// Null if no call reported a latency.
     #[schema(required)]
     p99_ms: Option<f64>,
@@ -145,6 +146,7 @@ fn summarize(service: view::Service) -> Option<TopService> {
         rate: figures.rate,
         error_ratio: figures.error_ratio.unwrap_or(0.0),
         refusal_ratio: figures.refusal_ratio.unwrap_or(0.0),
+        shares: figures.shares,
         p99_ms: figures.p99_ms,
     })
 }

@@ -1,6 +1,7 @@
 // Draws the graph. Nodes are HTML over the SVG edges, so that they are ordinary links and buttons.
 
 import { type CSSProperties, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
+import { overload, refusals } from '../../lib/calls';
 import { compact, percent, plural, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
 import { splitName } from '../../lib/names';
@@ -126,16 +127,17 @@ export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
 
 /** The table has the same figures, so screen readers skip these. */
 function EdgeLabel({ edge, at }: { edge: Edge; at: Point | undefined }) {
-  const refused = edge.refusal_ratio === undefined ? rate(edge.refusal_rate) : percent(edge.refusal_ratio);
+  const [overloaded, refused] = [overload(edge), refusals(edge)];
   return (
     at && (
       <div className="graph-label" style={box(at, LABEL)} aria-hidden="true">
         {edge.calls + edge.refused === 0 && <span className="muted">no calls</span>}
         {edge.calls > 0 && <span>{rate(edge.rate)}</span>}
         {edge.errors > 0 && (
-          <span className={isFailing(edge) ? 'tone-bad' : 'muted'}>{percent(edge.error_ratio ?? 0)} errors</span>
+          <span className={isFailing(edge) ? 'tone-bad' : 'muted'}>{percent(edge.shares.errors ?? 0)} errors</span>
         )}
-        {edge.refused > 0 && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{refused} refused</span>}
+        {overloaded && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{overloaded} overloaded</span>}
+        {refused && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{refused} refused</span>}
       </div>
     )
   );

@@ -1,5 +1,6 @@
 // The diagram's edges as a table, the unhealthy ones first.
 
+import { overload, refusals } from '../../lib/calls';
 import { count, duration, percent, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
 import { Badge, Link, Table, Text } from '../../ui';
@@ -7,18 +8,16 @@ import { Traces } from '../services/Traces';
 import { type Edge, type Graph, isFailing, isService, labelOf } from './edges';
 
 function Refusals({ edge }: { edge: Edge }) {
-  if (edge.refused === 0) return '–';
-  const kinds = [
-    edge.denied > 0 && `${count(edge.denied)} denied`,
-    edge.limited > 0 && `${count(edge.limited)} limited`,
-  ];
-  const text = kinds.filter(Boolean).join(', ') || count(edge.refused);
+  const amount = refusals(edge);
+  if (!amount) return '–';
+  const kinds = [edge.denied > 0 && 'denied', edge.limited > 0 && 'limited'];
+  const text = `${amount} ${kinds.filter(Boolean).join(' or ')}`.trim();
   return isRefused(edge) ? <Badge tone="warn">{text}</Badge> : text;
 }
 
 function Errors({ edge }: { edge: Edge }) {
-  if (edge.error_ratio === undefined) return '–';
-  return isFailing(edge) ? <Badge tone="bad">{percent(edge.error_ratio)}</Badge> : percent(edge.error_ratio);
+  if (edge.shares.errors === undefined) return '–';
+  return isFailing(edge) ? <Badge tone="bad">{percent(edge.shares.errors)}</Badge> : percent(edge.shares.errors);
 }
 
 /** Coarse, so that rows do not change places at every refresh. */
@@ -55,7 +54,8 @@ export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; 
         },
         { header: 'Rate', align: 'right', cell: (edge) => rate(edge.rate) },
         { header: 'Errors', align: 'right', cell: (edge) => <Errors edge={edge} /> },
-        edges.some(({ refused }) => refused > 0) && {
+        edges.some(overload) && { header: 'Overloaded', align: 'right', cell: (edge) => overload(edge) ?? '–' },
+        edges.some(refusals) && {
           header: 'Refused',
           align: 'right',
           cell: (edge) => <Refusals edge={edge} />,

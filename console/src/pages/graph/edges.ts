@@ -1,6 +1,7 @@
 // Loads the edges around a service, and around each service that the user has expanded.
 
 import { ApiError, api, call, type Schema, useLiveQuery } from '../../api';
+import { namelessLabel } from '../../lib/calls';
 import { FAILING_RATIO } from '../../lib/health';
 import { qualifiedName, splitName } from '../../lib/names';
 
@@ -42,7 +43,7 @@ export const labelOf = (node: string): string => (isService(node) ? node : node.
 export const isFailing = (edge: Edge): boolean => (edge.error_ratio ?? 0) >= FAILING_RATIO;
 
 function edgeOf(row: Schema<'TrafficRow'>): Edge {
-  const from = row.caller ?? `(${row.overflow ? 'other' : 'unnamed'} callers) ${row.service}`;
+  const from = row.caller ?? `${namelessLabel(row)} ${row.service}`;
   return { ...row, from, id: `${from} ${row.service}` };
 }
 

@@ -2,6 +2,7 @@
 
 import type { ReactNode } from 'react';
 import type { Schema } from '../../api';
+import { overload } from '../../lib/calls';
 import { count, duration, percent, rate } from '../../lib/format';
 import { FAILING_RATIO } from '../../lib/health';
 import { href, links } from '../../lib/url';
@@ -117,8 +118,9 @@ export function Rollouts({ query }: { query: Sources['rollouts'] }) {
   );
 }
 
-function Errors({ ratio }: { ratio: number }) {
-  return ratio >= FAILING_RATIO ? <Badge tone="bad">{percent(ratio)}</Badge> : percent(ratio);
+function Errors({ service }: { service: Schema<'TopService'> }) {
+  const text = percent(service.shares.errors ?? 0);
+  return service.error_ratio >= FAILING_RATIO ? <Badge tone="bad">{text}</Badge> : text;
 }
 
 function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] }) {
@@ -131,10 +133,11 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
       columns={[
         { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
         { header: 'Rate', cell: (one) => rate(one.rate), align: 'right' },
-        { header: 'Errors', cell: (one) => <Errors ratio={one.error_ratio} />, align: 'right' },
-        rows.some((one) => one.refusal_ratio > 0) && {
+        { header: 'Errors', cell: (one) => <Errors service={one} />, align: 'right' },
+        rows.some(overload) && { header: 'Overloaded', cell: (one) => overload(one) ?? percent(0), align: 'right' },
+        rows.some((one) => one.shares.refused) && {
           header: 'Refused',
-          cell: (one) => percent(one.refusal_ratio),
+          cell: (one) => percent(one.shares.refused ?? 0),
           align: 'right',
         },
         {

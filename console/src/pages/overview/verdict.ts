@@ -37,7 +37,8 @@ function problems(sources: Sources): Problem[] {
   const silenced = firing.filter((alert) => alert.silence).length;
   const worst = traffic?.data?.failing[0];
   const isOutage = worst !== undefined && worst.error_ratio >= OUTAGE;
-  const failing = worst ? `${worst.namespace}/${worst.name} fails ${percent(worst.error_ratio)} of its calls` : '';
+  const calls = worst?.refusal_ratio ? 'the calls that it admits' : 'its calls';
+  const failing = worst ? `${worst.namespace}/${worst.name} fails ${percent(worst.error_ratio)} of ${calls}` : '';
   const refusing = traffic?.data?.refusing.find((one) => one.refusal_ratio >= OUTAGE);
   const refuses = refusing
     ? `${refusing.namespace}/${refusing.name} refuses ${percent(refusing.refusal_ratio)} of its calls`

@@ -1,6 +1,7 @@
 // Which connected clients have the current policy in force, and why the others do not.
 
 import type { Schema } from '../../api';
+import { UNNAMED } from '../../lib/calls';
 import { count, plural } from '../../lib/format';
 import { Badge, Card, type Column, Empty, Notice, Stat, Stats, Table, Text } from '../../ui';
 import { isDefaults, nameOf, type Scope } from './policy';
@@ -48,7 +49,7 @@ export function InForce({ scope, status }: { scope: Scope; status: Status }) {
   const behind = missing(callers) + missing(providers);
   const partly = callers.partial + providers.partial;
   const clientColumns: Column<Schema<'PolicyLaggard'>>[] = [
-    { header: 'Program', cell: ({ caller }) => <Text>{caller || '(unnamed)'}</Text> },
+    { header: 'Program', cell: ({ caller }) => <Text>{caller || UNNAMED}</Text> },
     { header: 'Role', cell: (one) => (isDefaults(scope) ? `${one.role} of ${nameOf(one)}` : one.role) },
     { header: 'Client', wide: true, cell: ({ client }) => <Text>{client}</Text> },
     { header: 'Member', wide: true, cell: ({ member }) => <Text>{member}</Text> },

@@ -2,6 +2,7 @@
 
 import { type Schema, useLive } from '../../api';
 import { usePeriod } from '../../charts/period';
+import { namelessLabel } from '../../lib/calls';
 import { count } from '../../lib/format';
 import { splitName } from '../../lib/names';
 import { links, useCursor } from '../../lib/url';
@@ -40,9 +41,8 @@ export function Callers({ service: { namespace, name } }: { service: ServiceKey 
                 }
                 columns={[
                   { header: 'Caller', cell: caller },
-                  ...figureColumns<Row>((row) => row),
+                  ...figureColumns<Row>(rows, (row) => row),
                   { header: 'Retries', align: 'right', wide: true, cell: (row) => countOrNone(row.retries) },
-                  { header: 'Refused', align: 'right', wide: true, cell: (row) => countOrNone(row.refused) },
                   { header: 'Subscribers', align: 'right', wide: true, cell: (row) => countOrNone(row.subscribers) },
                   rows.some((row) => row.statuses) && { header: 'Statuses', wide: true, cell: statuses },
                   rows.some((row) => row.traces) && { header: 'Traces', cell: (row) => <Traces traces={row.traces} /> },
@@ -65,8 +65,9 @@ function statuses({ statuses }: Row) {
   return all.map(([status, number]) => `${count(number)} × ${status}`).join(', ');
 }
 
-function caller({ caller, overflow }: Row) {
-  if (!caller) return <span className="muted">{overflow ? 'Other callers' : 'Unnamed callers'}</span>;
+function caller(row: Row) {
+  const { caller } = row;
+  if (!caller) return <span className="muted">{namelessLabel(row)}</span>;
   const [namespace, name] = splitName(caller);
   return <ServiceName namespace={namespace} name={name} href={links.service(namespace, name)} />;
 }

@@ -1,6 +1,7 @@
 // Everything that is known of one instance, in a dialog.
 
 import { useCan, useLive } from '../../api';
+import { overload, refusals } from '../../lib/calls';
 import { duration, percent, plural, rate } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
 import { Button, Code, Dialog, Empty, Facts, Link, Loaded, Text, Time } from '../../ui';
@@ -110,7 +111,9 @@ function InstanceFacts({ instance }: { instance: Instance }) {
         ['State', state],
         instance.state === 'out_of_service' && ['Own status', instance.status],
         ['Address', text(instance.address)],
-        traffic && ['Calls', `${rate(traffic.rate)}, ${percent(traffic.error_ratio ?? 0)} errors`],
+        traffic && ['Calls', `${rate(traffic.rate)}, ${percent(traffic.shares.errors ?? 0)} errors`],
+        traffic && !!overload(traffic) && ['Overloaded', overload(traffic)],
+        traffic && !!refusals(traffic) && ['Refused', refusals(traffic)],
         ['Weight', weight],
         ['Zone', text(instance.zone)],
         ['Version', text(instance.version)],

@@ -107,7 +107,9 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
         columns={[
           { header: 'Instance', cell: identity },
           { header: 'State', cell: state },
-          ...(has((one) => !!one.traffic) ? figureColumns<Instance>((one) => one.traffic, true).slice(0, 2) : []),
+          ...(has((one) => !!one.traffic)
+            ? figureColumns<Instance>(page.instances, (one) => one.traffic, true).slice(0, -1)
+            : []),
           { header: 'Weight', align: 'right', wide: true, cell: (one) => <Weight instance={one} /> },
           page.zones.length > 0 && { header: 'Zone', wide: true, cell: ({ zone }) => text(zone) },
           page.versions.length > 0 && { header: 'Version', wide: true, cell: ({ version }) => text(version) },

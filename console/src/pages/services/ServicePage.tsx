@@ -3,6 +3,7 @@
 import { useState } from 'react';
 import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
+import { overload, refusals } from '../../lib/calls';
 import { duration, percent, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
 import { href, links, useParam } from '../../lib/url';
@@ -110,7 +111,9 @@ interface FiguresProps {
 }
 
 function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
-  const errors = row?.error_ratio;
+  const errors = row?.shares.errors;
+  const [overloaded, refused] = row ? [overload(row), refusals(row)] : [];
+  const tone = row && isRefused(row) ? 'warn' : 'neutral';
   const charts = links.service(namespace, name, { tab: 'traffic' });
   return (
     <Stats>
@@ -119,17 +122,11 @@ function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
       <Stat
         label="Errors"
         value={errors == null ? '–' : percent(errors)}
-        tone={isFailing(errors) ? 'bad' : 'neutral'}
+        tone={isFailing(row?.error_ratio) ? 'bad' : 'neutral'}
         href={charts}
       />
-      {row && row.refused > 0 && (
-        <Stat
-          label="Refused"
-          value={row.refusal_ratio == null ? rate(row.refusal_rate) : percent(row.refusal_ratio)}
-          tone={isRefused(row) ? 'warn' : 'neutral'}
-          href={charts}
-        />
-      )}
+      {overloaded && <Stat label="Overloaded" value={overloaded} tone={tone} href={charts} />}
+      {refused && <Stat label="Refused" value={refused} tone={tone} href={charts} />}
       <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />
     </Stats>
   );

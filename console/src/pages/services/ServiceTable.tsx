@@ -53,7 +53,7 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
             ),
           },
           { header: 'Instances', cell: instances },
-          ...figureColumns<Row>((row) => row.traffic, true),
+          ...figureColumns<Row>(page.services, (row) => row.traffic, true),
         ]}
       />
       <Pager cursor={cursor} next={page.next} shown={page.services.length} total={page.matching} />

@@ -1,6 +1,7 @@
-// The table columns for rate, errors and latency.
+// The table columns for rate, errors, overload, refusals and latency.
 
 import type { Schema } from '../../api';
+import { overload, refusals } from '../../lib/calls';
 import { duration, percent, rate } from '../../lib/format';
 import { FAILING_RATIO } from '../../lib/health';
 import { type Column, Icon } from '../../ui';
@@ -11,9 +12,10 @@ export const isFailing = (errorRatio = 0): boolean => errorRatio >= FAILING_RATI
 
 export const NONE = <span className="muted">–</span>;
 
-function Ratio({ value }: { value: number | null | undefined }) {
+function Errors({ figures }: { figures: Figures }) {
+  const value = figures.shares.errors;
   if (value == null) return NONE;
-  if (!isFailing(value)) return percent(value);
+  if (!isFailing(figures.error_ratio)) return percent(value);
   return (
     <span className="tone-bad nowrap services-ratio">
       <Icon name="warn" />
@@ -22,20 +24,24 @@ function Ratio({ value }: { value: number | null | undefined }) {
   );
 }
 
-/** Rate, errors and p99. With `wide`, none of them shows on a phone. */
-export function figureColumns<Row>(of: (row: Row) => Figures | undefined, wide = false): Column<Row>[] {
+/** Overload and refusals have a column only if a row has any. With `wide`, no column shows on a phone. */
+export function figureColumns<Row>(rows: Row[], of: (row: Row) => Figures | undefined, wide = false): Column<Row>[] {
   const column = (header: string, cell: Column<Figures>['cell'], isWide: boolean): Column<Row> => ({
     header,
     align: 'right',
     wide: isWide,
     cell: (row) => {
       const figures = of(row);
-      return figures?.calls ? cell(figures) : NONE;
+      return (figures && cell(figures)) ?? NONE;
     },
   });
+  const ifAny = (header: string, cell: Column<Figures>['cell']) =>
+    rows.map(of).some((figures) => figures && cell(figures)) ? [column(header, cell, true)] : [];
   return [
-    column('Rate', (figures) => rate(figures.rate), wide),
-    column('Errors', (figures) => <Ratio value={figures.error_ratio} />, wide),
+    column('Rate', (figures) => (figures.calls ? rate(figures.rate) : NONE), wide),
+    column('Errors', (figures) => <Errors figures={figures} />, wide),
+    ...ifAny('Overloaded', overload),
+    ...ifAny('Refused', refusals),
     column('p99', ({ p99_ms }) => (p99_ms == null ? NONE : duration(p99_ms)), true),
   ];
 }

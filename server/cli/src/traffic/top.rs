@@ -1,4 +1,4 @@
-//! `quorate top`: rate, errors, refusals and latency, the busiest first.
+//! `quorate top`: rate, errors, overload, refusals and latency, the busiest first.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use quorate_proto::v1::TrafficQuery;
 use quorate_server_base::failure::{Failure, MAX_MESSAGE, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_base::readable::duration;
-use quorate_traffic::view::{Row, Service, Traffic, significant};
+use quorate_traffic::view::{OTHER, Row, Service, Traffic, UNNAMED, percent, significant};
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 
@@ -211,12 +211,16 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
     let mut rows: Vec<_> = traffic.services.iter().flat_map(|one| &one.rows).collect();
     let has_refusals = !(query.by_route || query.by_subset || query.by_instance)
         || rows.iter().any(|row| row.figures.refused > 0);
-    let columns: [(bool, &str, Cell); 9] = [
+    let has_overload = rows.iter().any(|row| row.outcomes.overloaded > 0);
+    let columns: [(bool, &str, Cell); 10] = [
         (true, "rate", |row| {
             format!("{}/s", significant(row.figures.rate)).into()
         }),
         (true, "errors", |row| {
-            row.figures.error_ratio.map(percent).into()
+            row.figures.shares.errors.map(percent).into()
+        }),
+        (has_overload, "overloaded", |row| {
+            row.figures.shares.overloaded.map(percent).into()
         }),
         (has_refusals, "refused", |row| row.figures.refusals().into()),
         (true, "mean_ms", |row| row.figures.mean_ms.into()),
@@ -244,7 +248,14 @@ fn refusals(service: &Service) -> impl Iterator<Item = Vec<Value>> {
     service.refusals.iter().map(|one| {
         vec![
             service.qualified_name.as_str().into(),
-            label(&one.caller, one.overflow),
+            label(
+                if one.caller.is_empty() {
+                    UNNAMED
+                } else {
+                    &one.caller
+                },
+                one.overflow,
+            ),
             label(&one.limit, one.overflow),
             one.denied.into(),
             one.audited.into(),
@@ -267,12 +278,8 @@ fn ejections(service: &Service) -> impl Iterator<Item = Vec<Value>> {
 
 fn label(text: &str, overflow: bool) -> Value {
     match text {
-        _ if overflow => "(other)".into(),
+        _ if overflow => OTHER.into(),
         "" => Value::Null,
         _ => text.into(),
     }
-}
-
-fn percent(ratio: f64) -> String {
-    format!("{}%", significant(ratio * 100.0))
 }

@@ -13,6 +13,7 @@
 //! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;
 //! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
 //! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz;
+//! - `shares`: the callers' and the providers' counts of the same calls;
 //! - `notable`: the failing and busiest edges of a large graph.
 
 mod collector;
@@ -32,6 +33,7 @@ mod quota;
 mod replica;
 mod report;
 mod samples;
+mod shares;
 mod sums;
 #[cfg(test)]
 mod tests;

@@ -13,6 +13,7 @@ use crate::counts::Counts;
 use crate::graph::{Graph, NOT_KEPT, PAGE_BYTES, Subscribers};
 use crate::history::Frame;
 use crate::name::{order, refused_caller, traffic_name};
+use crate::shares::attribute_unnamed;
 use crate::sums::{MAX_EDGES, MAX_INSTANCES, Sums, Table};
 use crate::timing::{Offset, RETENTION, Timing};
 
@@ -298,8 +299,10 @@ type RowKey = (Option<TrafficName>, String, String, String);
 #[derive(Default, PartialEq)]
 struct Row {
     counts: TrafficCounts,
-    /// The counts and the refused calls of the frame that is being read.
-    current: (TrafficCounts, u64),
+    /// The counts of the frame that is being read.
+    current: TrafficCounts,
+    /// The refused calls of the frames before it.
+    refused: u64,
     denied: u64,
     limited: u64,
     admitted: u64,
@@ -309,8 +312,6 @@ struct Row {
 
 impl Row {
     fn refuse(&mut self, refusals: &AdmissionTraffic) {
-        let refused = refusals.denied.saturating_add(refusals.limited);
-        self.current.1 = self.current.1.saturating_add(refused);
         self.denied = self.denied.saturating_add(refusals.denied);
         self.limited = self.limited.saturating_add(refusals.limited);
     }
@@ -353,7 +354,7 @@ impl Selection {
             }
             let mut add = |key, max, counts: Option<TrafficCounts>| {
                 let row: &mut Row = rows.entry(key, max, &mut room);
-                row.current.0.add(&counts.unwrap_or_default());
+                row.current.add(&counts.unwrap_or_default());
             };
             if query.by_instance {
                 for one in traffic.instances {
@@ -379,8 +380,14 @@ impl Selection {
                 row.admitted = row.admitted.saturating_add(traffic.admitted);
             }
             for row in rows.series.values_mut().chain([&mut rows.overflow]) {
-                let (current, refused) = std::mem::take(&mut row.current);
+                let current = std::mem::take(&mut row.current);
                 row.counts.add(&current);
+                // The two sides' reports of one refusal can be in different frames.
+                let so_far = row
+                    .denied
+                    .saturating_add(row.limited)
+                    .max(row.counts.refused);
+                let refused = so_far - std::mem::replace(&mut row.refused, so_far);
                 if query.series && (current.calls() > 0 || refused > 0) {
                     row.series.push(point(frame, offset, &current, refused));
                 }
@@ -415,6 +422,7 @@ impl Selection {
             }
         }));
         statistics.rows.sort_by(|a, b| place(a).cmp(&place(b)));
+        attribute_unnamed(&mut statistics.rows);
         statistics.admissions = refusals.take().admissions;
         let admissions = &mut statistics.admissions;
         admissions.sort_by_cached_key(|one| (one.overflow, one.caller.clone(), one.limit.clone()));
@@ -441,6 +449,6 @@ fn point(frame: &Frame, offset: Offset, counts: &TrafficCounts, refused: u64) ->
         p50_us: micros(counts.quantile(0.5)),
         p90_us: micros(counts.quantile(0.9)),
         p99_us: micros(counts.quantile(0.99)),
-        refused: refused.max(counts.refused),
+        refused,
     }
 }

@@ -14,6 +14,8 @@ use utoipa::ToSchema;
 
 use crate::counts::Counts;
 use crate::name::service_key;
+pub use crate::shares::Shares;
+use crate::shares::{Reconciled, reconcile};
 
 /// A service or an edge is failing from this error ratio on.
 pub const FAILING_RATIO: f64 = 0.05;
@@ -23,6 +25,12 @@ pub const SEPARATOR: char = '~';
 
 /// Stands for the id in the template of links to traces.
 pub const TRACE_ID: &str = "{trace_id}";
+
+/// Stands for a caller without a name. No name has parentheses.
+pub const UNNAMED: &str = "(unnamed)";
+
+/// Stands for the series over a limit.
+pub const OTHER: &str = "(other)";
 
 /// What every page has beside its content.
 #[derive(Debug, Serialize, ToSchema)]
@@ -98,7 +106,8 @@ pub struct Row {
     pub traces: Vec<Trace>,
     /// The refused calls that caller lists refused (403), as providers count them.
     pub denied: u64,
-    /// The refused calls that limits refused (429), as providers count them.
+    /// The refused calls that limits refused (429), as providers count them. This and `denied` include the refusals that
+    /// this caller reports and that providers count without a name.
     pub limited: u64,
     pub retries: u64,
     /// Picks that left their target subset or lane.
@@ -133,7 +142,8 @@ pub struct Figures {
     pub rate: f64,
     /// The outcomes fail, timeout, connect_fail and no_endpoints.
     pub errors: u64,
-    /// Errors as a part of the calls that were neither cancelled nor refused. Absent in a series.
+    /// Errors as a part of the calls that were neither cancelled nor refused, as alerts judge them. For a part of all
+    /// calls, see `shares`. Absent in a series.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub error_ratio: Option<f64>,
@@ -146,6 +156,8 @@ pub struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub refusal_ratio: Option<f64>,
+    /// Empty in a series.
+    pub shares: Shares,
     /// Mean latency of the outcomes ok, fail and timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -284,8 +296,8 @@ impl Row {
     pub fn caller_label(&self) -> &str {
         match &self.caller {
             Some(caller) => caller,
-            None if self.overflow => "(other)",
-            None => "(unnamed)",
+            None if self.overflow => OTHER,
+            None => UNNAMED,
         }
     }
 }
@@ -304,28 +316,42 @@ impl Figures {
         self.is_failing() || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
     }
 
-    /// Such as `12.5/s, 0.4% errors, 20% refused, p99 31ms`.
+    /// Such as `12.5/s, 0.4% errors, 5% overloaded, 20% refused, p99 31ms`.
     #[must_use]
     pub fn summary(&self) -> String {
-        let refused = (self.refused > 0).then(|| format!("{} refused", self.refusals()));
+        let has_refusals = self
+            .shares
+            .refused
+            .map_or(self.refused > 0, |share| share > 0.0);
+        let refused = has_refusals.then(|| format!("{} refused", self.refusals()));
         if self.calls == 0 {
             return refused.unwrap_or_else(|| "no calls".to_owned());
         }
-        let errors = self.error_ratio.unwrap_or(0.0) * 100.0;
-        let p99 = self.p99_ms.map(|ms| format!("p99 {}ms", significant(ms)));
-        let (rate, errors) = (significant(self.rate), significant(errors));
-        let parts = [Some(format!("{rate}/s, {errors}% errors")), refused, p99];
+        let (rate, errors) = (significant(self.rate), self.shares.errors.unwrap_or(0.0));
+        let overloaded = self.shares.overloaded.filter(|share| *share > 0.0);
+        let parts = [
+            Some(format!("{rate}/s, {} errors", percent(errors))),
+            overloaded.map(|share| format!("{} overloaded", percent(share))),
+            refused,
+            self.p99_ms.map(|ms| format!("p99 {}ms", significant(ms))),
+        ];
         Vec::from_iter(parts.into_iter().flatten()).join(", ")
     }
 
-    /// The refused calls in percent, or per second if the number of all calls is unknown.
+    /// The share of refused calls in percent, or their rate if the number of all calls is unknown.
     #[must_use]
     pub fn refusals(&self) -> String {
-        match self.refusal_ratio {
+        match self.shares.refused {
             None if self.refused > 0 => format!("{}/s", significant(self.refusal_rate)),
-            ratio => format!("{}%", significant(ratio.unwrap_or(0.0) * 100.0)),
+            share => percent(share.unwrap_or(0.0)),
         }
     }
+}
+
+/// Such as `12.5%` for 0.125.
+#[must_use]
+pub fn percent(ratio: f64) -> String {
+    format!("{}%", significant(ratio * 100.0))
 }
 
 /// Rounds to three significant digits, or to a whole number if that has more.
@@ -372,15 +398,10 @@ fn service(wire: v1::ServiceStatistics, trace_url: &str) -> Service {
 /// A row's refused calls, and the calls that they are a part of; 0 if that number is unknown.
 #[must_use]
 pub fn refused_of_offered(row: &v1::TrafficRow) -> (u64, u64) {
-    let (calls, by_callers) =
-        (row.counts.as_ref()).map_or((0, 0), |counts| (counts.calls(), counts.refused));
-    // Both sides count the same refusal, and either may not report.
-    let refused = row.denied.saturating_add(row.limited).max(by_callers);
-    // The providers' count includes callers without an SDK, but is not kept by caller.
-    match row.admitted {
-        0 => (refused, calls),
-        admitted => (refused, admitted.saturating_add(refused)),
-    }
+    let Reconciled {
+        refused, offered, ..
+    } = reconcile(row);
+    (refused, offered)
 }
 
 fn trace(wire: &v1::TraceSample, template: &str) -> Trace {
@@ -397,7 +418,11 @@ fn trace(wire: &v1::TraceSample, template: &str) -> Trace {
 }
 
 fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url: &str) -> Row {
-    let (refused, offered) = refused_of_offered(&wire);
+    let Reconciled {
+        refused,
+        offered,
+        shares,
+    } = reconcile(&wire);
     let counts = wire.counts.unwrap_or_default();
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
     let (statuses, traces) = (counts.statuses.iter(), counts.traces.iter());
@@ -416,8 +441,8 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
             error_ratio: counts.error_ratio(),
             refused,
             refusal_rate: rate(refused, from_ms, to_ms),
-            refusal_ratio: (refused > 0 && offered > 0)
-                .then(|| (refused as f64 / offered as f64).min(1.0)),
+            refusal_ratio: (refused > 0 && offered > 0).then(|| refused as f64 / offered as f64),
+            shares,
             mean_ms: millis(counts.mean()),
             p50_ms: millis(counts.quantile(0.5)),
             p90_ms: millis(counts.quantile(0.9)),
@@ -459,6 +484,7 @@ fn point(wire: v1::TrafficPoint) -> Point {
             refused: wire.refused,
             refusal_rate: rate(wire.refused, wire.from_ms, wire.to_ms),
             refusal_ratio: None,
+            shares: Shares::default(),
             mean_ms: millis(wire.mean_us),
             p50_ms: millis(wire.p50_us),
             p90_ms: millis(wire.p90_us),

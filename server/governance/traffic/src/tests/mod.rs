@@ -4,6 +4,7 @@ mod bounds;
 mod ejection;
 mod history;
 mod quota;
+mod refusals;
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
