@@ -46,6 +46,7 @@ def test_an_alert_of_the_defaults_has_the_current_figure_and_outlasts_its_servic
     require(server, "ops/db", 0)
     until("it is retired", lambda: not firing(server))
     [record] = shown(server, "alerts", "history", "ops/*")
+    assert shown(server, "alerts", "history", "--namespace", "ops") == [record]
     assert record["starts_at_ms"] == first["starts_at_ms"] < record["ends_at_ms"] and "db: 0" in record["summary"]
     page = json.loads(server.http("/v1/alerts/history?limit=1")[1])
     assert (page["alerts"], page["matching"]) == ([record], 2)

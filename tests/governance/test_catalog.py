@@ -256,3 +256,14 @@ def test_a_standby_gets_policies_and_their_deletions(servers):
     run(*mirror, "--verify")
     standby.quorate("standby", "promote", "--force")
     assert apply(standby, split("web", 3))["changes"][0]["revision"] == 4
+
+
+def test_the_status_of_a_misspelled_service_has_a_hint(servers):
+    server = servers.start("serve")
+    for service in ("*", "planned"):
+        server.quorate("policy", "apply", "-", stdin=json.dumps({"service": service, "call": {"timeout": "1s"}}))
+    with quorate.Client(server.client) as client, client.register("orders", "h:1"):
+        hint = "default/ordrs has no instances, no clients and no policy of its own; did you mean 'orders'?"
+        until("it has a hint", lambda: hint in server.quorate("policy", "status", "ordrs").stderr)
+        for known in ("orders", "planned", "*"):
+            assert "no instances" not in server.quorate("policy", "status", known).stderr

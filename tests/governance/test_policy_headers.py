@@ -48,6 +48,12 @@ def test_a_header_without_a_value_is_a_usage_error(server):
     assert server.http("/v1/policies/orders/explain?headers=x-user")[0] == 400
 
 
+def test_an_invalid_header_name_is_a_usage_error(server):
+    done = server.quorate("policy", "explain", "orders", "--header", "x user: 1", check=False)
+    assert done.returncode == 2 and 'invalid header name "x user"' in done.stderr
+    assert server.http("/v1/policies/orders/explain?headers=x%20user=1")[0] == 400
+
+
 def test_the_new_fields_wait_for_cluster_version_5(servers, server):
     older = servers.start("serve", "--max-cluster-version", 4)
     older.quorate("policy", "apply", "-", stdin="{service: plain, call: {timeout: 1s}}")

@@ -53,7 +53,7 @@ enum Action {
     List,
     /// List the alerts that are firing or have resolved, the latest change first
     History {
-        /// NAME in --namespace, NAMESPACE/NAME, or 'NAMESPACE/*' [default: all alerts]
+        /// NAME in --namespace, NAMESPACE/NAME, or 'NAMESPACE/*' [default: all alerts, or those of --namespace if it is not the default]
         service: Option<String>,
         /// Only the alerts with this name
         #[arg(long, value_name = "NAME")]
@@ -112,10 +112,11 @@ pub(super) async fn run(AlertsArguments { action, connection }: AlertsArguments)
             alert,
             limit,
         } => {
+            let all = format!("{}/*", connection.listed_namespace());
             let request = &ListAlertHistoryRequest {
                 target: Some(target(
                     connection,
-                    service.as_deref().unwrap_or(EVERYTHING),
+                    service.as_deref().unwrap_or(&all),
                     alert,
                 )?),
                 limit,

@@ -122,6 +122,14 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// For a list that has all namespaces, `*`, unless another than the default one is chosen.
+    fn listed_namespace(&self) -> &str {
+        match &*self.namespace {
+            quorate_types::DEFAULT_NAMESPACE => "*",
+            chosen => chosen,
+        }
+    }
+
     /// The TLS options and the credentials, from their files or a prompt.
     fn dialer(&self) -> Result<&Dialer, Failure> {
         let dialer = self.dialer.get_or_init(|| {

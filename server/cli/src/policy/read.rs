@@ -9,7 +9,7 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::policy_json;
 use quorate_server_catalog::policies::file;
-use quorate_types::DEFAULT_NAMESPACE;
+
 use serde_json::{Value, json};
 
 use super::{file_name, name, print, print_problems, read_file};
@@ -129,11 +129,10 @@ pub(super) async fn get(
 }
 
 pub(super) async fn list(connection: &Connection) -> Ending {
-    let namespace = Some(&*connection.namespace).filter(|name| *name != DEFAULT_NAMESPACE);
     let mut all: Vec<v1::PolicyRevision> = Vec::new();
     loop {
         let request = &v1::ListPoliciesRequest {
-            namespace: namespace.unwrap_or("*").to_owned(),
+            namespace: connection.listed_namespace().to_owned(),
             after: all.last().and_then(|last| last.service.clone()),
             ..Default::default()
         };

@@ -7,17 +7,19 @@ use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use quorate_proto::v1::{self, PolicyStatusResponse};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::policy_json;
 use quorate_server_base::readable::duration;
 use quorate_server_catalog::policies::DEFAULTS;
+use quorate_server_config::near_misses;
+use quorate_traffic::view::UNNAMED;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{name, print};
+use super::{name, print, read};
 use crate::admin::query;
 use crate::output::{Format, Printer};
-use crate::{Connection, Ending, progress, seconds};
+use crate::{Connection, Ending, progress, seconds, services};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_POLL: Duration = Duration::from_millis(25);
@@ -72,7 +74,50 @@ pub(super) async fn run(
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Json) {
         printer.json(&json!(policy_json::status(service, status)))?;
     }
+    for (service, status) in &found {
+        // The status is valid without the hint.
+        if let Ok(Some(hint)) = Box::pin(unknown_service(connection, service, status)).await {
+            warn(hint);
+        }
+    }
     conclude(connection, &found, &waiting)
+}
+
+/// A hint if nothing is known of a service, as after a typing error. A namespace's defaults apply to any name.
+async fn unknown_service(
+    connection: &Connection,
+    service: &v1::ServiceKey,
+    status: &PolicyStatusResponse,
+) -> Result<Option<String>, Failure> {
+    let has_clients = status
+        .callers
+        .iter()
+        .chain(&status.providers)
+        .any(|count| count.total > 0);
+    if service.name == DEFAULTS || has_clients || !status.unreachable.is_empty() {
+        return Ok(None);
+    }
+    if status.revision > 0 {
+        let own = read::fetch(connection, service, 0).await?.document;
+        if own.is_some_and(|document| !document.deleted) {
+            return Ok(None);
+        }
+    }
+    let listed = services::list(connection, &service.namespace)
+        .await?
+        .services;
+    let known = Vec::from_iter(listed.into_iter().filter_map(|one| Some(one.service?.name)));
+    if known.contains(&service.name) {
+        return Ok(None);
+    }
+    let advice = match near_misses(&service.name, &known).first() {
+        Some(near) => format!("did you mean '{near}'?"),
+        None => "check its name and namespace".to_owned(),
+    };
+    let name = name(Some(service));
+    Ok(Some(format!(
+        "{name} has no instances, no clients and no policy of its own; {advice}"
+    )))
 }
 
 /// The statuses of some policies, once all are in force or the time is over.
@@ -182,8 +227,8 @@ fn laggard_state(one: &v1::PolicyLaggard) -> String {
 }
 
 fn row(one: &v1::PolicyLaggard, state: String) -> Vec<Value> {
-    let caller =
-        Some(policy_json::caller_name(one.caller.as_ref())).filter(|name| !name.is_empty());
+    let caller = policy_json::caller_name(one.caller.as_ref());
+    let caller = if caller.is_empty() { UNNAMED } else { &caller };
     vec![
         name(one.service.as_ref()).into(),
         if one.is_provider {

@@ -31,6 +31,12 @@ impl Service {
             let why = "a call goes to one service; name it in the place of '*'";
             return Err(from_error(Error::new(ErrorCode::InvalidArgument, why)));
         };
+        if let Some(name) = request.headers.keys().find(|name| !is_header_name(name)) {
+            let why = format!(
+                "invalid header name {name:?}: write ASCII letters, digits and '-', as in x-user"
+            );
+            return Err(from_error(Error::new(ErrorCode::InvalidArgument, why)));
+        }
         if !request.caller.is_empty() {
             let name = parse_service(&request.caller, service.namespace());
             request.caller = qualified_name(&name.map_err(from_error)?);
@@ -74,6 +80,12 @@ impl Service {
         })
         .await
     }
+}
+
+/// A token of RFC 9110. A request may have headers that no policy can name.
+fn is_header_name(name: &str) -> bool {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
+    !name.is_empty() && name.chars().all(is_valid)
 }
 
 fn explain(
