@@ -33,6 +33,11 @@ func GRPCVerdict(code int, trailer func(name string) string) Verdict {
 	return Verdict{outcome, retryAfter, code, true, trailer(RefusedHeader) != ""}
 }
 
+// IsRefusal reports whether the provider rejected this caller or key, which says nothing about the instance.
+func (v Verdict) IsRefusal() bool {
+	return v.marked && RefusalMark(v.status) != ""
+}
+
 func (v Verdict) native() C.quorate_verdict_t {
 	to := C.quorate_verdict_t{outcome: v.Outcome.native(), status: -1, retry_after_ms: -1, marked: C.bool(v.marked)}
 	if v.responded {
@@ -96,14 +101,17 @@ func (s *Service) Attempts(request PickOptions, header func(name string) string,
 	return &Attempts{s, newHandle(opened, func(p *C.quorate_attempts_t) { C.quorate_attempts_free(&p) })}, nil
 }
 
-// namedHeaders reads the headers in a list with commas.
+// namedHeaders reads the headers in a list with commas, as a policy sees them.
 func namedHeaders(names string, header func(name string) string) map[string]string {
 	if names == "" {
 		return nil
 	}
 	headers := map[string]string{}
 	for name := range strings.SplitSeq(names, ",") {
-		headers[name] = header(name)
+		value := []byte(header(name))
+		headers[name] = readText(func(k *call, text **C.quorate_text_t) C.quorate_code_t {
+			return C.quorate_provider_header_text(k.bytes(value), size(value), text, k.err)
+		})
 	}
 	return headers
 }

@@ -106,6 +106,14 @@ func reject(err error, grpc bool) Rejection {
 	return Rejection{int(response.status), convertHeaders(response.headers, response.header_count), C.GoString(response.body)}
 }
 
+// RefusalMark returns the value of [RefusedHeader] for an HTTP status or gRPC code, or "" unless it is that of a
+// rejection.
+func RefusalMark(status int) string {
+	return readText(func(k *call, text **C.quorate_text_t) C.quorate_code_t {
+		return C.quorate_provider_mark(C.int32_t(status), text, k.err)
+	})
+}
+
 func convertHeaders(first *C.quorate_label_t, count C.size_t) map[string]string {
 	if count == 0 {
 		return nil

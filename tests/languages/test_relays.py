@@ -3,6 +3,7 @@
 A relay is the service `relay` behind its language's middleware, with the exempt path /exempt. It responds with the
 caller that its handler sees. Given `x-call: METHOD URL`, it makes that call through its language's adapter instead,
 and responds with the status or with `error`. `x-own-user` becomes that call's own header `x-user`.
+`x-status` and `x-mark` set the status and the header `quorate-refused` of the handler's response.
 """
 
 import functools
@@ -38,6 +39,15 @@ HANG = "hang"
 OVERLOADED = (429, {"retry-after": "60"})
 LIMITED = (429, {"retry-after": "60", "quorate-refused": "limited"})
 DENIED = (403, {"quorate-refused": "denied"})
+#: Header values, in UTF-8 and not, and their spelling after a hop.
+USERS = {
+    "José".encode(): "Jos%C3%A9",
+    "李".encode(): "%E6%9D%8E",
+    "王".encode(): "%E7%8E%8B",
+    b"Jos\xe9": "Jos%E9",
+    b"Jos\xe8": "Jos%E8",
+    b"100%\tsure": "100%%09sure",
+}
 numbers = itertools.count()
 
 
@@ -210,6 +220,29 @@ def test_the_values_of_a_repeated_header_are_joined_with_commas(relay, backend):
     assert shop.requests[0][1].get_all("x-user") == ["a,b, c"]
 
 
+def test_a_value_beyond_ascii_has_one_spelling_after_any_number_of_hops(relay, backend):
+    shop = backend("1")
+    for user in [*USERS, *USERS.values()]:
+        relay.call(shop, x_user=user)
+    assert [headers["x-user"] for _, headers in shop.requests] == [*USERS.values()] * 2
+
+
+def test_a_value_beyond_ascii_is_one_limit_key_at_every_hop(relay, server):
+    apply(server, "relay", limits=[{"name": "names", "per": "headers.x-user", "rate": "1/h", "burst": 1}])
+    assert [relay.get(x_user=user)[0] for user in USERS] == [200] * len(USERS)
+    assert [relay.get(x_user=user)[0] for user in USERS.values()] == [429] * len(USERS)
+
+
+def test_a_route_sees_a_value_beyond_ascii_in_that_spelling(relay, backend):
+    route = {"name": "li", "match": {"headers": {"x-user": ["%E6%9D%8E"]}}, "to": [{"subset": "two"}]}
+    routes = [route, {"name": "main", "to": [{"subset": "one"}]}]
+    shop = backend("12", subsets={"one": "version=1", "two": "version=2"}, routes=routes)
+    for user in ("李", "王"):
+        relay.call(shop, x_user=user.encode())
+        relay.call(shop, x_own_user=user.encode())
+    assert [instance.version for instance, _ in shop.requests] == ["2", "2", "1", "1"]
+
+
 def test_a_header_keeps_a_user_on_the_version_that_every_client_picks(relay, backend, server):
     split = {
         "name": "main",
@@ -264,6 +297,26 @@ def test_refusals_count_against_no_instance(relay, backend):
     assert len({instance for instance, _ in shop.requests[1:5]}) == 2
     row = shop.figures(13)
     assert (row["outcomes"]["ok"], row["outcomes"]["refused"], row.get("statuses")) == (10, 3, None)
+
+
+@pytest.mark.parametrize("path", ["/", "/exempt"])
+def test_a_response_that_passes_a_refusal_on_is_marked(relay, backend, path):
+    cases = [
+        # The downstream response, the handler's status and its own mark, and the marks that its caller sees.
+        (LIMITED, 429, "", ["limited"]),
+        (DENIED, 403, "", ["denied"]),
+        (LIMITED, 429, "denied", ["denied"]),
+        (LIMITED, 200, "", None),
+        (LIMITED, 503, "", None),
+        ((500, LIMITED[1]), 429, "", None),
+        (403, 403, "", None),
+        (OVERLOADED, 429, "", None),
+    ]
+    shop = backend("1", [case[0] for case in cases])
+    for downstream, status, own, expected in cases:
+        mark = {"x_mark": own} if own else {}
+        seen, headers, _ = relay.get(path, x_call=f"GET http://{shop.name}/", x_status=status, **mark)
+        assert (seen, headers.get_all("quorate-refused")) == (status, expected), downstream
 
 
 def test_reports_have_statuses_and_sampled_traces(relay, backend):

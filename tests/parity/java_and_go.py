@@ -225,6 +225,8 @@ BESIDE = {
         "Client.ServiceOfHost": "The service that a URL's host names, for adapters.",
         "*Attempts*": "The attempts of one request, for adapters.",
         "*Verdict": "How an attempt ended, for adapters.",
+        "Verdict.IsRefusal": "Whether an attempt was refused, for adapters.",
+        "RefusalMark": "Marks a response that passes a refusal on, for middleware.",
         "Pick.Finish": "Reports an attempt with its status and trace, for adapters.",
         "IsIdempotent": "Whether a request with an HTTP method may run twice, for adapters.",
         "Client.Receive": "Reads an incoming request, for middleware.",

@@ -3880,6 +3880,28 @@ quorate_code_t quorate_provider_reject(const char *name,
 void quorate_response_free(struct quorate_response_t **rejection);
 
 /**
+ * The value of `quorate-refused` for an HTTP status or gRPC code, or NULL unless it is that of a
+ * rejection. A middleware adds it to a handler's response that has none, if a call for that request
+ * ended in a refusal. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_provider_mark(int32_t status,
+                                     struct quorate_text_t **mark,
+                                     struct quorate_error_t **error);
+
+/**
+ * A request header's value as a policy and the next hop see it: each byte outside printable ASCII
+ * is percent-encoded. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_provider_header_text(const void *value,
+                                            size_t value_size,
+                                            struct quorate_text_t **encoded,
+                                            struct quorate_error_t **error);
+
+/**
  * Makes a queue. Free it with quorate_queue_free().
  *
  * Errors: QUORATE_RESOURCE_EXHAUSTED without free descriptors.

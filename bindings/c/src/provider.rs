@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_void};
 
 use bumpalo::Bump;
-use quorate::exchange::{Incoming, Rejected};
+use quorate::exchange::{self, Incoming, Rejected};
 
 use crate::arguments::{bytes, optional_text, place, quorate_label_t, text, timeout};
 use crate::call::{lossy, quorate_call_t, quorate_text_t, text_entry, with_call};
@@ -184,4 +184,41 @@ pub unsafe extern "C" fn quorate_provider_reject(
 pub unsafe extern "C" fn quorate_response_free(rejection: *mut *mut quorate_response_t) {
     // SAFETY: the crate's contract for callers.
     plain((), || unsafe { memory::free(rejection) });
+}
+
+/// The value of `quorate-refused` for an HTTP status or gRPC code, or NULL unless it is that of a
+/// rejection. A middleware adds it to a handler's response that has none, if a call for that request
+/// ended in a refusal. Free it with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_mark(
+    status: i32,
+    mark: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let found = status.try_into().ok().and_then(exchange::refusal_mark);
+    // SAFETY: the crate's contract for callers.
+    unsafe { text_entry(mark, error, || Ok(found.map(str::to_owned))) }
+}
+
+/// A request header's value as a policy and the next hop see it: each byte outside printable ASCII
+/// is percent-encoded. Free it with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_provider_header_text(
+    value: *const c_void,
+    value_size: usize,
+    encoded: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        text_entry(encoded, error, || {
+            Ok(Some(exchange::header_text(bytes(
+                value, value_size, "value",
+            )?)))
+        })
+    }
 }

@@ -126,6 +126,7 @@ func (a *attempt) end(err error, trailer metadata.MD, mayRetry bool) (*quorate.P
 		// The call never reached the instance. Only waiting too long for its connection counts against it.
 		verdict = quorate.Verdict{Outcome: quorate.OutcomeCancelled}
 	}
+	a.attempts.Note(verdict)
 	pick.Finish(verdict, a.latency, a.attempts.Traceparent)
 	if !mayRetry {
 		return nil, err

@@ -295,6 +295,37 @@ func TestARefusalIsNotRetried(t *testing.T) {
 		kit.Equal(t, "another user", as("bob"), codes.OK)
 		kit.Equal(t, "second", as("ann"), codes.ResourceExhausted)
 		kit.Equal(t, "attempts", arrivals.Load(), 3)
+		kit.Equal(t, "reported as a failure", s.Failed(), false)
+	})
+}
+
+func TestARefusalIsPassedOn(t *testing.T) {
+	bothKinds(t, func(t *testing.T, s *kit.Service, call call) {
+		behind := kit.NewService(t)
+		behind.Name += "-behind"
+		behind.Apply("callers: {deny: [web]}")
+		behind.Add(serve(t, succeed, kit.Must(quorategrpc.ServerOptions(behind.Client, behind.Name, nil))...), nil)
+		downstream := dial(t, behind, nil)
+		handlers := make(chan handler, 1)
+		s.Add(serve(t, func(ctx context.Context) error { return (<-handlers)(ctx) },
+			kit.Must(quorategrpc.ServerOptions(s.Client, s.Name, nil))...), nil)
+		client := dial(t, s, nil)
+		marks := func(handle handler) string {
+			handlers <- handle
+			var trailer metadata.MD
+			return fmt.Sprint(status.Code(call(t.Context(), client, grpc.Trailer(&trailer))), trailer[quorate.RefusedHeader])
+		}
+		kit.Equal(t, "passed on", marks(func(ctx context.Context) error { return call(ctx, downstream) }), "PermissionDenied [denied]")
+		kit.Equal(t, "the handler's mark", marks(func(ctx context.Context) error {
+			grpc.SetTrailer(ctx, metadata.Pairs(quorate.RefusedHeader, "own"))
+			return call(ctx, downstream)
+		}), "PermissionDenied [own]")
+		kit.Equal(t, "another code", marks(func(ctx context.Context) error {
+			return status.Error(codes.NotFound, call(ctx, downstream).Error())
+		}), "NotFound []")
+		kit.Equal(t, "no refusal", marks(func(context.Context) error {
+			return status.Error(codes.PermissionDenied, "")
+		}), "PermissionDenied []")
 	})
 }
 

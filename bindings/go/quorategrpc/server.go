@@ -68,7 +68,8 @@ func (a *admitter) unary(ctx context.Context, request any, info *grpc.UnaryServe
 		return nil, err
 	}
 	defer release()
-	return handle(ctx, request)
+	response, err := handle(ctx, request)
+	return response, marked(ctx, err)
 }
 
 func (a *admitter) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
@@ -77,7 +78,22 @@ func (a *admitter) stream(server any, stream grpc.ServerStream, info *grpc.Strea
 		return err
 	}
 	defer release()
-	return handle(server, &admittedStream{stream, ctx})
+	return marked(ctx, handle(server, &admittedStream{stream, ctx}))
+}
+
+// marked returns a handler's error, and marks the call if that passes a refusal on.
+func marked(ctx context.Context, err error) error {
+	mark := adapter.Mark(ctx, int(status.Code(err)))
+	if mark == "" {
+		return err
+	}
+	// SetTrailer appends, and only grpc-go's own stream shows what the handler has set.
+	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ Trailer() metadata.MD })
+	if !ok || len(stream.Trailer()[quorate.RefusedHeader]) == 0 {
+		// It fails only if the caller has left.
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(quorate.RefusedHeader, mark))
+	}
+	return err
 }
 
 func (a *admitter) admit(ctx context.Context, method string) (context.Context, func(), error) {

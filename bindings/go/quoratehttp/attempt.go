@@ -48,6 +48,7 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 	}
 
 	verdict := quorate.HTTPVerdict(response.StatusCode, response.Header.Get)
+	attempts.Note(verdict)
 	body := &reportingBody{response.Body, pick, timeouts, verdict, time.Since(began), attempts.Traceparent}
 	if response.Request != nil {
 		// An instrumented base transport may have started the trace.

@@ -65,7 +65,7 @@ func Middleware(client *quorate.Client, service string, options *MiddlewareOptio
 				return
 			}
 			defer release()
-			next.ServeHTTP(w, r.WithContext(ctx))
+			next.ServeHTTP(marking(ctx, w), r.WithContext(ctx))
 		})
 	}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"quorate.io/quorate"
 	kit "quorate.io/quorate/internal/testkit"
@@ -111,4 +112,27 @@ func TestCallerUnderTLS(t *testing.T) {
 	kit.Equal(t, "a certificate", call(trusting, true), "200 ops/certified")
 	kit.Equal(t, "none", call(nil, false), "200 ")
 	kit.Equal(t, "none, with trust", call(trusting, false), "200 x/y")
+}
+
+func TestTheWriterKeepsItsAbilities(t *testing.T) {
+	abilities := func(w http.ResponseWriter) string {
+		_, flushes := w.(http.Flusher)
+		_, hijacks := w.(http.Hijacker)
+		return fmt.Sprint(flushes, hijacks, http.NewResponseController(w).SetWriteDeadline(time.Time{}))
+	}
+	s := kit.NewService(t)
+	compare := http.HandlerFunc(func(original http.ResponseWriter, r *http.Request) {
+		admitting(s, nil, func(w http.ResponseWriter, _ *http.Request) {
+			io.Copy(w, io.LimitReader(strings.NewReader(fmt.Sprint(abilities(w) == abilities(original))), 5))
+		}).ServeHTTP(original, r)
+	})
+	for _, handler := range []http.Handler{compare, http.TimeoutHandler(compare, time.Hour, "")} {
+		for _, http2 := range []bool{false, true} {
+			server := httptest.NewUnstartedServer(handler)
+			server.EnableHTTP2 = http2
+			server.StartTLS()
+			defer server.Close()
+			kit.Equal(t, "the same abilities", text(server.Client().Get(server.URL)), "200 true")
+		}
+	}
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use quorate::Error;
-use quorate::exchange::{Incoming, Rejected};
+use quorate::exchange::{self, Incoming, Rejected};
 
 use crate::call::Description;
 use crate::pick::optional;
@@ -67,4 +67,16 @@ fn rejection(
             .collect(),
         body: response.body,
     }
+}
+
+/// The value of `quorate-refused` for an HTTP status or gRPC code, if it is that of a rejection.
+#[uniffi::export]
+fn refusal_mark(status: i32) -> Option<String> {
+    exchange::refusal_mark(status.try_into().ok()?).map(str::to_owned)
+}
+
+/// A header's value, decoded as Latin-1, as a policy and the next hop see it.
+#[uniffi::export]
+fn header_text(value: String) -> String {
+    exchange::latin1_header_text(&value)
 }

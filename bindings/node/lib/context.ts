@@ -29,6 +29,8 @@ export interface Context {
   labels?: Record<string, string> | undefined;
   /** The headers of the request being served that its policy's `propagate_headers` names. */
   propagated?: Record<string, string> | undefined;
+  /** Whether a call in the context of that request has ended in a refusal. */
+  refusals?: { seen: boolean } | undefined;
 }
 
 /** The context outside any request. */

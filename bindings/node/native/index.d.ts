@@ -514,6 +514,9 @@ export interface Freshness {
 /** The same for a gRPC status and its trailer `grpc-retry-pushback-ms`. */
 export declare function grpcOutcome(code: number, pushback?: string | undefined | null): HttpOutcome
 
+/** A header's value, decoded as Latin-1, as a policy and the next hop see it. */
+export declare function headerText(value: string): string
+
 /**
  * What an HTTP status and `Retry-After` say of an instance: the same for the adapters of all
  * languages.
@@ -848,6 +851,9 @@ export interface Refusal {
   /** The value for the header `quorate-refused`. */
   refused?: string
 }
+
+/** The value of `quorate-refused` for an HTTP status or gRPC code, if it is that of a rejection. */
+export declare function refusalMark(status: number): string | null
 
 /** The response for an admission's error. */
 export declare function rejection(error: Refusal, isGrpc: boolean): Rejection

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use napi_derive::napi;
-use quorate::exchange::{OwnedCall, Rejected};
+use quorate::exchange::{self, OwnedCall, Rejected};
 use quorate::{Pick, baggage};
 
 use crate::arguments::{Text, milliseconds};
@@ -186,6 +186,18 @@ pub fn rejection(error: Refusal, is_grpc: bool) -> Result<Rejection> {
             .collect(),
         body: response.body,
     })
+}
+
+/// The value of `quorate-refused` for an HTTP status or gRPC code, if it is that of a rejection.
+#[napi]
+pub fn refusal_mark(status: u32) -> Option<&'static str> {
+    exchange::refusal_mark(status.try_into().ok()?)
+}
+
+/// A header's value, decoded as Latin-1, as a policy and the next hop see it.
+#[napi]
+pub fn header_text(value: String) -> String {
+    exchange::latin1_header_text(&value)
 }
 
 /// The lane in a `baggage` header.

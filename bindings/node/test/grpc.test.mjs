@@ -163,6 +163,25 @@ test('a refusal by a limit per header is not retried', async () => {
   assert.equal(arrivals, 3);
 });
 
+test('a status that passes a refusal on is marked', async () => {
+  const [service, behind] = [name(), name()];
+  const admitting = (one) => ({ interceptors: [serverInterceptor(client, grpc, one)] });
+  await grpcInstance(behind, replying('fine'), admitting(behind));
+  await apply(behind, { callers: { deny: ['web'] } });
+  const downstream = stub(behind);
+  const handlers = {
+    get: ({ metadata }, reply) => unary(downstream).catch(() => reply({ code: Number(metadata.get('x-code')) })),
+    report: (_, reply) => reply({ code: PERMISSION_DENIED }),
+  };
+  await grpcInstance(service, handlers, admitting(service));
+  const shop = stub(service);
+  const marks = (rpc, code) =>
+    unary(shop, rpc, { 'x-code': String(code) }).catch(({ metadata }) => metadata.get('quorate-refused'));
+  assert.deepEqual(await marks('get', PERMISSION_DENIED), ['denied']);
+  assert.deepEqual(await marks('get', INTERNAL), []);
+  assert.deepEqual(await marks('report', PERMISSION_DENIED), []);
+});
+
 test('under mutual TLS, the certificate names the caller', async () => {
   const service = name();
   const own = certificate(`DNS:${service}`);

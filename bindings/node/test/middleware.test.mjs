@@ -263,3 +263,27 @@ test('without a tracer, the trace context is passed on unchanged', async () => {
     assert.equal(await response.text(), `${headers.traceparent} vendor=1`);
   }
 });
+
+test('a refusal that is passed on is marked with every form of headers, also over HTTP/2', async (t) => {
+  const behind = name();
+  await httpInstance(behind, (_, response) => response.writeHead(429, { 'quorate-refused': 'limited' }).end());
+  const [admit, send] = [middleware(client, name()), adapters.fetch()];
+  const forms = [undefined, { a: '1' }, ['a', '1'], [['a', '1']]];
+  const handler = (request, response) =>
+    admit(request, response, async () => {
+      const headers = forms[request.url.slice(1)];
+      response.statusCode = (await send(`http://${behind}/`)).status;
+      if (headers) response.writeHead(response.statusCode, headers);
+      response.end();
+    });
+  const port = await listen(createServer(handler));
+  const session = connectHttp2(`http://127.0.0.1:${await listen(createHttp2Server(handler))}`);
+  t.after(() => session.close());
+  for (const [at, form] of forms.entries()) {
+    const first = Object.fromEntries((await fetch(`http://127.0.0.1:${port}/${at}`)).headers);
+    const [second] = await once(session.request({ ':path': `/${at}` }).resume(), 'response');
+    for (const headers of [first, second]) {
+      assert.deepEqual([headers['quorate-refused'], headers.a], ['limited', form && '1']);
+    }
+  }
+});

@@ -3,7 +3,7 @@
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use quorate::Refusal;
-use quorate::exchange::{Incoming, Rejected};
+use quorate::exchange::{self, Incoming, Rejected};
 use quorate_bridge::Inherited;
 
 use crate::arguments::duration;
@@ -54,6 +54,18 @@ pub(crate) fn rejection(
     }
     .response(false);
     Ok((response.status, response.headers, response.body))
+}
+
+/// The value of `quorate-refused` for a status, if it is that of a rejection.
+#[pyfunction]
+pub(crate) fn refusal_mark(status: i64) -> Option<&'static str> {
+    exchange::refusal_mark(status.try_into().ok()?)
+}
+
+/// A header's value, decoded as Latin-1, as a policy and the next hop see it.
+#[pyfunction]
+pub(crate) fn header_text(value: &str) -> String {
+    exchange::latin1_header_text(value)
 }
 
 /// An admitted call. It counts against concurrency limits until it is released or dropped.

@@ -42,7 +42,7 @@ mod wakeup;
 #[pymodule]
 mod _quorate {
     #[pymodule_export]
-    use crate::admission::{Admission, receive, rejection};
+    use crate::admission::{Admission, header_text, receive, refusal_mark, rejection};
     #[pymodule_export]
     use crate::attempts::Attempts;
     #[pymodule_export]

@@ -6,6 +6,7 @@ import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 import org.springframework.http.HttpMethod;
+import org.springframework.http.ResponseEntity;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.RequestHeader;
 import org.springframework.web.bind.annotation.RestController;
@@ -28,7 +29,15 @@ public class Relay {
   @Autowired private RestClient.Builder services;
 
   @GetMapping("/**")
-  String relay(@RequestHeader Map<String, String> headers) {
+  ResponseEntity<String> respond(@RequestHeader Map<String, String> headers) {
+    var response = ResponseEntity.status(Integer.parseInt(headers.getOrDefault("x-status", "200")));
+    if (headers.containsKey("x-mark")) {
+      response.header("quorate-refused", headers.get("x-mark"));
+    }
+    return response.body(relay(headers));
+  }
+
+  private String relay(Map<String, String> headers) {
     if (!headers.containsKey("x-call")) {
       return headers.getOrDefault("quorate-caller", "");
     }

@@ -26,6 +26,12 @@ async function relay({ headers }) {
 
 const admit = middleware(client, 'relay', { exempt: ['/exempt'] });
 const server = createServer((request, response) =>
-  admit(request, response, async () => response.end(await relay(request).catch(() => 'error'))),
+  admit(request, response, async () => {
+    const text = await relay(request).catch(() => 'error');
+    const { 'x-status': status = 200, 'x-mark': mark } = request.headers;
+    response.statusCode = Number(status);
+    if (mark) response.writeHead(response.statusCode, { 'Quorate-Refused': mark });
+    response.end(text);
+  }),
 );
 server.listen(0, '127.0.0.1', () => console.log(`relay on port ${server.address().port}.`));

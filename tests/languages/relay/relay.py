@@ -18,6 +18,10 @@ def own_headers(user):
     return {"x-user": user} if user else {}
 
 
+def marks(mark):
+    return [("Quorate-Refused", mark)] if mark else []
+
+
 def serve_wsgi():
     client = quorate.Client(request_timeout=60)
     web = requests.Session()
@@ -31,7 +35,7 @@ def serve_wsgi():
                 text = web.request(*call.split(), headers=own_headers(environ.get("HTTP_X_OWN_USER"))).status_code
             except requests.RequestException:
                 text = "error"
-        start_response("200 OK", [])
+        start_response(f"{environ.get('HTTP_X_STATUS', 200)} Status", marks(environ.get("HTTP_X_MARK")))
         return [str(text).encode()]
 
     server = make_server("127.0.0.1", 0, quorate.wsgi.Middleware(app, client, "relay", exempt="/exempt"))
@@ -48,10 +52,12 @@ def serve_asgi():
         text = headers.get("quorate-caller", "")
         if call := headers.get("x-call"):
             try:
-                text = (await web.request(*call.split(), headers=own_headers(headers.get("x-own-user")))).status_code
+                own = own_headers(dict(scope["headers"]).get(b"x-own-user"))
+                text = (await web.request(*call.split(), headers=own)).status_code
             except httpx.TransportError:
                 text = "error"
-        await send({"type": "http.response.start", "status": 200})
+        status, own = int(headers.get("x-status", 200)), httpx.Headers(marks(headers.get("x-mark"))).raw
+        await send({"type": "http.response.start", "status": status, "headers": own})
         await send({"type": "http.response.body", "body": str(text).encode()})
 
     listener = socket.create_server(("127.0.0.1", 0))

@@ -4,7 +4,8 @@ use std::env;
 
 use anyhow::Result;
 use axum::Router;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::AppendHeaders;
 use quorate::adapters::reqwest::Caller;
 use quorate::adapters::tower::{AdmitLayer, CallerSource};
 use tokio::net::TcpListener;
@@ -15,7 +16,7 @@ async fn relay(caller: &Caller, headers: &HeaderMap) -> Result<String> {
         return Ok(header("quorate-caller").unwrap_or_default().to_owned());
     };
     let mut request = caller.http().request(method.parse()?, url);
-    if let Some(user) = header("x-own-user") {
+    if let Some(user) = headers.get("x-own-user") {
         request = request.header("x-user", user);
     }
     let response = Box::pin(caller.send(request.build()?)).await?;
@@ -32,9 +33,16 @@ async fn main() -> Result<()> {
         .build()?;
     let caller = Caller::from_builder(client.clone(), reqwest::Client::builder().no_proxy())?;
     let handler = move |headers: HeaderMap| async move {
-        relay(&caller, &headers)
+        let text = relay(&caller, &headers)
             .await
-            .unwrap_or_else(|_| "error".to_owned())
+            .unwrap_or_else(|_| "error".to_owned());
+        let status = headers
+            .get("x-status")
+            .and_then(|status| StatusCode::from_bytes(status.as_bytes()).ok());
+        let mark = headers
+            .get("x-mark")
+            .map(|mark| (quorate::REFUSED_HEADER, mark.clone()));
+        (status.unwrap_or_default(), AppendHeaders(mark), text)
     };
     let admit = AdmitLayer::new(client, "relay", CallerSource::unverified_header());
     let app = Router::new()

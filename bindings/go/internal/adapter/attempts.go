@@ -4,6 +4,7 @@ package adapter
 
 import (
 	"context"
+	"sync/atomic"
 
 	"quorate.io/quorate"
 	"quorate.io/quorate/internal/callcontext"
@@ -39,6 +40,7 @@ type Attempts struct {
 	options quorate.PickOptions
 	headers Headers
 	first   *quorate.Pick
+	refused *atomic.Bool
 	// Traceparent is the call's header of that name.
 	Traceparent string
 }
@@ -63,7 +65,8 @@ func NewAttempts(ctx context.Context, client *quorate.Client, service *quorate.S
 	// Also without a name: a proxy that copies its incoming headers must not call under its caller's name.
 	headers.Set(quorate.CallerHeader, client.Caller())
 	options := quorate.PickOptions{Method: call.Method, Path: call.Path, Labels: inherited.Labels, Baggage: baggage}
-	return &Attempts{service: service, call: call, options: options, headers: headers, Traceparent: headers.Get("traceparent")}
+	return &Attempts{service: service, call: call, options: options, headers: headers,
+		refused: inherited.Refused, Traceparent: headers.Get("traceparent")}
 }
 
 // First picks the instance for the first attempt.
@@ -72,6 +75,13 @@ func (a *Attempts) First() (_ *quorate.Pick, err error) {
 		a.first, err = a.Attempts.First()
 	}
 	return a.first, err
+}
+
+// Note records a refusal for the request being served. Call it before the application sees the response.
+func (a *Attempts) Note(verdict quorate.Verdict) {
+	if a.refused != nil && verdict.IsRefusal() {
+		a.refused.Store(true)
+	}
 }
 
 // Retry picks another instance after the attempt with these timers, if its caller still waits and the core allows it.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"slices"
+	"sync/atomic"
 
 	"quorate.io/quorate"
 	"quorate.io/quorate/internal/callcontext"
@@ -69,6 +70,7 @@ func (p *Provider) Admit(ctx context.Context, call Incoming) (context.Context, f
 		Tracestate:  headers.Get("tracestate"),
 		Labels:      callcontext.From(ctx).Labels,
 		Propagated:  received.Propagated,
+		Refused:     new(atomic.Bool),
 	})
 	if incoming.Exempt {
 		return ctx, func() {}, nil
@@ -83,6 +85,15 @@ func (p *Provider) Admit(ctx context.Context, call Incoming) (context.Context, f
 		return nil, nil, err
 	}
 	return ctx, admission.Release, nil
+}
+
+// Mark returns the value of [quorate.RefusedHeader] for a response with this status, or "" unless it passes a refusal
+// on. ctx comes from [Provider.Admit].
+func Mark(ctx context.Context, status int) string {
+	if !callcontext.From(ctx).Refused.Load() {
+		return ""
+	}
+	return quorate.RefusalMark(status)
 }
 
 func (p *Provider) trustsHeader(call Incoming) bool {

@@ -1,7 +1,10 @@
 // Package callcontext keeps, in a context, what outgoing calls inherit from the request being served.
 package callcontext
 
-import "context"
+import (
+	"context"
+	"sync/atomic"
+)
 
 // Values are the inherited headers and labels. They do not change once they are in a context.
 type Values struct {
@@ -11,6 +14,8 @@ type Values struct {
 	Labels      map[string]string
 	// Propagated are the request's headers that the policy's propagate_headers names.
 	Propagated map[string]string
+	// Refused is set when a call for the request ends in a refusal. It is nil outside a request.
+	Refused *atomic.Bool
 }
 
 type key struct{}

@@ -2,9 +2,9 @@
 
 import { type Labels, labelTexts, namedHeaders } from '../call.js';
 import type { Client } from '../client.js';
-import { current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
+import { type Context, current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
 import { InvalidArgumentError } from '../errors.js';
-import { call, type native } from '../native.js';
+import { call, native } from '../native.js';
 import { type Pick, type Picks, UNROUTED } from '../pick.js';
 import { type Attributes, type ClientSpan, currentParent, type Parent } from '../tracing.js';
 
@@ -64,6 +64,7 @@ export class Attempts {
   readonly #labels: Record<string, string> | undefined;
   readonly #propagated: Propagated;
   readonly #parent: Parent | undefined;
+  readonly #refusals: Context['refusals'];
   /** The context's propagated headers that the request does not have itself. */
   readonly #inherited: Record<string, string>;
   /** Set by the first pick, because the service's policy names the headers that it needs. */
@@ -80,6 +81,7 @@ export class Attempts {
     // The addon takes 32 bits.
     this.#retries = options.retries && Math.min(options.retries, 2 ** 31);
     const context = traits.inherits ? current() : EMPTY;
+    this.#refusals = context.refusals;
     const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
     this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
     const inheritable = Object.entries(context.propagated ?? {});
@@ -117,6 +119,11 @@ export class Attempts {
     const { attempts } = this.#core;
     const excludes = skipped.length > 0 || this.#retried > 0;
     return this.#read(call(() => (excludes ? attempts.another([...skipped]) : attempts.pick())));
+  }
+
+  /** Notes a refusal for the request being served. Call it before the application sees the response. */
+  note({ isMarked, status = 0 }: native.Verdict): void {
+    if (this.#refusals && isMarked && native.refusalMark(status) !== null) this.#refusals.seen = true;
   }
 
   /** Another instance after `failed`, if the core allows it. `hasExpired`: the policy's `try_timeout` ended it. */

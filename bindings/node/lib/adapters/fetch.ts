@@ -86,6 +86,7 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
       timeouts.responded();
       const received = response.headers;
       const judged = verdict(response.status, (name) => received.get(name));
+      attempts.note(judged);
       endWithStatus(attempt, response.status, judged);
       pick = attempts.retry(judged, pick);
       if (pick === null) {

@@ -5,6 +5,7 @@ import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Client } from '../client.js';
+import { REFUSED_HEADER } from './attempts.js';
 import {
   type Admitted,
   type Incoming,
@@ -59,6 +60,7 @@ export function receiver<Request>(
         // Nobody is left to respond to, and the request would not count against a limit.
         if (socket.destroyed) return admission?.release();
         if (admission !== null) releaseAtEnd(admitted, raw, response);
+        markRefusal(admitted, response);
         // The connection emits a body's events, outside the request's context.
         raw.emit = scope.bind(raw.emit);
         scope.runInAsyncScope(next);
@@ -69,6 +71,25 @@ export function receiver<Request>(
       },
     );
   };
+}
+
+/** Marks a response that passes a refusal on. Node.js also calls `writeHead` for a handler that does not. */
+function markRefusal(admitted: Admitted, response: RawResponse): void {
+  const original = response.writeHead;
+  const writeHead = (status: number, ...rest: unknown[]): unknown => {
+    const mark = admitted.mark(Number(status));
+    if (mark !== null && !response.headersSent && !response.hasHeader(REFUSED_HEADER)) {
+      const list = rest.at(-1);
+      // Headers in an object replace those that were set. A list is read differently once any header is set.
+      if (!Array.isArray(list)) response.setHeader(REFUSED_HEADER, mark);
+      else if (!list.flat().some((text) => String(text).toLowerCase() === REFUSED_HEADER)) {
+        const header = [REFUSED_HEADER, mark];
+        rest[rest.length - 1] = list.concat(Array.isArray(list[0]) ? [header] : header);
+      }
+    }
+    return Reflect.apply(original, response, [status, ...rest]);
+  };
+  Object.assign(response, { writeHead });
 }
 
 function incoming(request: RawRequest): Incoming {

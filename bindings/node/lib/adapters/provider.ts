@@ -48,6 +48,8 @@ export interface Admitted {
   admission: Admission | null;
   /** Runs code in the request's context, which outgoing calls inherit. */
   scope: AsyncResource;
+  /** The value of `quorate-refused` for a response with this status, if it passes a refusal on. */
+  mark(status: number): string | null;
   /** The client has left while the handler runs. Returns a function that releases the request; a timeout also does. */
   abandon(): () => void;
 }
@@ -104,11 +106,13 @@ export function provider<Request>(
       incoming.setHeader('baggage', baggage);
     }
     const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
-    const context: Context = { headers, propagated: received.propagated };
+    const refusals = { seen: false };
+    const context: Context = { headers, propagated: received.propagated, refusals };
     const scope = requestContext(context, () => new AsyncResource('QuorateRequest'));
     const admitted = (admission: Admission | null): Admitted => ({
       admission,
       scope,
+      mark: (status) => (refusals.seen ? native.refusalMark(status) : null),
       abandon() {
         const timer = setTimeout(() => admission?.release(), abandonedTimeoutMs).unref();
         return () => {

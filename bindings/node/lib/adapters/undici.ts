@@ -158,6 +158,7 @@ class Exchange implements Dispatcher.DispatchHandler {
       this.#attempt.responded();
       this.#timeouts.responded();
       const judged = verdict(status, (name) => [headers[name]].flat()[0]);
+      this.#call.attempts.note(judged);
       const next = this.#call.attempts.retry(judged, this.#pick);
       if (next !== null) {
         this.#end(status, judged);

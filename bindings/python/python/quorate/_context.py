@@ -21,6 +21,13 @@ CALLER = "quorate-caller"
 TRACE_HEADERS = ("traceparent", "tracestate")
 
 
+@dataclass(slots=True)
+class Refusals:
+    """Whether a call in the context of the request being served has ended in a refusal."""
+
+    seen: bool = False
+
+
 @dataclass(frozen=True, slots=True)
 class CallContext:
     baggage: str = ""
@@ -31,6 +38,8 @@ class CallContext:
     propagated: Mapping[str, str] = field(default_factory=dict)
     #: OpenTelemetry's copy of ``baggage``. An entry that differs from it was set later.
     copied: Mapping[str, object] = field(default_factory=dict)
+    #: ``None`` outside a request.
+    refusals: Refusals | None = None
 
 
 _EMPTY = CallContext()
@@ -64,7 +73,7 @@ def call_context(
     if lane is not None:
         merged = with_lane(merged, lane)
     outer = current()
-    with enter(CallContext(merged, {**outer.labels, **(labels or {})}, outer.trace, outer.propagated)):
+    with enter(replace(outer, baggage=merged, labels={**outer.labels, **(labels or {})})):
         yield
 
 

@@ -51,8 +51,9 @@ class Exchange:
         self._repeatable = repeatable
         call = method, urlsplit(url).path or "/", {**context.labels, **(labels or {})}, baggage
         self._attempts = _http.Attempts(
-            client.service(service), call, lambda name: headers.get(name, propagated.get(name)), retries
+            client.service(service), call, lambda name: propagated.get(name) or _text_of(headers, name), retries
         )
+        self._refusals = context.refusals
         self._made = 0
 
     def first(self) -> Attempt | None:
@@ -66,7 +67,10 @@ class Exchange:
 
     def after_response(self, attempt: Attempt, status: int, headers: Mapping[str, str]) -> Attempt | None:
         """Returns the retry, if there is one. Otherwise the attempt goes on until its ``finish`` or ``fail``."""
-        pick = self._retry(attempt, attempt.responded(status, headers))
+        verdict = attempt.responded(status, headers)
+        if self._refusals and verdict.is_marked and _quorate.refusal_mark(status):
+            self._refusals.seen = True
+        pick = self._retry(attempt, verdict)
         if pick is not None:
             attempt.finish()
         return self._attempt(pick)
@@ -87,6 +91,12 @@ class Exchange:
             trace = span.headers()
         self._made += 1
         return Attempt(pick, {**self._headers, **trace}, span, *self._attempts.deadlines())
+
+
+def _text_of(headers: Mapping[str, str], name: str) -> str:
+    # httpx guesses the encoding of its headers. Other libraries use Latin-1.
+    sent = headers.get(name, "").encode(getattr(headers, "encoding", "latin-1"), "replace")
+    return _quorate.header_text(sent.decode("latin-1"))
 
 
 class Attempt:

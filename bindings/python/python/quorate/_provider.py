@@ -13,8 +13,9 @@ from urllib.parse import quote, unquote
 
 from quorate import _quorate
 from quorate._base import BaseClient
-from quorate._context import BAGGAGE, CALLER, TRACE_HEADERS, CallContext, opentelemetry_baggage
+from quorate._context import BAGGAGE, CALLER, TRACE_HEADERS, CallContext, Refusals, opentelemetry_baggage
 from quorate._errors import QuorateError
+from quorate._http import REFUSED
 from quorate._logging import logger
 from quorate._values import Labels
 
@@ -85,7 +86,7 @@ class Provider(Generic[Request]):
         with suppress(Exception):
             core = client()._core
             names = core.incoming_headers(self.service)
-        named = {name: header(name) for name in names or ()}
+        named = {name: _quorate.header_text(header(name)) for name in names or ()}
         headers = {name: header(name) for name in HEADERS}
         caller, verified, propagated = _quorate.receive(
             core,
@@ -119,7 +120,18 @@ def _context_of(headers: Mapping[str, str], propagated: Mapping[str, str]) -> Ca
     # An instrumentation around the middleware has read the original header, so its lane does not count.
     outer = _quorate.with_lane(opentelemetry_baggage({}), None)
     trace = {name: headers[name] for name in TRACE_HEADERS if name in headers and headers[name].isascii()}
-    return CallContext(_quorate.merge_baggage(headers.get(BAGGAGE, ""), outer), trace=trace, propagated=propagated)
+    baggage = _quorate.merge_baggage(headers.get(BAGGAGE, ""), outer)
+    return CallContext(baggage, trace=trace, propagated=propagated, refusals=Refusals())
+
+
+def was_refused(context: CallContext) -> bool:
+    return context.refusals is not None and context.refusals.seen
+
+
+def marks(status: int, names: Iterable[str]) -> list[tuple[str, str]]:
+    """The headers to add to a response with these headers, after a call for its request was refused."""
+    mark = _quorate.refusal_mark(status)
+    return [(REFUSED, mark)] if mark and REFUSED not in map(str.lower, names) else []
 
 
 def encoded_path(path: bytes) -> str:

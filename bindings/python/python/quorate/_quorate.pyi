@@ -39,6 +39,7 @@ __all__ = [
     "Admission",
     "Attempts",
     "receive",
+    "refusal_mark",
     "rejection",
     "lane_of",
     "merge_baggage",
@@ -47,6 +48,7 @@ __all__ = [
     "Check",
     "Completions",
     "error_codes",
+    "header_text",
     "http_outcome",
     "Guard",
     "Leadership",
@@ -98,6 +100,8 @@ def receive(
 def rejection(
     code: str, message: str, retry_after: float | None, refused: str | None
 ) -> tuple[int, list[tuple[str, str]], str]: ...
+def refusal_mark(status: int) -> str | None: ...
+def header_text(value: str) -> str: ...
 def error_codes() -> list[tuple[int, str, bool, str]]: ...
 def http_outcome(status: int, retry_after: str | None) -> tuple[int, float | None]: ...
 def next_logs(block: bool) -> tuple[int, list[tuple[int, str, str, float]]] | None: ...

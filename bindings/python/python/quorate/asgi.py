@@ -68,9 +68,10 @@ class Middleware:
         scope["headers"] = [header for header in scope["headers"] if header[0] not in _NAMES] + _encoded(
             received.headers.items()
         )
+        marking = _marking(received.context, send)
         with _context.enter(received.context):
             if client is None:
-                return await self._app(scope, receive, send)
+                return await self._app(scope, receive, marking)
             try:
                 admission = await client.admit(
                     provider.service,
@@ -82,13 +83,26 @@ class Middleware:
             except QuorateError as error:
                 return await _reject(scope, send, _provider.rejection(error))
             with admission:
-                await self._app(scope, receive, _releasing(admission, send))
+                await self._app(scope, receive, _releasing(admission, marking))
 
     def _client_of(self, scope: Scope) -> AsyncClient:
         client = self._client or scope.get("state", {}).get("quorate")
         if client is None:
             raise RuntimeError("quorate.asgi.Middleware has no client: pass client=, or use quorate.starlette.lifespan")
         return client() if callable(client) else client
+
+
+def _marking(context: _context.CallContext, send: Send) -> Send:
+    """Marks a response that passes a refusal on."""
+
+    async def marking(message: Message) -> None:
+        if _provider.was_refused(context) and message["type"].endswith("http.response.start"):
+            headers = list(message.get("headers", ()))
+            marks = _provider.marks(message["status"], (name.decode("latin-1") for name, _ in headers))
+            message = {**message, "headers": headers + _encoded(marks)}
+        await send(message)
+
+    return marking
 
 
 def _releasing(admission: Admission, send: Send) -> Send:

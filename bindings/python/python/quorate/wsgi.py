@@ -55,12 +55,13 @@ class Middleware:
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
         with ExitStack() as request:
             try:
-                context = _RequestContext(self._admit(environ, request))
+                admitted = self._admit(environ, request)
             except QuorateError as error:
                 rejection = _provider.rejection(error)
                 start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
                 return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
-            body = context.run(self._app, environ, start_response)
+            context = _RequestContext(admitted)
+            body = context.run(self._app, environ, _marking(admitted, start_response))
             if hasattr(body, "close"):
                 request.callback(context.run, body.close)
             close = request.pop_all().close
@@ -99,6 +100,17 @@ class Middleware:
 
     def _current_client(self) -> Client:
         return self._client() if callable(self._client) else self._client
+
+
+def _marking(context: _context.CallContext, start_response: Callable[..., T]) -> Callable[..., T]:
+    """Marks a response that passes a refusal on."""
+
+    def marking(status: str, headers: list[tuple[str, str]], *more: Any, **named: Any) -> T:
+        if _provider.was_refused(context):
+            headers = [*headers, *_provider.marks(int(status[:3]), (name for name, _ in headers))]
+        return start_response(status, headers, *more, **named)
+
+    return marking
 
 
 def _key(header: str) -> str:

@@ -1,5 +1,7 @@
 //! The core's attempts with tokio's timers, the request's headers, and a span each.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -30,6 +32,7 @@ pub(super) struct Attempt {
     pub(super) started: Instant,
     traceparent: String,
     span: Span,
+    refused: Option<Arc<AtomicBool>>,
 }
 
 impl<'a> Sending<'a> {
@@ -97,6 +100,7 @@ impl<'a> Sending<'a> {
             started: Instant::now(),
             traceparent: headers.map_or_else(String::new, |headers| joined(headers, TRACEPARENT)),
             span,
+            refused: self.call.context.refused.clone(),
         }
     }
 
@@ -118,8 +122,11 @@ impl Attempt {
             .is_some_and(|limit| self.started.elapsed() >= limit)
     }
 
-    /// Reports the pick and ends the span.
+    /// Reports the pick, ends the span, and notes a refusal for the request being served.
     pub(super) fn finish(self, verdict: Verdict, latency: Option<Duration>) {
+        if let Some(refused) = self.refused.filter(|_| verdict.is_refusal()) {
+            refused.store(true, Ordering::Relaxed);
+        }
         self.pick.finish(verdict, latency, &self.traceparent);
         self.span.end(verdict.outcome, verdict.status);
     }

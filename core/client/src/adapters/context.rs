@@ -1,9 +1,13 @@
 //! The baggage, trace context and labels that outgoing calls inherit.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use http::HeaderMap;
 use quorate_policy::baggage;
+
+use crate::exchange::header_text;
 
 pub(super) const TRACEPARENT: &str = "traceparent";
 pub(super) const TRACESTATE: &str = "tracestate";
@@ -35,6 +39,8 @@ pub struct CallContext {
     pub(super) labels: BTreeMap<String, String>,
     /// The request's headers that the policy's `propagate_headers` names.
     pub(super) propagated: Vec<(String, String)>,
+    /// Whether a call in the context of the request being served has ended in a refusal.
+    pub(super) refused: Option<Arc<AtomicBool>>,
 }
 
 impl CallContext {
@@ -55,6 +61,7 @@ impl CallContext {
             tracestate: joined(headers, TRACESTATE),
             labels: BTreeMap::new(),
             propagated: Vec::new(),
+            refused: None,
         }
     }
 
@@ -97,11 +104,12 @@ pub(super) fn joined(headers: &HeaderMap, name: &str) -> String {
     values.join(",")
 }
 
-/// The headers of these names.
+/// The headers of these names, as a policy sees them.
 pub(super) fn named(headers: &HeaderMap, names: Vec<String>) -> Vec<(String, String)> {
     let with_value = |name: String| {
-        let value = joined(headers, &name);
-        (name, value)
+        let values = headers.get_all(&name).into_iter();
+        let values: Vec<_> = values.map(|value| header_text(value.as_bytes())).collect();
+        (name, values.join(","))
     };
     names.into_iter().map(with_value).collect()
 }

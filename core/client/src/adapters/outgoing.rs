@@ -61,7 +61,7 @@ pub(super) struct Outgoing {
     pub(super) method: Option<Method>,
     pub(super) path: String,
     baggage: String,
-    context: CallContext,
+    pub(super) context: CallContext,
 }
 
 impl Outgoing {

@@ -2,6 +2,7 @@
 
 use quorate_policy::{Call, Policy};
 
+use super::header_text;
 use crate::{Client, caller_of_certificate_der};
 
 /// A longer header is not propagated. The same bound as for the baggage.
@@ -10,7 +11,7 @@ const MAX_PROPAGATED_BYTES: usize = 8192;
 /// A request as a middleware has received it.
 #[derive(Clone, Copy)]
 pub struct Incoming<'a> {
-    /// The name in `quorate-caller`, and the headers that [`Client::incoming_headers`] names.
+    /// The name in `quorate-caller`, and the headers that [`Client::incoming_headers`] names, as [`header_text`].
     pub call: Call<'a>,
     /// The peer's verified certificate in DER. Empty if the server asked for one and has none.
     pub certificate: Option<&'a [u8]>,
@@ -42,16 +43,9 @@ impl Incoming<'_> {
             }
             None => None,
         };
-        // gRPC and some HTTP libraries fail a request for other bytes.
-        let can_be_sent = |value: &&str| {
-            value.len() <= MAX_PROPAGATED_BYTES
-                && value.bytes().all(|byte| matches!(byte, b' '..=b'~'))
-        };
         let header = |name: &String| {
-            Some((
-                name.clone(),
-                self.call.header(name).filter(can_be_sent)?.to_owned(),
-            ))
+            let value = header_text(self.call.header(name)?.as_bytes());
+            (value.len() <= MAX_PROPAGATED_BYTES).then(|| (name.clone(), value))
         };
         let names = policy.into_iter().flat_map(|it| &it.headers.propagated);
         Received {
@@ -118,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_named_headers_that_can_be_sent_are_propagated() {
+    fn only_named_headers_within_the_bound_are_propagated() {
         let long = "x".repeat(MAX_PROPAGATED_BYTES + 1);
         let headers = [("A", "1"), ("b", "é"), ("c", &long), ("other", "2")];
         let received = read(
@@ -126,6 +120,8 @@ mod tests {
             None,
             &headers,
         );
-        assert_eq!(received.propagated, [("a".to_owned(), "1".to_owned())]);
+        let expected =
+            [("a", "1"), ("b", "%C3%A9")].map(|(name, value)| (name.into(), value.into()));
+        assert_eq!(received.propagated, expected);
     }
 }

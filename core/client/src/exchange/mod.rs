@@ -6,16 +6,20 @@
 //! | caller | [`Verdict`] | what the end of an attempt is evidence of |
 //! | provider | [`Incoming`] | who the caller is, and which headers go on to the next hop |
 //! | provider | [`Rejection`] | the response to a request that is not admitted |
+//! | provider | [`refusal_mark`] | the mark on a response that passes a refusal on |
+//! | both | [`header_text`] | the spelling of a header's value, for the policy and for the next hop |
 
 mod attempts;
+mod header;
 mod incoming;
 mod rejection;
 mod verdict;
 
 pub use attempts::{Attempts, Retry, is_idempotent};
+pub use header::{header_text, latin1_header_text};
 pub use incoming::{Incoming, Received};
 pub use rejection::{Rejected, Rejection};
-pub use verdict::Verdict;
+pub use verdict::{Verdict, refusal_mark};
 
 use quorate_policy::Call;
 

@@ -2,6 +2,20 @@
 
 use quorate_balance::Outcome;
 
+/// The value of [`REFUSED_HEADER`](crate::REFUSED_HEADER) for this HTTP status or gRPC code; `None` unless it is that
+/// of a rejection.
+///
+/// A middleware adds it to a handler's response that has none, if a call in the request's context ended in a refusal.
+/// Otherwise a handler that passes the status on would look overloaded.
+#[must_use]
+pub fn refusal_mark(status: u16) -> Option<&'static str> {
+    match status {
+        403 | 7 => Some("denied"),
+        429 | 8 => Some("limited"),
+        _ => None,
+    }
+}
+
 /// How an attempt ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
@@ -25,7 +39,10 @@ impl Verdict {
     /// with the status of a rejection, so that a proxy which copies it onto its own failure does not hide that.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        self.is_marked && matches!(self.status, None | Some(7 | 8 | 403 | 429))
+        self.is_marked
+            && self
+                .status
+                .is_none_or(|status| refusal_mark(status).is_some())
     }
 
     pub(super) fn is_http_response(&self) -> bool {

@@ -1,16 +1,21 @@
 //! The provider's layer: caller lists, limits, and the context that it passes on.
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use http::{Request, Response};
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full};
 use hyper::body::Body;
 use quorate::adapters::CallContext;
+use quorate::adapters::tonic::channel;
 use quorate::adapters::tower::{AdmitLayer, CallerSource};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
 use tower::{Layer, ServiceExt, service_fn};
 
 use crate::policies::Governed;
+use crate::provider::Speaks;
 use crate::server::soon;
 
 /// Sends a request through the layer to a handler that returns its context's baggage and its caller in headers.
@@ -131,5 +136,41 @@ async fn the_handler_gets_the_baggage_and_an_entry_point_decides_the_lane() {
         (layer.entry(|_| Some("blue".to_owned())), "lane=blue,a=1"),
     ] {
         assert_eq!(send(&layer, &baggage).await.headers()["baggage"], expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_grpc_status_that_passes_a_refusal_on_is_marked() {
+    let web = Governed::start(r#""call": {"attempts": 1}"#).await;
+    let providers = web.providers(Speaks::Grpc, &["1"]).await;
+    let behaviour = &providers[0].behaviour;
+    behaviour.grpc.store(8, Ordering::SeqCst);
+    let downstream = HealthClient::new(channel(&web.caller, "web").unwrap());
+    // A real handler has its status in only one of the two places.
+    let handler = service_fn(move |_: Request<()>| {
+        let mut downstream = downstream.clone();
+        async move {
+            let status = downstream
+                .check(HealthCheckRequest::default())
+                .await
+                .unwrap_err();
+            let (head, ()) = tonic::Status::new(status.code(), "")
+                .into_http()
+                .into_parts();
+            let trailers = std::future::ready(Some(Ok(head.headers.clone())));
+            let body = Full::new(Bytes::new()).with_trailers(trailers);
+            Ok::<_, Infallible>(Response::from_parts(head, body))
+        }
+    });
+    let relay = layer_of(&web, CallerSource::unverified_header()).layer(handler);
+    for refuses in [true, false] {
+        behaviour.refuses.store(refuses, Ordering::SeqCst);
+        let response = soon(relay.clone().oneshot(Request::new(()))).await.unwrap();
+        assert_eq!(response.headers().contains_key("quorate-refused"), refuses);
+        let body = response.into_body().collect().await.unwrap();
+        assert_eq!(
+            body.trailers().unwrap().contains_key("quorate-refused"),
+            refuses
+        );
     }
 }

@@ -40,7 +40,14 @@ func main() {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	fmt.Printf("relay on port %d.\n", listener.Addr().(*net.TCPAddr).Port)
 	log.Fatal(http.Serve(listener, admit(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprint(w, relay(web, r))
+		text := relay(web, r)
+		if mark := r.Header.Get("x-mark"); mark != "" {
+			w.Header().Set(quorate.RefusedHeader, mark)
+		}
+		if status := r.Header.Get("x-status"); status != "" {
+			w.WriteHeader(must(strconv.Atoi(status)))
+		}
+		fmt.Fprint(w, text)
 	}))))
 }
 

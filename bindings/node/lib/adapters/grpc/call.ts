@@ -201,6 +201,7 @@ export class ChannelCall {
     if (pick === null) return;
     const isMarked = textOf(metadata, REFUSED_HEADER) !== undefined;
     const verdict = { ...native.grpcOutcome(code, textOf(metadata, PUSHBACK)), status: code, isMarked };
+    this.#attempts.note(verdict);
     const status = this.#grpc.status[code] ?? String(code);
     const errorType = code === this.#grpc.status.OK ? undefined : status;
     // Without an attempt, the call never had a connection.

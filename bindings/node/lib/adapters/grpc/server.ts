@@ -2,6 +2,7 @@
 
 import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
 import type { Client } from '../../client.js';
+import { REFUSED_HEADER } from '../attempts.js';
 import { type Admitted, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from '../provider.js';
 import { type Grpc, setText, textOf } from './call.js';
 
@@ -70,7 +71,13 @@ export function serverInterceptor(
 
     return new grpc.ServerInterceptingCall(call, {
       sendMessage: respond,
-      sendStatus: respond,
+      sendStatus(status, next) {
+        const mark = admitted?.mark(status.code);
+        if (!mark || status.metadata?.get(REFUSED_HEADER).length) return respond(status, next);
+        const metadata = status.metadata?.clone() ?? new grpc.Metadata();
+        metadata.set(REFUSED_HEADER, mark);
+        respond({ ...status, metadata }, next);
+      },
       start: (listen) =>
         listen({
           onReceiveMetadata,

@@ -4,22 +4,23 @@
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::{Either, Full};
 use hyper::body::{Body, Frame, SizeHint};
-use quorate_policy::{CALLER_HEADER, Call, baggage};
+use quorate_policy::{CALLER_HEADER, Call, REFUSED_HEADER, baggage};
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
 use crate::adapters::context::{CallContext, joined, named, replace};
-use crate::exchange::{Incoming, Rejected};
+use crate::exchange::{Incoming, Rejected, refusal_mark};
 use crate::{Admission, Client, Refusal};
 
 type Reader<T> = Option<Arc<dyn Fn(&Parts) -> T + Send + Sync>>;
@@ -62,7 +63,8 @@ impl fmt::Debug for CallerSource {
 /// | by a limit | 429 with `Retry-After` | `RESOURCE_EXHAUSTED` with `grpc-retry-pushback-ms` |
 /// | any other | 503 | `UNAVAILABLE` |
 ///
-/// A rejection by a caller list or by a limit per caller or key has the header [`REFUSED_HEADER`](crate::REFUSED_HEADER).
+/// A rejection by a caller list or by a limit per caller or key has the header [`REFUSED_HEADER`].
+/// The inner service's own rejection gets it too, if a call in the request's context was refused.
 ///
 /// A request counts against concurrency limits until its response body is dropped.
 ///
@@ -123,7 +125,11 @@ impl AdmitLayer {
         self
     }
 
-    async fn admit(&self, head: &mut Parts) -> Result<(Option<Admission>, CallContext), Refusal> {
+    async fn admit(
+        &self,
+        head: &mut Parts,
+        refused: &Arc<AtomicBool>,
+    ) -> Result<(Option<Admission>, CallContext), Refusal> {
         let mut context = CallContext::from_headers(&head.headers);
         if let Some(lane) = &self.entry {
             context = context.with_lane(lane(head).as_deref());
@@ -147,6 +153,7 @@ impl AdmitLayer {
         let received = self.client.receive(&self.service, &incoming);
         replace(&mut head.headers, CALLER_HEADER, &received.caller);
         context.propagated = received.propagated;
+        context.refused = Some(Arc::clone(refused));
         head.extensions.insert(context.clone());
         if is_exempt {
             return Ok((None, context));
@@ -216,19 +223,39 @@ where
         let layer = Arc::clone(&self.layer);
         async move {
             let (mut head, body) = request.into_parts();
-            let (admission, context) = match layer.admit(&mut head).await {
+            let refused = Arc::default();
+            let (admission, context) = match layer.admit(&mut head, &refused).await {
                 Ok(admitted) => admitted,
                 Err(refusal) => return Ok(refuse(&head, &refusal).map(Either::Right)),
             };
             let handle = async move { inner.call(Request::from_parts(head, body)).await };
-            Ok(context.scope(handle).await?.map(|body| {
+            let mut response = context.scope(handle).await?;
+            let status = response.status().as_u16();
+            mark(&refused, Some(status), response.headers_mut());
+            Ok(response.map(|body| {
                 Either::Left(AdmittedBody {
                     body: Box::pin(body),
+                    refused,
                     _admission: admission,
                 })
             }))
         }
         .boxed()
+    }
+}
+
+/// Marks the headers or trailers of a response that passes a refusal on.
+fn mark(refused: &AtomicBool, http_status: Option<u16>, headers: &mut HeaderMap) {
+    if !refused.load(Ordering::Relaxed) {
+        return;
+    }
+    let code = headers
+        .get("grpc-status")
+        .map(|code| Code::from_bytes(code.as_bytes()) as u16);
+    if let Some(mark) = code.or(http_status).and_then(refusal_mark) {
+        headers
+            .entry(REFUSED_HEADER)
+            .or_insert(HeaderValue::from_static(mark));
     }
 }
 
@@ -254,6 +281,7 @@ fn refuse(request: &Parts, refusal: &Refusal) -> Response<Full<Bytes>> {
 /// The response body of an admitted request. It holds the request's place in concurrency limits.
 pub struct AdmittedBody<B> {
     body: Pin<Box<B>>,
+    refused: Arc<AtomicBool>,
     _admission: Option<Admission>,
 }
 
@@ -271,7 +299,13 @@ impl<B: Body> Body for AdmittedBody<B> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        self.body.as_mut().poll_frame(context)
+        let mut frame = ready!(self.body.as_mut().poll_frame(context));
+        if let Some(Ok(frame)) = &mut frame
+            && let Some(trailers) = frame.trailers_mut()
+        {
+            mark(&self.refused, None, trailers);
+        }
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {

@@ -27,7 +27,7 @@ public final class CallAttempts {
   public CallAttempts(
       QuorateClient client, String service, Call call, UnaryOperator<String> header, int retries) {
     for (String name : Native.call(() -> Jni.routingHeaders(client.number, service))) {
-      call.header(name, header.apply(name));
+      call.header(name, RequestReader.headerText(header.apply(name)));
     }
     raw = Native.call(() -> client.raw.attempts(call.encode(service), retries));
   }

@@ -2,6 +2,7 @@ package io.quorate;
 
 import static java.util.Objects.requireNonNull;
 
+import io.quorate.adapter.Refusals;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
@@ -20,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class CallContext {
   /** The context outside any request. */
-  public static final CallContext EMPTY = new CallContext("", Map.of(), null, null, Map.of());
+  public static final CallContext EMPTY = new CallContext("", Map.of(), null, null, Map.of(), null);
 
   private static final ThreadLocal<CallContext> CURRENT = ThreadLocal.withInitial(() -> EMPTY);
 
@@ -29,6 +30,7 @@ public final class CallContext {
   private final @Nullable String traceparent;
   private final @Nullable String tracestate;
   private final Map<String, String> propagated;
+  private final @Nullable Refusals refusals;
 
   /** The time during which a context is current. */
   public static final class Scope implements AutoCloseable {
@@ -64,12 +66,14 @@ public final class CallContext {
       Map<String, String> labels,
       @Nullable String traceparent,
       @Nullable String tracestate,
-      Map<String, String> propagated) {
+      Map<String, String> propagated,
+      @Nullable Refusals refusals) {
     this.baggage = baggage;
     this.labels = labels;
     this.traceparent = traceparent;
     this.tracestate = tracestate;
     this.propagated = propagated;
+    this.refusals = refusals;
   }
 
   /** The context of this thread. */
@@ -107,10 +111,20 @@ public final class CallContext {
     return propagated;
   }
 
+  /** For adapters: the refusals of the request being served. */
+  public Optional<Refusals> refusals() {
+    return Optional.ofNullable(refusals);
+  }
+
+  /** For middleware: a copy whose calls note their refusals there. */
+  public CallContext withRefusals(Refusals refusals) {
+    return new CallContext(baggage, labels, traceparent, tracestate, propagated, refusals);
+  }
+
   /** A copy with this lane, or without one if it is null or empty. */
   public CallContext withLane(@Nullable String lane) {
     return new CallContext(
-        Baggage.withLane(baggage, lane), labels, traceparent, tracestate, propagated);
+        Baggage.withLane(baggage, lane), labels, traceparent, tracestate, propagated, refusals);
   }
 
   /**
@@ -118,24 +132,25 @@ public final class CallContext {
    */
   public CallContext withBaggage(@Nullable String members) {
     return new CallContext(
-        Baggage.merge(members, baggage), labels, traceparent, tracestate, propagated);
+        Baggage.merge(members, baggage), labels, traceparent, tracestate, propagated, refusals);
   }
 
   /** A copy with one more label. */
   public CallContext withLabel(String name, String value) {
     var more = new HashMap<>(labels);
     more.put(requireNonNull(name, "name"), requireNonNull(value, "value"));
-    return new CallContext(baggage, Map.copyOf(more), traceparent, tracestate, propagated);
+    return new CallContext(
+        baggage, Map.copyOf(more), traceparent, tracestate, propagated, refusals);
   }
 
   /** A copy with these W3C trace headers. */
   public CallContext withTrace(@Nullable String traceparent, @Nullable String tracestate) {
-    return new CallContext(baggage, labels, traceparent, tracestate, propagated);
+    return new CallContext(baggage, labels, traceparent, tracestate, propagated, refusals);
   }
 
   /** A copy whose calls carry these headers, unless they have them. The names are in lower case. */
   public CallContext withPropagated(Map<String, String> headers) {
-    return new CallContext(baggage, labels, traceparent, tracestate, Map.copyOf(headers));
+    return new CallContext(baggage, labels, traceparent, tracestate, Map.copyOf(headers), refusals);
   }
 
   /** Makes this the context of the current thread until the scope is closed. */

@@ -1,6 +1,7 @@
 package io.quorate;
 
 import io.quorate.internal.Jni;
+import io.quorate.internal.QuorateKt;
 import java.security.cert.CertificateEncodingException;
 import java.security.cert.X509Certificate;
 import java.util.HashMap;
@@ -56,7 +57,7 @@ public final class RequestReader {
     Call call = new Call().caller(header.apply("quorate-caller"));
     List<String> names = names();
     if (names != null) {
-      names.forEach(name -> call.header(name, header.apply(name)));
+      names.forEach(name -> call.header(name, headerText(header.apply(name))));
     }
     String[] lines =
         Native.call(() -> Jni.receive(client.number, call.encode(service), der(peer), trustHeader));
@@ -66,6 +67,11 @@ public final class RequestReader {
     }
     call.caller(lines[0]).verified(Boolean.parseBoolean(lines[1]));
     return new Received(lines[0], call, propagated);
+  }
+
+  /** A header's value as a policy sees it. Printable ASCII saves a slow call through UniFFI. */
+  static String headerText(String value) {
+    return value.chars().allMatch(c -> c >= ' ' && c <= '~') ? value : QuorateKt.headerText(value);
   }
 
   private @Nullable List<String> names() {

@@ -16,6 +16,7 @@ import io.quorate.Admission;
 import io.quorate.CallContext;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
+import io.quorate.Verdict;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.ProviderOptions;
 import io.quorate.adapter.Rejection;
@@ -39,6 +40,8 @@ import org.jspecify.annotations.Nullable;
 public final class AdmissionInterceptor implements ServerInterceptor {
   /** How long a cancelled call still counts, if its handler never responds. */
   private static final long ABANDONED_TIMEOUT_SECONDS = 30;
+
+  private static final Metadata.Key<String> REFUSED = Keys.of(Verdict.REFUSED_HEADER);
 
   private final Provider<IncomingCall> provider;
 
@@ -92,7 +95,16 @@ public final class AdmissionInterceptor implements ServerInterceptor {
           @Override
           public void close(Status status, Metadata trailers) {
             ended.complete(null);
-            super.close(status, trailers);
+
+            Metadata sent = trailers;
+            Optional<String> mark = incoming.mark(status.getCode().value());
+            if (mark.isPresent() && !trailers.containsKey(REFUSED)) {
+              // The handler may use its trailers for other calls.
+              sent = new Metadata();
+              sent.merge(trailers);
+              sent.put(REFUSED, mark.get());
+            }
+            super.close(status, sent);
           }
         };
     Context context = Context.current().withValue(Keys.CALL_CONTEXT, incoming.context());

@@ -309,6 +309,33 @@ class GrpcTest {
   }
 
   @Test
+  void aStatusThatPassesARefusalOnIsMarked() throws Exception {
+    CompletableFuture<ManagedChannel> self = new CompletableFuture<>();
+    serve(
+        "1",
+        reply -> {
+          if (CallContext.current().lane().isPresent()) {
+            try (var scope =
+                CallContext.current()
+                    .withPropagated(Map.of("x-user", "ann"))
+                    .withLane(null)
+                    .attach()) {
+              failure(self.join());
+            }
+          }
+          reply.onError(Status.RESOURCE_EXHAUSTED.asException());
+        });
+    policy(
+        "limits: [{name: fair, match: {headers: {x-user: [ann]}}, rate: 1/h, per: headers.x-user}]");
+    self.complete(open(new QuorateChannel(client, service)));
+    // The first inner call is admitted, and its handler reports overload. The second is refused.
+    try (var scope = CallContext.EMPTY.withLane("outer").attach()) {
+      assertFalse(failure(self.join()).getTrailers().containsKey(Keys.of("quorate-refused")));
+      assertEquals("limited", failure(self.join()).getTrailers().get(Keys.of("quorate-refused")));
+    }
+  }
+
+  @Test
   void aCertificateNamesTheCallerWhateverItClaims(@TempDir Path directory) throws Exception {
     var pem = TestCertificate.create(directory, "billing");
     credentials =

@@ -17,14 +17,16 @@ public final class Attempt implements AutoCloseable {
   private final Pick pick;
   private final Map<String, String> headers;
   private final Tracing.Span span;
+  private final @Nullable Refusals refusals;
   private final long began = System.nanoTime();
   private final AtomicBoolean ended = new AtomicBoolean();
   private volatile @Nullable Duration latency;
 
-  Attempt(Pick pick, Map<String, String> headers, Tracing.Span span) {
+  Attempt(Pick pick, Map<String, String> headers, Tracing.Span span, @Nullable Refusals refusals) {
     this.pick = pick;
     this.headers = headers;
     this.span = span;
+    this.refusals = refusals;
   }
 
   /** The instance that the request goes to. */
@@ -55,6 +57,9 @@ public final class Attempt implements AutoCloseable {
       return;
     }
     responded();
+    if (refusals != null) {
+      refusals.note(verdict);
+    }
     pick.finish(verdict, latency, headers.get(Headers.TRACEPARENT));
     Map<String, Object> all = new HashMap<>(attributes);
     boolean failed = errorType != null && verdict.report().outcome() != Outcome.CANCELLED;

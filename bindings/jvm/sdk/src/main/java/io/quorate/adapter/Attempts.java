@@ -27,6 +27,7 @@ public final class Attempts {
   private final Tracing.Parent parent;
   private final String baggage;
   private final Headers own;
+  private final @Nullable Refusals refusals;
 
   /** The context's propagated headers that the request does not have itself. */
   private final Map<String, String> propagated;
@@ -46,6 +47,7 @@ public final class Attempts {
     this.path = path;
     labels = context.labels();
     this.own = own;
+    refusals = context.refusals().orElse(null);
     propagated = new HashMap<>(context.propagated());
     propagated.keySet().removeIf(name -> !own.text(name).isEmpty());
     boolean inherits = own.text(Headers.TRACEPARENT).isEmpty();
@@ -146,7 +148,7 @@ public final class Attempts {
     // A proxy that copies its incoming headers must not call under its own caller's name.
     headers.put(Headers.CALLER, caller.client().caller().orElse(""));
     headers.replaceAll((name, value) -> printable(value));
-    return new Attempt(pick, Map.copyOf(headers), span);
+    return new Attempt(pick, Map.copyOf(headers), span, refusals);
   }
 
   /** gRPC and some HTTP libraries reject characters that an incoming header may have. */

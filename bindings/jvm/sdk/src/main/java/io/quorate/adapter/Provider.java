@@ -36,7 +36,12 @@ public final class Provider<R> {
    * @param context for the calls that the request causes
    * @param call what to {@link Provider#admit admit}; empty on an exempt path
    */
-  public record Incoming(Map<String, String> headers, CallContext context, Optional<Call> call) {}
+  public record Incoming(Map<String, String> headers, CallContext context, Optional<Call> call) {
+    /** As {@link Refusals#mark}, for this request. */
+    public Optional<String> mark(int status) {
+      return context.refusals().flatMap(refusals -> refusals.mark(status));
+    }
+  }
 
   /** Checks the service's name, and subscribes to its policy. */
   public Provider(QuorateClient client, String service, ProviderOptions<R> options) {
@@ -76,6 +81,7 @@ public final class Provider<R> {
     RequestReader.Received received = reader.read(headers::text, peer, trustCallerHeader);
     CallContext context =
         CallContext.EMPTY
+            .withRefusals(new Refusals())
             .withPropagated(received.propagated())
             .withBaggage(headers.text(Headers.BAGGAGE))
             .withTrace(

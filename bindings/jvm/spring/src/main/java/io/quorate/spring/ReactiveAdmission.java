@@ -1,5 +1,6 @@
 package io.quorate.spring;
 
+import static io.quorate.Verdict.REFUSED_HEADER;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.quorate.Admission;
@@ -10,6 +11,7 @@ import io.quorate.adapter.Provider;
 import io.quorate.adapter.Rejection;
 import java.net.InetSocketAddress;
 import java.security.cert.X509Certificate;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 import org.springframework.http.server.reactive.HttpHandler;
@@ -69,9 +71,23 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
             .headers(headers -> HeaderChanges.apply(headers, incoming.headers()))
             .build();
     Mono<Void> handled =
-        Mono.defer(() -> next.handle(rewritten, response))
+        Mono.defer(() -> next.handle(rewritten, marking(response, incoming)))
             .contextWrite(context -> context.put(CallContext.class, incoming.context()));
     return incoming.call().map(call -> admit(call, handled, response)).orElse(handled);
+  }
+
+  /** Marks a response that passes a refusal on. */
+  private static ServerHttpResponse marking(
+      ServerHttpResponse response, Provider.Incoming request) {
+    response.beforeCommit(
+        () -> {
+          Optional.ofNullable(response.getStatusCode())
+              .flatMap(status -> request.mark(status.value()))
+              .filter(mark -> response.getHeaders().getFirst(REFUSED_HEADER) == null)
+              .ifPresent(mark -> response.getHeaders().set(REFUSED_HEADER, mark));
+          return Mono.empty();
+        });
+    return response;
   }
 
   private Mono<Void> admit(Call call, Mono<Void> handled, ServerHttpResponse response) {

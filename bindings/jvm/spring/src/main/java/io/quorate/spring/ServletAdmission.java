@@ -75,7 +75,8 @@ final class ServletAdmission extends HttpFilter {
     }
     request.setAttribute(CONTEXT, incoming.context());
     try (var scope = incoming.context().attach()) {
-      next.doFilter(new Rewritten(request, incoming.headers()), response);
+      next.doFilter(
+          new Rewritten(request, incoming.headers()), new MarkingResponse(response, incoming));
     } finally {
       if (admission.isPresent() && request.isAsyncStarted()) {
         request.getAsyncContext().addListener(new Release(admission.get()));

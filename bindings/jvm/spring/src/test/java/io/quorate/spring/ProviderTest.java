@@ -24,6 +24,8 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
@@ -32,12 +34,15 @@ import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.ssl.SslBundle;
 import org.springframework.boot.ssl.pem.PemSslStoreBundle;
 import org.springframework.boot.ssl.pem.PemSslStoreDetails;
+import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.http.ResponseEntity;
 import org.springframework.http.server.reactive.ServerHttpRequest;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.RequestHeader;
 import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.reactive.function.client.WebClient;
 import reactor.core.publisher.Mono;
 
 /** The life of a web application: registration, admission and shutdown. */
@@ -49,6 +54,7 @@ class ProviderTest {
   @EnableAutoConfiguration
   @RestController
   static class Shop {
+    @Autowired ObjectProvider<WebClient.Builder> services;
     final CompletableFuture<Void> arrived = new CompletableFuture<>();
     final CompletableFuture<String> slow = new CompletableFuture<>();
 
@@ -58,6 +64,23 @@ class ProviderTest {
       return Mono.deferContextual(
           reactor ->
               Mono.just(caller + " " + reactor.getOrDefault(CallContext.class, own).baggage()));
+    }
+
+    @GetMapping("/relay")
+    Mono<ResponseEntity<String>> relay(@RequestHeader("x-call") String url) {
+      return services
+          .getObject()
+          .build()
+          .get()
+          .uri(url)
+          .exchangeToMono(
+              response -> Mono.just(ResponseEntity.status(response.statusCode()).body("relayed")));
+    }
+
+    @Bean
+    @LoadBalanced
+    static WebClient.Builder services() {
+      return WebClient.builder();
     }
 
     @GetMapping("/slow")
@@ -109,6 +132,11 @@ class ProviderTest {
             - {name: slow, match: {path: {exact: /slow}}, concurrency: 1}
           """);
       admitsByCallerAndRate(application);
+      // The service may not call itself.
+      String self = "http://" + service + "/shop/items";
+      var relayed = get(application, "/shop/relay", CALLER, "default/web", "x-call", self).join();
+      assertEquals("relayed", relayed.body());
+      assertEquals(List.of("denied"), relayed.headers().allValues("quorate-refused"));
 
       Shop shop = application.getBean(Shop.class);
       var inFlight = get(application, "/shop/slow", CALLER, "default/web");

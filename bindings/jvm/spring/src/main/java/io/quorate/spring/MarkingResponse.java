@@ -1,0 +1,53 @@
+package io.quorate.spring;
+
+import static io.quorate.Verdict.REFUSED_HEADER;
+
+import io.quorate.adapter.Provider;
+import jakarta.servlet.http.HttpServletResponse;
+import jakarta.servlet.http.HttpServletResponseWrapper;
+import java.io.IOException;
+
+/** Marks a servlet's response that passes a refusal on. */
+final class MarkingResponse extends HttpServletResponseWrapper {
+  private final Provider.Incoming request;
+
+  MarkingResponse(HttpServletResponse response, Provider.Incoming request) {
+    super(response);
+    this.request = request;
+  }
+
+  @Override
+  public void setStatus(int status) {
+    mark(status);
+    super.setStatus(status);
+  }
+
+  @Override
+  public void sendError(int status) throws IOException {
+    mark(status);
+    super.sendError(status);
+  }
+
+  @Override
+  public void sendError(int status, String message) throws IOException {
+    mark(status);
+    super.sendError(status, message);
+  }
+
+  /** Spring adds a handler's headers after its status. The handler's own mark replaces ours. */
+  @Override
+  public void addHeader(String name, String value) {
+    if (REFUSED_HEADER.equalsIgnoreCase(name)) {
+      setHeader(name, value);
+    } else {
+      super.addHeader(name, value);
+    }
+  }
+
+  private void mark(int status) {
+    request
+        .mark(status)
+        .filter(mark -> !containsHeader(REFUSED_HEADER))
+        .ifPresent(mark -> setHeader(REFUSED_HEADER, mark));
+  }
+}
