@@ -75,23 +75,31 @@ impl<T> Table<T> {
         (!key.is_empty()).then(|| xxh3_64_with_seed(key.as_bytes(), self.salt))
     }
 
-    /// A pick with a `hash` must reach the same instance each time, so the hash replaces all chance.
+    /// The number that decides the split.
     #[inline(always)]
-    pub(super) fn draw(
+    pub(super) fn split(
         &self,
         route: &Route<T>,
         call: &Call<'_>,
         hash: Option<u64>,
         rng: &mut Rng,
-    ) -> Draw {
-        let mut chance = |seed| match hash {
-            Some(hash) => xxh3_64_with_seed(&hash.to_le_bytes(), seed),
-            None => rng.u64(..),
-        };
-        let split = self
-            .sticky(route, call)
-            .unwrap_or_else(|| chance(self.salt));
-        Draw::new(split, chance(!self.salt) as u32)
+    ) -> u64 {
+        self.sticky(route, call)
+            .unwrap_or_else(|| chance(hash, self.salt, rng))
+    }
+
+    #[inline]
+    pub(super) fn draw(&self, split: u64, hash: Option<u64>, rng: &mut Rng) -> Draw {
+        Draw::new(split, chance(hash, !self.salt, rng) as u32)
+    }
+}
+
+/// A pick with a `hash` must reach the same instance each time, so the hash replaces all chance.
+#[inline(always)]
+fn chance(hash: Option<u64>, seed: u64, rng: &mut Rng) -> u64 {
+    match hash {
+        Some(hash) => xxh3_64_with_seed(&hash.to_le_bytes(), seed),
+        None => rng.u64(..),
     }
 }
 

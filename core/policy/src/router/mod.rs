@@ -35,7 +35,7 @@ use quorate_balance::{
 };
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
 
-use self::decision::Request;
+use self::decision::{Draw, Request};
 use self::table::{Leaf, Route};
 use self::zones::Mode;
 use crate::{Call, Policy};
@@ -168,11 +168,14 @@ pub fn pick<T: Copy>(
         });
     };
     let route = table.route(call);
-    let (lane, draw) = (table.lane(call), table.draw(route, call, context.hash, rng));
+    let (lane, split) = (
+        table.lane(call),
+        table.split(route, call, context.hash, rng),
+    );
     // Most calls need only the split.
     if lane.is_none()
         && context.exclude.is_empty()
-        && let Some(target) = route.target_of(draw.bucket)
+        && let Some(target) = route.target_of(Draw::new(split, 0).bucket)
         && let Some(pool) = target.leaf.place.only_pool(routed.groups())
         && let Some(picked) = routed.pick(pool, PanicRule::Allowed, context, rng)
     {
@@ -182,7 +185,7 @@ pub fn pick<T: Copy>(
         groups: routed.groups(),
         context,
         lane,
-        draw,
+        draw: table.draw(split, context.hash, rng),
     };
     decide_and_pick(&routed, route, &request, rng).ok_or_else(|| Unrouted {
         route: Some((route.tag, steps::nothing(table, route, call))),
