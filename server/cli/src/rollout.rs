@@ -13,6 +13,7 @@ use quorate_rollout::{ROLLBACK_SCORE, action_name, bound_name, percentage, state
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
+use rustix::process::{getpgrp, getpid};
 use serde_json::Value;
 
 use super::admin::{Signing, once, query, service_key};
@@ -147,7 +148,7 @@ pub(super) async fn run(RolloutArguments { action, connection }: RolloutArgument
         .map_err(late)?
 }
 
-/// Returns whether the action has a warning. On a terminal, the user must then confirm it.
+/// Returns whether the action has a warning. A user who has typed the command must then confirm it.
 async fn warn_first(
     connection: &Connection,
     service: &ServiceKey,
@@ -167,7 +168,9 @@ async fn warn_first(
         return Ok(false);
     };
     warn(&warning.text);
-    if is_confirmed || !stdin().is_terminal() || !stderr().is_terminal() {
+    // A script inherits its terminal. Only an interactive shell gives a command a process group of its own.
+    let is_typed = getpgrp() == getpid() && stdin().is_terminal() && stderr().is_terminal();
+    if is_confirmed || !is_typed {
         return Ok(true);
     }
     eprint!("Continue? [y/N] ");
