@@ -207,7 +207,8 @@ def test_maglev_spreads_keys_by_weight_whatever_the_sizes_of_the_zones(service, 
     assert (owners["alone"], owners["heavy"]) == pytest.approx((100, 400), abs=80)
 
 
-def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service):
+@pytest.mark.parametrize("limits", [[], [{"name": "fair", "rate": "1000/s", "per": "headers.user"}]])
+def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service, limits):
     def rollout():
         return json.loads(service.server.http(f"/v1/rollouts/{service.name}?namespace=shop")[1])
 
@@ -228,6 +229,7 @@ def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service):
         subsets=VERSIONS,
         routes=[testers, {"name": "main", "to": split}],
         rollout={"route": "main", "subset": "canary", "steps": [50, 100], "hold": "3s", "min_calls": 20},
+        limits=limits,
         balance=NO_SLOW_START,
         outlier={"enabled": False},
     )

@@ -18,7 +18,9 @@ use quorate_server_cli::register::RegisterArguments;
 use quorate_server_cli::{Context, Ending, failure, register, seconds_or_zero};
 use quorate_types::{ServiceKey, input};
 use quorate_xds::proxy::Settings;
-use quorate_xds::sidecar::{self, MAX_UPSTREAMS, MTLS_METADATA, PROTOCOL_METADATA, Upstreams};
+use quorate_xds::sidecar::{
+    self, MAX_UPSTREAMS, MTLS_METADATA, PLAIN_METADATA, PROTOCOL_METADATA, Upstreams,
+};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -304,7 +306,7 @@ async fn check_rights(context: &Context, settings: &sidecar::Settings) -> Result
 /// Completes the instance with the address and the metadata from which callers learn how to connect.
 fn describe(arguments: &mut SidecarArguments, settings: &sidecar::Settings) -> Result<(), Failure> {
     let instance = &mut arguments.registration.instance;
-    let own = [MTLS_METADATA, PROTOCOL_METADATA];
+    let own = [MTLS_METADATA, PLAIN_METADATA, PROTOCOL_METADATA];
     if let Some((key, _)) = instance
         .metadata
         .iter()
@@ -325,10 +327,11 @@ fn describe(arguments: &mut SidecarArguments, settings: &sidecar::Settings) -> R
     instance
         .metadata
         .push((PROTOCOL_METADATA.to_owned(), protocol.to_owned()));
-    if settings.mtls {
-        instance
-            .metadata
-            .push((MTLS_METADATA.to_owned(), "true".to_owned()));
-    }
+    let kind = if settings.mtls {
+        MTLS_METADATA
+    } else {
+        PLAIN_METADATA
+    };
+    instance.metadata.push((kind.to_owned(), "true".to_owned()));
     Ok(())
 }

@@ -3,7 +3,6 @@
 //! Two kinds of calls say nothing about the canary, and are left out: those of a period in which both sides failed, and
 //! those that a provider refused because of their caller, their key or a fleet limit.
 
-use crate::outages::Outages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,6 +14,8 @@ use quorate_proto::v1::{
 use quorate_traffic::Counts as _;
 
 use crate::judge::{Comparison, Rate, Sides};
+use crate::outages::Outages;
+use crate::rejections::Rejections;
 
 /// A side that fails this fraction of its calls is failing, unless the plan's bound on errors allows more.
 const FAILING_RATE: f64 = 0.1;
@@ -36,6 +37,8 @@ pub(crate) struct Evidence {
     pub(crate) is_in_outage: bool,
     /// The calls that were meant for a target with no usable instance, and went to stable.
     pub(crate) diverted: u64,
+    /// The calls that were left out, because their errors cannot be told from rejections.
+    pub(crate) unfit: u64,
     /// The fraction of failed calls from which a side counts as failing.
     pub(crate) failing_rate: f64,
 }
@@ -54,18 +57,27 @@ impl Evidence {
             .rows
             .iter()
             .filter(|row| row.route == plan.route && !row.subset.is_empty());
-        let rows = rows
+        let rejections = Rejections::of(policy, statistics);
+        let (unfit, rows): (Vec<_>, _) = rows
             .filter_map(|row| Some((row, row.counts.as_ref()?)))
-            .collect();
+            .partition(|(row, _)| rejections.hide_in(row.caller.as_ref()));
         let rows = Rows { plan, rows };
         let on_errors = plan.bounds.iter().filter(|bound| is_on_errors(bound));
         let failing_rate = on_errors.fold(FAILING_RATE, |rate, bound| rate.max(bound.max_rate));
         let mut outages = Outages::of(&rows.stable_periods(), failing_rate);
         let without = |starts: &BTreeSet<u64>| {
-            rows.compare(|row, counts| failures(counts).less(failures_during(row, starts)))
+            rows.compare(|row, counts| {
+                let is_left_out = |point: &TrafficPoint| {
+                    starts.contains(&point.from_ms) || rejections.may_follow(counts, point)
+                };
+                failures(counts).less(failures_during(row, is_left_out))
+            })
         };
-        let during =
-            |starts: &BTreeSet<u64>| rows.compare(|row, _| failures_during(row, starts)).all;
+        let during = |starts: &BTreeSet<u64>| {
+            let sides =
+                rows.compare(|row, _| failures_during(row, |it| starts.contains(&it.from_ms)));
+            sides.all
+        };
         let (mut failures, inner) = (without(&outages.periods), during(&outages.inner));
         // A stable side that fails most of the time, and a canary that does much better or much worse, share no outage.
         let (canary, stable) = (inner.canary.ratio(), inner.stable.ratio());
@@ -89,8 +101,8 @@ impl Evidence {
         });
         // Callers and providers report at different times, so their counts differ a little.
         let overloaded = overload.all.canary.plus(overload.all.stable).bad;
-        let excused = unreported_refusals(policy, statistics);
-        if excused.is_some_and(|excused| overloaded <= excused.saturating_add(excused / 4)) {
+        let excused = rejections.as_overload;
+        if rejections.is_overload_ambiguous && overloaded <= excused.saturating_add(excused / 4) {
             overload = Comparison::default();
         }
         let stable_rows = rows
@@ -104,7 +116,10 @@ impl Evidence {
                 micros => rows.compare(|_, counts| slower_than(counts, micros)),
             },
             diverted: stable_rows.fold(0, |sum, (_, counts)| counts.fallbacks.saturating_add(sum)),
-            is_overload_ambiguous: excused.is_some(),
+            is_overload_ambiguous: rejections.is_overload_ambiguous,
+            unfit: unfit
+                .iter()
+                .fold(0, |sum, (_, counts)| counts.calls().saturating_add(sum)),
             is_in_outage: outages.lasts,
 
             failures,
@@ -181,11 +196,8 @@ impl Rows<'_> {
 }
 
 /// A row's failures in some periods.
-fn failures_during(row: &TrafficRow, starts: &BTreeSet<u64>) -> Rate {
-    let points = row
-        .series
-        .iter()
-        .filter(|point| starts.contains(&point.from_ms));
+fn failures_during(row: &TrafficRow, is_wanted: impl Fn(&TrafficPoint) -> bool) -> Rate {
+    let points = row.series.iter().filter(|point| is_wanted(point));
     points.map(failures_in).fold(Rate::default(), Rate::plus)
 }
 
@@ -220,26 +232,4 @@ fn with_status(counts: &TrafficCounts, status: u32) -> Rate {
         calls: counts.with_status,
         bad: counts.statuses.get(&status).copied().unwrap_or(0),
     }
-}
-
-/// The refusals that show no overload, and that no caller has reported as `refused`: those of fleet limits, and those
-/// that an older SDK has met. `None` if the policy has no such limit.
-fn unreported_refusals(policy: &Policy, statistics: &ServiceStatistics) -> Option<u64> {
-    let limits = policy.limits.iter().filter(|limit| !limit.shows_overload());
-    let names: BTreeSet<&str> = limits.map(|limit| &*limit.name).collect();
-    let by_providers = statistics.admissions.iter().map(|one| {
-        let is_excused = one.overflow || names.contains(&*one.limit);
-        one.denied
-            .saturating_add(if is_excused { one.limited } else { 0 })
-    });
-    let by_callers = statistics
-        .rows
-        .iter()
-        .flat_map(|row| &row.counts)
-        .map(|counts| counts.refused);
-    let [made, known] = [
-        by_providers.fold(0, u64::saturating_add),
-        by_callers.fold(0, u64::saturating_add),
-    ];
-    (!names.is_empty()).then_some(made.saturating_sub(known))
 }

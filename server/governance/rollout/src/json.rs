@@ -61,6 +61,17 @@ struct Plan {
     slow_ms: Option<f64>,
     max_wait_ms: u64,
     slow_start_ms: u64,
+    /// The absolute bounds.
+    bounds: Vec<PlanBound>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutPlanBound)]
+struct PlanBound {
+    /// For people: the calls that count against it.
+    name: String,
+    /// The highest acceptable fraction of such calls.
+    max_rate: f64,
 }
 
 /// The route's calls in one step.
@@ -206,6 +217,10 @@ impl From<Rollout> for RolloutDocument {
                 slow_ms: (plan.slow_micros > 0).then_some(plan.slow_micros as f64 / 1e3),
                 max_wait_ms: plan.max_wait_ms,
                 slow_start_ms: plan.slow_start_ms,
+                bounds: Vec::from_iter(plan.bounds.iter().map(|bound| PlanBound {
+                    name: bound_name(bound),
+                    max_rate: bound.max_rate,
+                })),
             },
             evidence: Evidence {
                 canary: calls(evidence.canary.unwrap_or_default()),

@@ -11,6 +11,7 @@ mod evidence;
 mod json;
 mod judge;
 mod outages;
+mod rejections;
 mod split;
 mod steps;
 mod stopwatch;

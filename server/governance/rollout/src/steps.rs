@@ -59,6 +59,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     let mut rollout = rollout.clone();
     let plan = rollout.plan.clone().unwrap_or_default();
     let evidence = Evidence::of(&plan, policy, statistics);
+    let waited = elapsed.held.saturating_sub(plan.hold_ms).min(*looking_ms);
     // A verdict outlasts its evidence, which is in memory.
     let stored = Some(rollout.failure.clone()).filter(|failure| !failure.is_empty());
     if stored.is_none() {
@@ -72,12 +73,13 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         } else {
             &targets.stable
         };
-        return roll_back(rollout, stable, reason, now_ms);
+        let is_overdue = waited >= plan.max_wait_ms;
+        return roll_back(rollout, stable, reason, is_overdue, now_ms);
     }
     if rollout.state() == RolloutState::Paused {
         return Outcome::Waiting(rollout);
     }
-    let waited = elapsed.held.saturating_sub(plan.hold_ms).min(*looking_ms);
+
     let in_seconds = |ms: u64| time(ms.div_ceil(1_000) * 1_000);
     let percent = rollout.percent();
     let doubt = match targets.canary {
@@ -89,6 +91,13 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         calls => format!(
             "{doubt}; {calls} calls from untrusted callers do not count (a caller's user needs the right to register \
              the caller's name, and the policy's caller lists must permit that name)"
+        ),
+    });
+    let doubt = doubt.map(|doubt| match evidence.unfit {
+        0 => doubt,
+        calls => format!(
+            "{doubt}; {calls} calls do not count, because providers have rejected calls that gRPC's xDS clients may \
+             have reported as errors"
         ),
     });
     rollout.reason = match doubt {
@@ -118,8 +127,15 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     Outcome::Waiting(rollout)
 }
 
-/// Takes all calls from a canary that has failed, unless no other instance can take them.
-fn roll_back(mut rollout: Rollout, stable: &Side, failure: String, now_ms: u64) -> Outcome {
+/// Takes all calls from a canary that has failed, unless no other instance can take them. While that is unknown, the
+/// rollout waits until it `is_overdue`, and then pauses.
+fn roll_back(
+    mut rollout: Rollout,
+    stable: &Side,
+    failure: String,
+    is_overdue: bool,
+    now_ms: u64,
+) -> Outcome {
     if *stable == Side::Up {
         rollout.percent = Some(0);
         enter(&mut rollout, RolloutState::RolledBack, failure, now_ms);
@@ -128,7 +144,7 @@ fn roll_back(mut rollout: Rollout, stable: &Side, failure: String, now_ms: u64) 
     let reason = format!(
         "the rollback waits for an instance of stable that can take calls; the canary has failed: {failure}"
     );
-    if *stable == Side::Unknown || !rollout.failure.is_empty() {
+    if (*stable == Side::Unknown && !is_overdue) || !rollout.failure.is_empty() {
         return Outcome::Waiting(Rollout { reason, ..rollout });
     }
     enter(&mut rollout, RolloutState::Paused, reason, now_ms);

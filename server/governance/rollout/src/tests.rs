@@ -71,8 +71,8 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
         for (side, subset) in ["canary", "stable"].into_iter().enumerate() {
             let mut row = TrafficRow {
                 caller: Some(TrafficName {
+                    namespace: "default".to_owned(),
                     name: caller.to_string(),
-                    ..TrafficName::default()
                 }),
                 route: "main".to_owned(),
                 subset: subset.to_owned(),
@@ -84,6 +84,7 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
                 let (calls, errors) = (counts.ok + counts.errors(), counts.errors());
                 row.series.push(TrafficPoint {
                     from_ms,
+                    to_ms: from_ms + 1,
                     calls,
                     errors,
                     ..TrafficPoint::default()
@@ -96,6 +97,7 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
         policy: effective(DOCUMENT).policy().clone(),
         statistics: ServiceStatistics {
             rows,
+            to_ms: periods.len() as u64,
             ..ServiceStatistics::default()
         },
         targets: Targets {

@@ -50,6 +50,7 @@ impl Counts for TrafficCounts {
             (&mut self.cancelled, other.cancelled),
             (&mut self.refused, other.refused),
             (&mut self.with_status, other.with_status),
+            (&mut self.maybe_rejected, other.maybe_rejected),
             (&mut self.no_endpoints, other.no_endpoints),
             (&mut self.retries, other.retries),
             (&mut self.fallbacks, other.fallbacks),

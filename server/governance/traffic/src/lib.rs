@@ -45,7 +45,7 @@ pub use collector::{Collector, NodeState, Source};
 pub use counts::Counts;
 pub use demands::Demand;
 pub use gather::Gather;
-pub use name::{name_matches, service_key, traffic_name};
+pub use name::{name_matches, refused_caller, service_key, traffic_name};
 pub use notable::{EdgeFilter, NotableEdges};
 pub use query::{Period, Query, Selected, group_by, set_window};
 pub use replica::Replica;

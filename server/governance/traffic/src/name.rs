@@ -19,7 +19,8 @@ pub fn traffic_name(key: &ServiceKey) -> TrafficName {
 }
 
 /// The caller of refused calls; `None` if what `admit` received is not a service's name.
-pub(crate) fn refused_caller(refusals: &AdmissionTraffic) -> Option<TrafficName> {
+#[must_use]
+pub fn refused_caller(refusals: &AdmissionTraffic) -> Option<TrafficName> {
     let key = quorate_policy::parse_service(&refusals.caller, DEFAULT_NAMESPACE);
     key.ok().as_ref().map(traffic_name)
 }

@@ -138,6 +138,7 @@ fn size(counts: &mut Option<TrafficCounts>) -> u64 {
         buckets,
         statuses,
         counts.with_status,
+        counts.maybe_rejected,
     ];
     claims.into_iter().fold(0, u64::max)
 }

@@ -55,10 +55,11 @@ pub fn route_and_subset<'a>(policy: &'a Policy, group: &'a Group) -> (&'a str, &
 }
 
 /// Whether a client's errors may include refusals of its caller, of one key or by a fleet limit. gRPC reports every status
-/// but `OK` as an error, so such calls must not count in a rollout.
+/// but `OK` as an error.
 #[must_use]
 pub fn hides_refusals(policy: &Policy, dialect: Dialect, caller: Option<&str>) -> bool {
-    let is_denied = !policy.callers.audit && !policy.callers.permits(caller);
+    let is_denied =
+        !policy.callers.audit && (policy.callers.verified || !policy.callers.permits(caller));
     let mut limits = policy.limits.iter();
     dialect == Dialect::Grpc
         && (is_denied

@@ -522,6 +522,7 @@ fn grpcs_errors_are_no_evidence_where_they_may_be_refusals() {
         ("limits: {name: a, rate: 1/s, scope: fleet}", true),
         ("callers: {allow: web}", false),
         ("callers: {deny: web}", true),
+        ("callers: {verified: true}", true),
         ("callers: {deny: web, mode: audit}", false),
     ] {
         let hides = DIALECTS.map(|it| hides_refusals(&policy(fields), it, Some("shop/web")));

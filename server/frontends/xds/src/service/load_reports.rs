@@ -1,5 +1,6 @@
 //! Load reports (LRS): the calls of xDS clients, added to the call graph as an SDK's are. They have no latencies.
 
+use quorate_server_base::version;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -87,7 +88,7 @@ impl XdsService {
                     continue;
                 };
                 let state = self.state_of(&user, &cluster.service, &mut feeds);
-                let Some(edge) = edge(&user, profile, &cluster, stats) else {
+                let Some(edge) = edge(&user, profile, &cluster, stats, state.as_deref()) else {
                     continue;
                 };
                 services.push(ServiceTraffic {
@@ -133,6 +134,7 @@ fn edge(
     profile: &Profile,
     cluster: &ClusterName,
     stats: &ClusterStats,
+    state: Option<&State>,
 ) -> Option<EdgeTraffic> {
     let localities = || stats.upstream_locality_stats.iter();
     let mut counts = responses::counts(
@@ -149,8 +151,14 @@ fn edge(
     }
     let policy = &user.policy(&cluster.service).unwrap_or_default().policy;
     let (route, subset) = attribution::route_and_subset(policy, &cluster.group);
-    // Rollouts take only the calls of their route.
-    let is_unfit = attribution::hides_refusals(policy, profile.dialect, profile.caller.as_deref());
+    let may_be_rejected =
+        attribution::hides_refusals(policy, profile.dialect, profile.caller.as_deref());
+    counts.maybe_rejected = if may_be_rejected { counts.fail } else { 0 };
+    // The judge checks such errors against the providers' counts of rejections. A sidecar reports none, and an older
+    // member's judge does not check. Calls without a route count in no rollout.
+    let is_checked = user.cluster_version() >= version::POLICY_EXTENSIONS
+        && state.is_some_and(|it| !it.has_sidecar);
+    let is_unfit = may_be_rejected && !is_checked;
     Some(EdgeTraffic {
         route: if is_unfit { "" } else { route }.to_owned(),
         subset: subset.to_owned(),

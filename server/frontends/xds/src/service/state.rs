@@ -1,5 +1,6 @@
 //! A service at one moment, and its translations.
 
+use quorate_xds::sidecar::{MTLS_METADATA, PLAIN_METADATA};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -27,6 +28,8 @@ pub(super) struct State {
     instances: Vec<Arc<Instance>>,
     /// How many instances take calls.
     pub(super) serving: usize,
+    /// Whether an instance is behind a sidecar.
+    pub(super) has_sidecar: bool,
     translations: Shared<Profile, OnceCell<Arc<Translated>>>,
     /// Indices of `instances`, for load reports.
     by_address: OnceLock<HashMap<SocketAddr, usize>>,
@@ -43,6 +46,11 @@ impl State {
             service,
             policy,
             serving: instances.iter().filter(is_serving).count(),
+            has_sidecar: instances.iter().any(|one| {
+                [MTLS_METADATA, PLAIN_METADATA]
+                    .iter()
+                    .any(|key| one.metadata.contains_key(*key))
+            }),
             instances,
             translations: Shared::default(),
             by_address: OnceLock::new(),

@@ -114,6 +114,7 @@ fn refusals_neither_hide_a_fault_nor_fake_one() {
                 .clone();
             let limit = "fair".to_owned();
             observation.statistics.admissions = vec![AdmissionTraffic {
+                caller: "0".to_owned(),
                 limit,
                 limited,
                 ..Default::default()
@@ -136,6 +137,72 @@ fn refusals_neither_hide_a_fault_nor_fake_one() {
         "overloaded calls",
     );
     assert_is(&verdict(healthy(), 0, None), RolledBack, 0, "overload");
+}
+
+/// The verdict under a limit per user, which has rejected so many calls of a caller.
+fn limited(periods: &[Vec<Calls>], caller: &str, limited: u64) -> Rollout {
+    let limit = r#""limits": [{"name": "fair", "rate": "1/s", "per": "labels.user"}], "subsets""#;
+    let mut observation = seen_in(periods);
+    let policy = effective(&DOCUMENT.replace(r#""subsets""#, limit));
+    observation.policy = policy.policy().clone();
+    observation.statistics.admissions = vec![AdmissionTraffic {
+        caller: caller.to_owned(),
+        limit: "fair".to_owned(),
+        limited,
+        ..Default::default()
+    }];
+    after(&started(DOCUMENT), &observation, HOLD)
+}
+
+#[test]
+fn the_rejections_of_an_outsider_excuse_no_overload() {
+    let mut calls = caller((300, 0), (4_500, 0));
+    calls[0].overloaded = 200;
+    for outsider in ["", "crawler"] {
+        let rollout = limited(&[vec![calls.clone()]], outsider, 5_000);
+        assert_is(&rollout, Running, 10, "overloaded calls");
+    }
+}
+
+#[test]
+fn the_errors_of_grpc_count_unless_providers_have_rejected_calls_that_may_be_among_them() {
+    let grpc = |failed| {
+        let mut calls = caller((500, failed), (4_500, 5));
+        calls.iter_mut().for_each(|it| it.maybe_rejected = it.fail);
+        let mut sdk = Calls::default();
+        sdk[1].refused = 900;
+        vec![calls, sdk]
+    };
+    let then_quiet = |failed| {
+        [
+            grpc(failed),
+            vec![Calls::default(); 2],
+            vec![Calls::default(); 2],
+        ]
+    };
+    assert_is(&limited(&then_quiet(0), "", 0), Running, 50, "passed");
+    // Caller 1 reports its own refusals.
+    for (caller, rejected) in [("", 0), ("", 5), ("1", 1_000)] {
+        let rollout = limited(&then_quiet(100), caller, rejected);
+        assert_is(&rollout, RolledBack, 0, "canary 100 of 500");
+    }
+    for caller in ["", "0", "name-in-certificate"] {
+        let rollout = limited(&then_quiet(100), caller, 100);
+        assert_is(&rollout, Running, 10, "5000 calls do not count");
+    }
+    // The providers' reports may be on their way.
+    assert_is(&limited(&[grpc(100)], "", 0), Running, 10, "has had 0 of");
+}
+
+#[test]
+fn a_rollback_that_waits_for_a_failing_stable_side_pauses_after_max_wait() {
+    let calls = [counts((500, 60), 400), counts((4_500, 540), 1)];
+    let (rollout, observation) = (started(DOCUMENT), seen_in(&vec![vec![calls]; 3]));
+    let waiting = after(&rollout, &observation, HOLD);
+    assert_is(&waiting, Running, 10, "the rollback waits");
+    let paused = after(&rollout, &observation, HOLD + MAX_WAIT);
+    assert_is(&paused, Paused, 10, "the rollback waits");
+    assert!(paused.failure.contains("slower"));
 }
 
 #[test]

@@ -215,7 +215,13 @@ impl<'a> Fleet<'a> {
             random.usize(..USERS)
         };
         let labels = [("user", &*self.users[user])];
-        let call = Call::new().labels(&labels);
+        // A gRPC client's calls name no caller.
+        let name = if caller.kind == Kind::Grpc {
+            String::new()
+        } else {
+            quorate_policy::qualified_name(&process.name)
+        };
+        let call = Call::new().labels(&labels).caller(&name);
         let outages = scenario
             .outages
             .iter()
@@ -320,7 +326,11 @@ impl<'a> Fleet<'a> {
                         .limits
                         .iter()
                         .any(|limit| !limit.shows_overload());
-                let traffic = process.take_report(if hides_refusals { "" } else { "main" });
+                let mut traffic = process.take_report();
+                let counts = traffic.edges.iter_mut().flat_map(|edge| &mut edge.counts);
+                for counts in counts.filter(|_| hides_refusals) {
+                    counts.maybe_rejected = counts.fail;
+                }
                 self.cluster
                     .report(100 + index, Some(&process.name), traffic);
             }
@@ -387,7 +397,7 @@ impl<'a> Fleet<'a> {
 }
 
 impl Process {
-    fn take_report(&mut self, route: &str) -> ServiceTraffic {
+    fn take_report(&mut self) -> ServiceTraffic {
         let mut traffic = ServiceTraffic::default();
         for (subset, (mut counts, timed)) in
             SUBSETS.into_iter().zip(std::mem::take(&mut self.counts))
@@ -401,7 +411,7 @@ impl Process {
                 });
             }
             if counts.calls() > 0 {
-                let (route, subset) = (route.to_owned(), subset.to_owned());
+                let (route, subset) = ("main".to_owned(), subset.to_owned());
                 traffic.edges.push(EdgeTraffic {
                     route,
                     subset,
@@ -431,6 +441,7 @@ fn refusals(admitter: &Admitter) -> ServiceTraffic {
             unreachable!()
         };
         AdmissionTraffic {
+            caller: one.caller,
             limit: limit.to_string(),
             limited: one.count,
             ..AdmissionTraffic::default()

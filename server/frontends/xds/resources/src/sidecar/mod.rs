@@ -32,6 +32,8 @@ use crate::{Kind, Resource};
 
 /// The metadata key that is `true` on an instance whose sidecar requires mutual TLS.
 pub const MTLS_METADATA: &str = "mtls";
+/// The metadata key that is `true` on an instance whose sidecar does not.
+pub const PLAIN_METADATA: &str = "plain_sidecar";
 /// The metadata key of the protocol that an instance speaks.
 pub const PROTOCOL_METADATA: &str = "protocol";
 /// The maximum number of a sidecar's upstreams.
