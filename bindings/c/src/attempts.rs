@@ -3,17 +3,18 @@
 use std::ffi::c_char;
 
 use antidote::Mutex;
+use quorate::Error;
 use quorate::exchange::{self, Attempts, Retry, Verdict};
-use quorate::{Error, Pick};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{invalid, place, text, texts, write_optional};
+use crate::arguments::{place, text, texts};
 use crate::call::{lossy, owned, quorate_call_t, quorate_text_t, text_entry};
 use crate::discovery::{quorate_service_t, service};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, peek, take};
 use crate::pick;
 use crate::route::rounded_up;
+use crate::ticket::ticket_entry;
 
 /// The attempts of one request: it sends each to a different instance, by the rules of its first pick.
 pub struct quorate_attempts_t {
@@ -103,37 +104,6 @@ pub unsafe extern "C" fn quorate_attempts_open(
     }
 }
 
-/// Writes the ticket and the choice of what `next` picks, or zeros.
-///
-/// # Safety
-/// The crate's contract for callers.
-unsafe fn ticket_entry(
-    attempts: *const quorate_attempts_t,
-    service: *const quorate_service_t,
-    [ticket, choice]: [*mut u64; 2],
-    error: *mut *mut quorate_error_t,
-    next: impl FnOnce(&mut Attempts) -> Result<Option<Pick>, Error>,
-) -> quorate_code_t {
-    // SAFETY: as the caller promises.
-    unsafe {
-        entry(error, || {
-            write_optional(ticket, 0);
-            write_optional(choice, 0);
-            if ticket.is_null() {
-                return Err(invalid("the output pointer for the ticket is NULL"));
-            }
-            let service = borrow(service)?.get()?;
-            let picked = next(&mut borrow(attempts)?.get()?.lock())?;
-            if let Some(picked) = picked {
-                let numbers = service.picks.lock().insert(picked);
-                ticket.write(numbers.0);
-                write_optional(choice, numbers.1);
-            }
-            Ok(())
-        })
-    }
-}
-
 /// The first pick, as from quorate_ticket_pick(). The ticket belongs to `service`.
 ///
 /// Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
@@ -147,7 +117,8 @@ pub unsafe extern "C" fn quorate_attempts_pick(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        ticket_entry(attempts, service, [ticket, choice], error, |attempts| {
+        ticket_entry(service, [ticket, choice], error, |_| {
+            let mut attempts = borrow(attempts)?.get()?.lock();
             attempts.pick().map(Some)
         })
     }
@@ -169,7 +140,8 @@ pub unsafe extern "C" fn quorate_attempts_another(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        ticket_entry(attempts, service, [ticket, choice], error, |attempts| {
+        ticket_entry(service, [ticket, choice], error, |_| {
+            let mut attempts = borrow(attempts)?.get()?.lock();
             Ok(attempts.another(&texts(skipped, skipped_count, "skipped ids")?))
         })
     }
@@ -194,7 +166,8 @@ pub unsafe extern "C" fn quorate_attempts_retry(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        ticket_entry(attempts, service, [ticket, choice], error, |attempts| {
+        ticket_entry(service, [ticket, choice], error, |_| {
+            let mut attempts = borrow(attempts)?.get()?.lock();
             Ok(attempts.retry(Retry {
                 instance: text(instance, "instance's id")?,
                 verdict: verdict.read()?,

@@ -1,6 +1,6 @@
 //! Picks as numbers, for bindings in which a handle per pick would cost more than the pick.
 
-use quorate::{Error, ErrorCode};
+use quorate::{Error, ErrorCode, ServiceHandle};
 use quorate_bridge::{Choices, Tickets};
 
 use crate::arguments::{invalid, place, write_optional};
@@ -46,6 +46,28 @@ pub unsafe extern "C" fn quorate_ticket_pick(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
+        ticket_entry(service, [ticket, choice], error, |service| {
+            let picked = with_call(call, |call| {
+                with_options(options, |options| service.pick_call(options, call))
+            });
+            picked.map(Some)
+        })
+    }
+}
+
+/// Writes the ticket and the choice of what `next` picks, or zeros.
+///
+/// # Safety
+/// The crate's contract for callers.
+#[inline]
+pub(crate) unsafe fn ticket_entry(
+    service: *const quorate_service_t,
+    [ticket, choice]: [*mut u64; 2],
+    error: *mut *mut quorate_error_t,
+    next: impl FnOnce(&ServiceHandle) -> Result<Option<quorate::Pick>, Error>,
+) -> quorate_code_t {
+    // SAFETY: as the caller promises.
+    unsafe {
         entry(error, || {
             write_optional(ticket, 0);
             write_optional(choice, 0);
@@ -53,12 +75,12 @@ pub unsafe extern "C" fn quorate_ticket_pick(
                 return Err(invalid("the output pointer for the ticket is NULL"));
             }
             let service = borrow(service)?.get()?;
-            let picked = with_call(call, |call| {
-                with_options(options, |options| service.handle.pick_call(options, call))
-            })?;
-            let numbers = service.picks.lock().insert(picked);
-            ticket.write(numbers.0);
-            write_optional(choice, numbers.1);
+            let picked = next(&service.handle)?;
+            if let Some(picked) = picked {
+                let numbers = service.picks.lock().insert(picked);
+                ticket.write(numbers.0);
+                write_optional(choice, numbers.1);
+            }
             Ok(())
         })
     }
