@@ -27,6 +27,7 @@ mod condition;
 mod diff;
 mod document;
 mod header;
+mod header_text;
 mod level;
 mod model;
 mod name;
@@ -45,6 +46,7 @@ pub use document::{
     SCHEMA,
 };
 pub use header::{HeaderNames, Headers};
+pub use header_text::{header_text, latin1_header_text};
 pub use level::LEVEL;
 pub use model::{
     Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, RetryOn,

@@ -10,14 +10,14 @@
 //! | both | [`header_text`] | the spelling of a header's value, for the policy and for the next hop |
 
 mod attempts;
-mod header;
+
 mod incoming;
 mod rejection;
 mod verdict;
 
 pub use attempts::{Attempts, Retry, is_idempotent};
-pub use header::{header_text, latin1_header_text};
 pub use incoming::{Incoming, Received};
+pub use quorate_policy::{header_text, latin1_header_text};
 pub use rejection::{Rejected, Rejection};
 pub use verdict::{Verdict, refusal_mark};
 

@@ -42,6 +42,16 @@ fn a_policy_lists_the_headers_that_it_reads() {
 }
 
 #[test]
+fn a_value_outside_ascii_matches_as_it_is_and_as_adapters_spell_it() {
+    let document = effective("{service: a, routes: [{name: r, match: {headers: {user: José}}}]}");
+    for (value, expected) in [("José", true), ("Jos%C3%A9", true), ("Jose", false)] {
+        let headers = [("user", value)];
+        let route = document.policy().route_of(&Call::new().headers(&headers));
+        assert_eq!(route.is_some(), expected, "{value}");
+    }
+}
+
+#[test]
 fn routes_and_sticky_splits_read_headers_and_not_labels_of_that_name() {
     let policy = policy();
     let route = |call: Call<'_>| policy.route_of(&call.method("GET")).unwrap().name.clone();

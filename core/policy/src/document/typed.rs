@@ -1,5 +1,6 @@
 //! Turns a canonical document that passed all checks into a [`Policy`], and fills in the defaults.
 
+use crate::header_text;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
@@ -159,9 +160,18 @@ fn condition(condition: &Value) -> Condition {
         methods: strings(&condition["method"]),
         paths: items(&condition["path"]).filter_map(path).collect(),
         values: (values("labels", Attribute::Label))
-            .chain(values("headers", Attribute::Header))
+            .chain(
+                values("headers", Attribute::Header).map(|(name, it)| (name, both_spellings(it))),
+            )
             .collect(),
     }
+}
+
+/// Adapters give a header's value as [`header_text`]; Envoy and a program's own calls give it as it is.
+fn both_spellings(values: Vec<String>) -> Vec<String> {
+    let encoded = values.iter().map(|value| header_text(value.as_bytes()));
+    let encoded = Vec::from_iter(encoded.filter(|value| !values.contains(value)));
+    [values, encoded].concat()
 }
 
 fn route(route: &Value, subsets: &[Subset], base: CallSettings) -> Option<Route> {
