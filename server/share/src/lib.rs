@@ -1,0 +1,15 @@
+//! How the users and namespaces of a cluster share what is bounded. Pure.
+//!
+//! A *holder* is a user, or a namespace where no user is known. The holder that has most of a full pool bears the cost:
+//!
+//! | what the pool holds | when it is full | rule |
+//! |---|---|---|
+//! | what only its holder may remove, such as leases | a request is rejected | [`Usage::admits`] |
+//! | history, such as audit records | an old item goes | [`displaced`] |
+//! | a rate, such as the eviction budget | some must wait | [`divide`] |
+
+mod rules;
+mod tally;
+
+pub use rules::{Usage, ceiling, displaced, divide};
+pub use tally::Tally;
