@@ -386,12 +386,26 @@ pub(crate) fn root_cause(status: &Status) -> String {
     text
 }
 
+/// The pause after which to repeat a request that an overloaded server has rejected without any effect.
+pub(crate) fn pause_after_overload(status: &Status) -> Option<Duration> {
+    let is_shed = status.code() == Code::ResourceExhausted && has_done_nothing(status);
+    retry_after(status).filter(|_| is_shed)
+}
+
 /// The pause a server asks for: gRFC A6's pushback in milliseconds, or `retry-after` in seconds.
 fn retry_after(status: &Status) -> Option<Duration> {
-    let number = |name| -> Option<u64> { status.metadata().get(name)?.to_str().ok()?.parse().ok() };
-    number("grpc-retry-pushback-ms")
+    let seconds = || {
+        status
+            .metadata()
+            .get("retry-after")?
+            .to_str()
+            .ok()?
+            .parse()
+            .ok()
+    };
+    quorate_proto::calls::pushback_ms(status)
         .map(Duration::from_millis)
-        .or_else(|| number("retry-after").map(Duration::from_secs))
+        .or_else(|| seconds().map(Duration::from_secs))
         .map(|pause| pause.min(MAX_RETRY_AFTER))
 }
 

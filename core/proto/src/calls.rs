@@ -13,8 +13,10 @@ pub const LARGEST_MESSAGE: usize = 2 << 20;
 
 const DONE: &str = "quorate-done";
 const NOTHING: &str = "nothing";
+/// gRFC A6's pushback.
+const PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// Adds to an error `UNAVAILABLE` that its request has done nothing, and never will: it can be sent again, here or
+/// Adds to an error that its request has done nothing, and never will: it can be sent again, here or
 /// elsewhere. etcd's clients can't know that, and ours would not of etcd.
 #[must_use]
 pub fn nothing_done(mut status: Status) -> Status {
@@ -33,19 +35,36 @@ pub fn has_done_nothing(status: &Status) -> bool {
         .is_some_and(|done| done == NOTHING)
 }
 
+/// Adds to an error after how many milliseconds its request should be sent again.
+#[must_use]
+pub fn retry_after(mut status: Status, milliseconds: u32) -> Status {
+    status.metadata_mut().insert(PUSHBACK, milliseconds.into());
+    status
+}
+
+/// The milliseconds that an error [names](retry_after).
+#[must_use]
+pub fn pushback_ms(status: &Status) -> Option<u64> {
+    status.metadata().get(PUSHBACK)?.to_str().ok()?.parse().ok()
+}
+
 impl From<Status> for CallFailure {
     fn from(status: Status) -> Self {
         Self {
             code: status.code().into(),
             message: status.message().to_owned(),
             has_done_nothing: has_done_nothing(&status),
+            retry_after_ms: pushback_ms(&status).map_or(0, |ms| ms.try_into().unwrap_or(u32::MAX)),
         }
     }
 }
 
 impl From<CallFailure> for Status {
     fn from(failure: CallFailure) -> Self {
-        let status = Self::new(failure.code.into(), failure.message);
+        let mut status = Self::new(failure.code.into(), failure.message);
+        if failure.retry_after_ms > 0 {
+            status = retry_after(status, failure.retry_after_ms);
+        }
         if failure.has_done_nothing {
             nothing_done(status)
         } else {

@@ -3,7 +3,7 @@
 //! etcd's protocol and the released servers identify an error only by its text. This file turns those texts, which can
 //! no longer change, back into a [`Kind`]; no other code reads a message.
 
-use quorate_proto::calls::{has_done_nothing, nothing_done};
+use quorate_proto::calls::{has_done_nothing, nothing_done, retry_after};
 use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
 use tonic::metadata::MetadataValue;
@@ -15,6 +15,9 @@ use crate::service_error::{FIXED_TEXTS, Kind, ServiceError};
 const CODE: &str = "quorate-code";
 /// The metadata of credentials that a member rejected without confirming its copy of the users.
 const STALE: &str = "quorate-stale";
+
+/// After how long to repeat a write that found the queue full: about the time of a few batches.
+const RETRY_AFTER_MS: u32 = 100;
 
 /// The kinds whose text varies, each with a part that does not.
 const PARTIAL_TEXTS: [(Kind, &str); 6] = [
@@ -73,6 +76,9 @@ impl From<ServiceError> for Status {
         }
         if error.is_stale {
             metadata.insert(STALE, MetadataValue::from_static("true"));
+        }
+        if error.kind == Kind::TooManyRequests {
+            status = retry_after(status, RETRY_AFTER_MS);
         }
         if error.has_done_nothing {
             return nothing_done(status);

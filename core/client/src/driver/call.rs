@@ -6,7 +6,8 @@
 //! - a request whose outcome is unknown (the connection broke, the server lost its leader, no
 //!   answer in time) is repeated only if doing it twice is the same as doing it once
 //!   ([`Repeat::Safe`]); otherwise the caller gets the error, which says that the outcome is unknown;
-//! - an answer, good or bad, ends the call, and so does a TLS failure or a leaderless server's rejection, once it
+//! - a request that an overloaded server has rejected is repeated after the pause that the server names;
+//! - any other answer, good or bad, ends the call, and so does a TLS failure or a leaderless server's rejection, once it
 //!   has happened with every server.
 
 use std::convert::Infallible;
@@ -25,7 +26,9 @@ use super::sites::Sites;
 use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
-use crate::error::{CallError, Failure, NO_LEADER, Operation, Reach, Rejection};
+use crate::error::{
+    CallError, Failure, NO_LEADER, Operation, Reach, Rejection, pause_after_overload,
+};
 use crate::metrics::{Counters, count};
 
 /// The largest answer that is accepted, in bytes.
@@ -277,6 +280,17 @@ impl Calls {
                     return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => {
+                    // Only this call waits: the server is healthy, and renewals and heartbeats must reach it.
+                    let pause =
+                        pause_after_overload(&status).map(|it| it.mul_f64(1.0 + fastrand::f64()));
+                    if let Some(pause) =
+                        pause.filter(|it| now() + *it + SHORTEST_ATTEMPT < deadline)
+                    {
+                        Box::pin(tokio::time::sleep(pause)).await;
+                        tries += 1;
+                        count(&self.counters.retries);
+                        continue;
+                    }
                     let failure = servers.failure(server, &connection.channel(), &status);
                     if Failure::from_status(&status)
                         .rejection

@@ -222,6 +222,37 @@ async fn a_pause_a_server_asks_for_is_kept() {
 }
 
 #[tokio::test]
+async fn a_shed_write_is_repeated_after_its_pause_unless_that_is_too_long() {
+    use quorate_proto::calls::{nothing_done, retry_after};
+    let shed = |ms| {
+        let status = retry_after(
+            Status::resource_exhausted("etcdserver: too many requests"),
+            ms,
+        );
+        // As it travels on the stream of calls.
+        Reply::Fail(quorate_proto::v1::CallFailure::from(nothing_done(status)).into())
+    };
+    let stub = Stub::start(Scripts {
+        put: Some(Box::new(move |n, _| match n {
+            1 => shed(200),
+            3 => shed(240_000),
+            _ => put_at(2),
+        })),
+        ..Scripts::default()
+    })
+    .await;
+    let builder = builder(&[stub.address]).request_timeout(Duration::from_secs(120));
+    let (client, began) = (builder.build().unwrap(), Instant::now());
+    soon(client.put("k", "v")).await.unwrap();
+    assert!(began.elapsed() >= Duration::from_millis(200));
+    let error = soon(client.put("k", "v")).await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::ResourceExhausted, "{error}");
+    // That pause holds up no other call.
+    soon(client.put("k", "v")).await.unwrap();
+    assert_eq!(Counts::of(&stub.counts.put), 4);
+}
+
+#[tokio::test]
 async fn an_answer_is_an_answer() {
     let stub = Stub::start(Scripts {
         put: Some(Box::new(|_, _| {

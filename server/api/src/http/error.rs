@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode, header};
-use quorate_server_base::service_error::{ServiceError, to_error};
+use quorate_server_base::service_error::{Kind, ServiceError, to_error};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -21,6 +21,8 @@ pub struct HttpError {
     status: StatusCode,
     error: Error,
     accepts_basic: bool,
+    /// The server has shed the request.
+    is_overload: bool,
 }
 
 /// An error.
@@ -114,13 +116,17 @@ impl From<Error> for HttpError {
             status,
             error,
             accepts_basic: false,
+            is_overload: false,
         }
     }
 }
 
 impl From<ServiceError> for HttpError {
     fn from(error: ServiceError) -> Self {
-        to_error(&error).into()
+        Self {
+            is_overload: error.kind() == Kind::TooManyRequests,
+            ..to_error(&error).into()
+        }
     }
 }
 
@@ -129,7 +135,8 @@ impl IntoResponse for HttpError {
         // Not `Basic`, for which a browser would prompt, and then send the password unasked.
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")];
         let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
-        (self.status, challenge, Json(self.document())).into_response()
+        let pause = self.is_overload.then_some([(header::RETRY_AFTER, "1")]);
+        (self.status, challenge, pause, Json(self.document())).into_response()
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) fn unanswered(error: ProposeError) -> ServiceError {
         ProposeError::NoLeader { .. } => service_error::no_leader(),
         ProposeError::LeaderChanged => service_error::leader_changed(),
         ProposeError::Timeout | ProposeError::NotProposed => service_error::timed_out(),
-        ProposeError::TooManyRequests => service_error::too_many_requests(),
+        ProposeError::TooManyRequests => nothing_done(service_error::too_many_requests()),
         ProposeError::TooLarge { .. } => service_error::too_large(),
         ProposeError::Stopped => server_stopped(),
         // The process is about to end with the whole story in its log.

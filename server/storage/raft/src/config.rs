@@ -76,7 +76,7 @@ pub struct Limits {
     pub learners: usize,
 }
 
-/// Bounds of the queue of proposals.
+/// Bounds of the queue of proposals. Its senders share the first two as `quorate_share::Usage` says.
 #[derive(Clone, Debug)]
 pub struct ProposeLimits {
     /// Most commands that wait for a batch. Default 16,384.

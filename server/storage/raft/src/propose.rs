@@ -29,7 +29,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 
 pub(crate) use self::forward::{accept, refused, unanswered, unanswered_to_wire};
-use self::queue::{Pending, Queue};
+use self::queue::{Pending, Position, Queue};
 use self::waiters::{Waiters, Waiting};
 use crate::config::NodeConfig;
 use crate::error::ProposeError;
@@ -160,27 +160,27 @@ impl Proposer {
         let pending = Pending {
             command,
             bytes,
-            number: 0,
+            position: Position::default(),
             passed_on,
             reply,
         };
-        let (number, batch) = {
+        let (position, batch) = {
             let mut queue = shared.queue.lock();
             if queue.is_closed() {
                 drop(queue);
                 return Err(shared.down());
             }
-            let Some(number) = queue.push(pending) else {
+            let Some(position) = queue.push(pending) else {
                 return Err(ProposeError::TooManyRequests);
             };
-            (number, shared.next_batch(&mut queue))
+            (position, shared.next_batch(&mut queue))
         };
         if let Some(batch) = batch {
             Shared::submit(shared, batch);
         }
         match tokio::time::timeout(shared.answer_within, answered).await {
             Ok(answer) => answer.unwrap_or_else(|_| Err(shared.lost())),
-            Err(_) => Err(shared.too_late(number)),
+            Err(_) => Err(shared.too_late(position)),
         }
     }
 
@@ -300,8 +300,8 @@ impl Shared {
     }
 
     /// Why a command has no answer in time.
-    fn too_late(&self, number: u64) -> ProposeError {
-        if !self.queue.lock().withdraw(number) {
+    fn too_late(&self, position: Position) -> ProposeError {
+        if !self.queue.lock().withdraw(position) {
             return ProposeError::Timeout;
         }
         match *self.parts.routing.borrow() {

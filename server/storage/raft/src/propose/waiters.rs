@@ -7,13 +7,14 @@ use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use quorate_proto::log::CommandBatch;
 
+use super::queue::Position;
 use super::{Pending, Place, Replier, Shared, not_written, outcome_to_answer, wall_clock_ms};
 use crate::types::{Outcomes, Payload, TypeConfig};
 
 /// Who waits for a command that is under way.
 pub(super) struct Waiting {
     bytes: usize,
-    number: u64,
+    position: Position,
     pub(super) passed_on: bool,
     pub(super) reply: Replier,
 }
@@ -26,7 +27,7 @@ impl Waiting {
             .map(|pending| {
                 let waiting = Self {
                     bytes: pending.bytes,
-                    number: pending.number,
+                    position: pending.position,
                     passed_on: pending.passed_on,
                     reply: pending.reply,
                 };
@@ -53,7 +54,7 @@ impl Waiting {
             .map(|(command, waiting)| Pending {
                 command,
                 bytes: waiting.bytes,
-                number: waiting.number,
+                position: waiting.position,
                 passed_on: waiting.passed_on,
                 reply: waiting.reply,
             });
