@@ -458,6 +458,12 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_waiters: Count,
 
+    /// Maximum number of watches of keys on this member. In a cluster
+    /// that release 0.1.0 created, the default only logs a warning [default: 5000000]
+    #[arg(long, env = "QUORATE_MAX_WATCHES", value_name = "N",
+          help_heading = "Limits", hide_env_values = true)]
+    max_watches: Count,
+
     /// Comma-separated URLs that alerts are posted to, in the format of Alertmanager's webhooks. Use the same value on
     /// every voter, and put a URL with a secret in the variable or the configuration file [default: none]
     #[arg(long, env = "QUORATE_ALERT_WEBHOOK", value_name = "URL", value_delimiter = ',',

@@ -15,6 +15,7 @@ pub struct CountLimits {
     sessions: Option<usize>,
     pub leases: Option<usize>,
     pub waiters: Option<usize>,
+    pub watches: Option<usize>,
 }
 
 impl CountLimits {
@@ -29,6 +30,7 @@ impl CountLimits {
             sessions: set(settings.max_sessions),
             leases: set(settings.max_leases),
             waiters: set(settings.max_waiters),
+            watches: set(settings.max_watches),
         }
     }
 

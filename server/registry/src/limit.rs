@@ -38,6 +38,12 @@ impl Limit {
         }
     }
 
+    /// Whether a holder's share of a full limit has room for one more.
+    #[must_use]
+    pub fn has_share_for(&self, usage: quorate_share::Usage) -> bool {
+        usage.admits(1, self.max)
+    }
+
     /// Whether adding one to `count` exceeds the limit.
     #[must_use]
     pub fn is_reached(&self, count: usize) -> bool {

@@ -76,6 +76,7 @@ fn member_limits(config: &Config) -> Limits {
     Limits {
         leases: default.leases.set_to(set.leases),
         waiters: default.waiters.set_to(set.waiters),
+        watches: default.watches.set_to(set.watches),
         persistent_instances: set
             .persistent_instances
             .unwrap_or(default.persistent_instances),

@@ -1,4 +1,4 @@
-//! Limits on leases and on the waiters of a lock or an election.
+//! Limits on leases, on watches, and on the waiters of a lock or an election.
 //!
 //! They are checked before a command is proposed, never when it is applied: members may have different settings, and a
 //! log entry must have the same effect on all of them.
@@ -7,13 +7,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_auth::Actor;
+use quorate_auth::{Actor, AuthState};
 use quorate_proto::etcdserverpb::range_request::SortTarget;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{LeaseGrantResponse, RangeRequest, TxnRequest, TxnResponse};
 use quorate_proto::log::LeaseGrant;
 use quorate_registry::Limit;
 use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_share::{Tally, Usage};
+use quorate_types::Error;
 
 use crate::member::Member;
 
@@ -23,6 +25,9 @@ pub struct Limits {
     pub leases: Limit,
     /// Per lock or election, the holder included.
     pub waiters: Limit,
+    /// Of this member's clients.
+    pub watches: Limit,
+    pub watches_by_user: Arc<Mutex<Tally<String>>>,
     pub persistent_instances: usize,
     /// Probes in flight.
     pub probes: usize,
@@ -34,6 +39,8 @@ impl Default for Limits {
         Self {
             leases: Limit::new("--max-leases", 5_000_000),
             waiters: Limit::new("--max-waiters", 100_000),
+            watches: Limit::new("--max-watches", 5_000_000),
+            watches_by_user: Arc::default(),
             persistent_instances: 100_000,
             probes: 256,
             in_flight: InFlight::default(),
@@ -79,7 +86,7 @@ impl Drop for Reservation<'_> {
 }
 
 impl Member {
-    /// Grants a lease, unless `--max-leases` is reached.
+    /// Grants a lease, unless `--max-leases` is reached and its user has a share of that.
     pub async fn lease_grant_within_limits(
         &self,
         by: Actor<'_>,
@@ -91,10 +98,43 @@ impl Member {
         let count = others + leases.count();
         // Clients repeat a grant whose response was lost, and rely on "lease already exists".
         if limits.leases.is_reached(count) && leases.time_left(grant.id).is_none() {
-            let admitted = limits.leases.check("lease", count, self.is_upgraded());
-            admitted.map_err(from_error)?;
+            let mut usage = match by {
+                Actor::User { name, .. } if self.auth_state().is_enabled() => {
+                    leases.usage(name, self.is_root(by))
+                }
+                _ => Usage {
+                    total: leases.count(),
+                    held: count,
+                    is_root: false,
+                },
+            };
+            // Whose the grants in flight are is not known.
+            (usage.total, usage.held) = (usage.total + others, usage.held + others);
+            self.check_share(&limits.leases, "lease", usage)
+                .map_err(from_error)?;
         }
         self.lease_grant(by, grant).await
+    }
+
+    /// Admits another watch, unless `--max-watches` is reached and the user has a share of that.
+    pub fn admit_watch(&self, by: Actor<'_>, user: &str) -> Result<(), Error> {
+        let limits = &self.options().limits;
+        let is_root = self.is_root(by);
+        let usage = limits.watches_by_user.lock().usage(user, is_root);
+        self.check_share(&limits.watches, "watch", usage)
+    }
+
+    fn check_share(&self, limit: &Limit, what: &str, usage: Usage) -> Result<(), Error> {
+        if limit.has_share_for(usage) {
+            return Ok(());
+        }
+        limit.check(what, usage.total, self.is_upgraded())
+    }
+
+    fn is_root(&self, by: Actor<'_>) -> bool {
+        let is_root =
+            |auth: &AuthState| auth.is_enabled() && auth.rights(by).is_ok_and(|it| it.is_root());
+        self.store().auth().with(is_root)
     }
 
     /// Proposes a transaction, unless it joins a wait queue that has reached `--max-waiters`.

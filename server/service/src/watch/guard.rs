@@ -2,10 +2,10 @@
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use quorate_auth::{Access, AuthError, Rights};
+use quorate_auth::{Access, Actor, AuthError, Rights};
 use quorate_proto::etcdserverpb::WatchRequest;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
-use quorate_server_base::service_error::{ServiceError, denied};
+use quorate_server_base::service_error::{ServiceError, denied, too_many_requests};
 use quorate_server_node::auth::{Auth, Credentials, Identity};
 use quorate_server_node::member::Member;
 use quorate_store::{StreamOverrun, WatchStream, watched_key};
@@ -35,7 +35,7 @@ impl Guard {
         }
     }
 
-    /// Passes a request on, unless it creates a watch that is not allowed.
+    /// Passes a request on, unless it creates a watch that is not allowed, or is beyond the limit.
     pub(super) async fn request(
         &mut self,
         member: &Member,
@@ -60,8 +60,25 @@ impl Guard {
                 Err(error @ AuthError::NotReady) => return Err(denied(error)),
                 Err(error) => return watches.reject(&reason(error)).map_err(overrun),
             }
+            let by = self
+                .identity
+                .as_ref()
+                .map_or(Actor::Anonymous, Identity::actor);
+            if let Err(full) = member.admit_watch(by, self.user()) {
+                // Released SDKs end a watch after etcd's text, and would reconnect after any other.
+                let reason = format!("{}: {}", full.message(), too_many_requests());
+                return watches.reject(&reason).map_err(overrun);
+            }
         }
         watches.request(request).map_err(overrun)
+    }
+
+    /// The stream's user; empty if it has none.
+    pub(super) fn user(&self) -> &str {
+        self.identity
+            .as_ref()
+            .and_then(Identity::name)
+            .unwrap_or_default()
     }
 
     /// Resolves when rights have changed.

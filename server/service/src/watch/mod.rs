@@ -1,6 +1,7 @@
 //! `etcdserverpb.Watch`: a relay. What a watch means is the store's business.
 
 mod guard;
+mod tally;
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use self::guard::Guard;
+use self::tally::Counted;
 use super::{Caller, Requests, Responses, Service};
 
 /// About how many bytes are sent before the client's requests are looked at again.
@@ -32,6 +34,7 @@ impl Service {
         let end = caller.end_of_stream(member);
         let relay = Relay {
             guard: Guard::new(self.auth(), &caller.credentials),
+            counted: Counted::new(member),
             requests,
             asks_on: true,
             burst: 0,
@@ -63,6 +66,8 @@ impl Service {
 
 struct Relay<R> {
     guard: Guard,
+    counted: Counted,
+
     requests: R,
     /// The client has not closed its side yet. When it has, as in etcd, its watches go on.
     asks_on: bool,
@@ -100,6 +105,9 @@ impl<R: Requests<WatchRequest>> Relay<R> {
             .flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let bytes: usize = kvs.map(|kv| kv.key.len() + kv.value.len()).sum();
         self.burst = self.burst.saturating_sub(FRAMING + bytes);
+        if response.canceled {
+            self.counted.set(self.guard.user(), self.watches.watchers());
+        }
         self.member.complete(&mut response.header);
         Ok(response)
     }
@@ -107,25 +115,26 @@ impl<R: Requests<WatchRequest>> Relay<R> {
     async fn wait(&mut self) -> Result<WatchResponse, ServiceError> {
         loop {
             tokio::select! {
-                status = &mut self.end => return Err(status),
-                request = self.requests.try_next(), if self.asks_on => match request? {
-                    Some(request) => {
-                        // There may be more of them.
-                        self.burst = 0;
-                        self.guard.request(&self.member, &self.watches, request).await?;
-                    }
-                    None => self.asks_on = false,
-                },
-                () = self.guard.changed() => drop(self.guard.enforce(&self.watches)?),
-                _ = self.progress.tick() => self.watches.progress_tick(),
-                Some(requests) = self.compaction.next(), if !self.compaction.is_empty() => {
-                    self.compaction.push(next_compaction(&self.member, requests));
-                    // The first tick marks every watcher as quiet, and the second notifies it.
-                    self.watches.progress_tick();
-                    self.watches.progress_tick();
-                }
-                response = self.watches.next() => return Ok(response),
-            }
+                            status = &mut self.end => return Err(status),
+                            request = self.requests.try_next(), if self.asks_on => match request? {
+                                Some(request) => {
+                                    // There may be more of them.
+                                    self.burst = 0;
+                                    self.guard.request(&self.member, &self.watches, request).await?;
+            self.counted.set(self.guard.user(), self.watches.watchers());
+                                }
+                                None => self.asks_on = false,
+                            },
+                            () = self.guard.changed() => drop(self.guard.enforce(&self.watches)?),
+                            _ = self.progress.tick() => self.watches.progress_tick(),
+                            Some(requests) = self.compaction.next(), if !self.compaction.is_empty() => {
+                                self.compaction.push(next_compaction(&self.member, requests));
+                                // The first tick marks every watcher as quiet, and the second notifies it.
+                                self.watches.progress_tick();
+                                self.watches.progress_tick();
+                            }
+                            response = self.watches.next() => return Ok(response),
+                        }
         }
     }
 }

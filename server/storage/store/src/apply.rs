@@ -71,6 +71,15 @@ pub enum Reply {
 /// What became of one command.
 pub type Outcome = Result<Reply, EtcdError>;
 
+/// The user of a command that grants a lease.
+fn grantor(op: &Op) -> Option<String> {
+    let Op::Attributed(attributed) = op else {
+        return None;
+    };
+    let is_grant = matches!(attributed.command.as_ref()?.op, Some(Op::LeaseGrant(_)));
+    is_grant.then(|| attributed.user.clone())
+}
+
 impl Writing<'_> {
     /// Applies one command: all of it, or, if it is refused, nothing.
     pub(crate) fn apply(&mut self, command: CommandWithTime) -> Result<Outcome, StoreFault> {
@@ -92,6 +101,7 @@ impl Writing<'_> {
     }
 
     fn operation(&mut self, op: Op, proposed_at_ms: u64) -> Result<Reply, Stop> {
+        let grantor = grantor(&op);
         let op = self.authorize(op).map_err(EtcdError::Auth)?;
         let op = op.ok_or_else(unknown_command)?;
         self.check_not_standby(&op)?;
@@ -113,7 +123,11 @@ impl Writing<'_> {
             Op::Compact(request) => Reply::Compact(self.compact(request.revision)?),
             Op::LeaseGrant(request) => {
                 self.check_space()?;
-                Reply::LeaseGrant(self.grant_lease(&request)?)
+                let granted = self.grant_lease(&request)?;
+                if let Some(user) = grantor {
+                    self.leases.write().attribute(request.id, &user);
+                }
+                Reply::LeaseGrant(granted)
             }
             Op::LeaseRevoke(request) => Reply::LeaseRevoke(self.revoke_lease(request.id)?),
             Op::LeaseCheckpoint(request) => {

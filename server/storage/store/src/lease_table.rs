@@ -3,8 +3,10 @@
 //! How long they still have is the lease clock's knowledge, on the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_share::{Tally, Usage};
 
 /// Leases longer than this are refused, as in etcd; in seconds.
 pub const MAXIMUM_LEASE_TTL: i64 = 9_000_000_000;
@@ -18,12 +20,15 @@ pub(crate) struct Lease {
     pub(crate) remaining: i64,
     /// Attached keys; ordered, since a revoke deletes in key order.
     pub(crate) keys: BTreeSet<Bytes>,
+    /// The user who granted it. This is not stored, so it is unknown after a restart or a snapshot.
+    holder: Option<Arc<str>>,
 }
 
 /// Every lease.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTable {
     leases: BTreeMap<i64, Lease>,
+    holders: Tally<Arc<str>>,
 }
 
 impl LeaseTable {
@@ -49,9 +54,24 @@ impl LeaseTable {
             Lease {
                 ttl,
                 remaining,
-                keys: BTreeSet::new(),
+                ..Lease::default()
             },
         );
+    }
+
+    /// Counts a new lease as a user's.
+    pub(crate) fn attribute(&mut self, id: i64, user: &str) {
+        if let Some(lease) = self.leases.get_mut(&id) {
+            self.holders
+                .add(Arc::clone(lease.holder.insert(user.into())), 1);
+        }
+    }
+
+    pub(crate) fn usage(&self, user: &str, is_root: bool) -> Usage {
+        Usage {
+            total: self.len(),
+            ..self.holders.usage(user, is_root)
+        }
     }
 
     /// Adds a lease, or gives one another TTL, with all of it left.
@@ -61,7 +81,11 @@ impl LeaseTable {
     }
 
     pub(crate) fn remove(&mut self, id: i64) -> Option<Lease> {
-        self.leases.remove(&id)
+        let lease = self.leases.remove(&id)?;
+        if let Some(holder) = &lease.holder {
+            self.holders.remove(holder, 1);
+        }
+        Some(lease)
     }
 
     /// Sets what is left, in seconds; 0 means all of it.

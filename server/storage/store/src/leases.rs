@@ -146,6 +146,12 @@ impl Leases<'_> {
         self.shared.leases.read().len()
     }
 
+    /// The number of all leases, and of those that a user has granted since this member loaded its state.
+    #[must_use]
+    pub fn usage(&self, user: &str, is_root: bool) -> quorate_share::Usage {
+        self.shared.leases.read().usage(user, is_root)
+    }
+
     /// Every lease's id, in order.
     #[must_use]
     pub fn ids(&self) -> Vec<i64> {

@@ -180,6 +180,12 @@ impl WatchStream {
         Ok(denied)
     }
 
+    /// The number of its watches.
+    #[must_use]
+    pub fn watchers(&self) -> usize {
+        self.inbox.queue.lock().watchers.len()
+    }
+
     /// How many changes wait in memory.
     #[cfg(test)]
     pub(crate) fn queued_changes(&self) -> usize {
