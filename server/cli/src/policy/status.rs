@@ -154,7 +154,8 @@ pub(super) fn conclude(connection: &Connection, found: &Statuses, waiting: &Wait
     let printer = Printer::new(connection.output);
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Table) {
         print(connection, &summary(service, status))?;
-        let laggards = (status.laggards.iter()).map(|one| row(one, laggard_state(one)));
+        let laggards =
+            (status.laggards.iter()).map(|one| row(one, laggard_state(one, service, status)));
         let partial = status.partial.iter().filter_map(|one| {
             let state = format!("cannot obey {}", one.ignored.join(", "));
             Some(row(one.client.as_ref()?, state))
@@ -194,12 +195,17 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
         0 => "there is no policy; one would reach".to_owned(),
         revision => format!("revision {revision} is in force at"),
     };
+    let is_hypothetical = status.revision == 0 && service.name != DEFAULTS;
+    let reached = |count: v1::PolicyCount| match is_hypothetical {
+        true => count.total.saturating_sub(count.unsupported),
+        false => count.in_force,
+    };
     let mut text = format!(
         "{}: {subject} {} of {} callers and {} of {} providers",
         name(Some(service)),
-        callers.in_force,
+        reached(callers),
         callers.total,
-        providers.in_force,
+        reached(providers),
         providers.total
     );
     let partial = callers.partial.saturating_add(providers.partial);
@@ -217,11 +223,18 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
     text
 }
 
-fn laggard_state(one: &v1::PolicyLaggard) -> String {
+fn laggard_state(
+    one: &v1::PolicyLaggard,
+    service: &v1::ServiceKey,
+    status: &PolicyStatusResponse,
+) -> String {
     match one.revision {
         _ if one.unsupported => "ignores policies: an older SDK, or they are turned off".to_owned(),
         _ if !one.error.is_empty() => format!("rejected it: {}", one.error),
         0 => "has not confirmed a revision".to_owned(),
+        revision if revision > status.revision && service.name != DEFAULTS => format!(
+            "has the newer revision {revision}; if a failover or a restore has lost it, apply or delete with --force"
+        ),
         revision => format!("has revision {revision}"),
     }
 }

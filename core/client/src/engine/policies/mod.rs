@@ -85,10 +85,21 @@ enum Cache {
     Holds(Option<(u64, u64)>),
 }
 
+/// What a cluster was last told to be in force.
+#[derive(Clone, Copy, Debug)]
+struct Confirmed {
+    /// Whether the cluster has a policy for the service, or the record of its deletion.
+    has_record: bool,
+    /// The revision and its time.
+    version: (u64, u64),
+}
+
 #[derive(Debug, Default)]
 struct Entry {
     /// By site.
     candidates: [Option<Candidate>; 2],
+    /// By site; `None` until it has responded.
+    confirmed: [Option<Confirmed>; 2],
     cache: Cache,
     is_watched: bool,
     /// Whether the primary has sent a policy, or the lack of one.
@@ -106,6 +117,29 @@ impl Entry {
         let revisions = self.candidates.iter().rev().flatten();
         let revisions = revisions.map(|candidate| &candidate.revision);
         revisions.max_by_key(|revision| revision.wire.changed_at_ms)
+    }
+
+    /// Notes that a cluster is told what is in force. For one without a record, a deletion is the same as no policy.
+    fn confirm(
+        &mut self,
+        service: &ServiceKey,
+        site: Site,
+        has_record: bool,
+    ) -> v1::SessionConfirmPolicy {
+        let in_force = self
+            .in_force()
+            .filter(|one| has_record || one.policy.is_some());
+        let version = in_force.map_or((0, 0), |one| (one.wire.revision, one.wire.changed_at_ms));
+        self.confirmed[site as usize] = Some(Confirmed {
+            has_record,
+            version,
+        });
+        v1::SessionConfirmPolicy {
+            service: Some(service.into()),
+            revision: version.0,
+            changed_at_ms: version.1,
+            error: String::new(),
+        }
     }
 
     fn readiness(&self) -> Readiness {
@@ -225,13 +259,26 @@ impl Policies {
             let message = format!("this SDK cannot read revision {revision}; upgrade it: {error}");
             entry.refusal = Some(Error::new(ErrorCode::FailedPrecondition, message));
         }
-        let in_force = entry.in_force().map(|revision| &revision.wire);
-        is_change.then(|| v1::SessionConfirmPolicy {
-            service: Some(service.into()),
-            revision: in_force.map_or(0, |wire| wire.revision),
-            changed_at_ms: in_force.map_or(0, |wire| wire.changed_at_ms),
+        let confirmation = entry.confirm(service, site, is_change);
+        (is_change || confirmation.changed_at_ms > 0).then(|| v1::SessionConfirmPolicy {
             error: error.unwrap_or_default(),
+            ..confirmation
         })
+    }
+
+    /// New confirmations for a cluster whose last ones the other cluster or the disk has made untrue. Call it before
+    /// [`take_changed`](Self::take_changed).
+    pub(crate) fn take_corrections(
+        &mut self,
+        site: Site,
+    ) -> Vec<(ServiceKey, v1::SessionConfirmPolicy)> {
+        let corrections = self.changed.iter().filter_map(|service| {
+            let entry = self.entries.get_mut(service)?;
+            let before = entry.confirmed[site as usize]?;
+            let now = entry.confirm(service, site, before.has_record);
+            ((now.revision, now.changed_at_ms) != before.version).then(|| (service.clone(), now))
+        });
+        corrections.collect()
     }
 
     /// The primary cluster refuses to send the policy.

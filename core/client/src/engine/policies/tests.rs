@@ -37,7 +37,8 @@ fn a_lagging_or_empty_member_changes_nothing_but_a_deletion_does() {
     policies.received(&shop(), Primary, 7, wire(5, VALID));
     let confirmation = policies.received(&shop(), Primary, 7, wire(4, VALID));
     assert_eq!(confirmation.unwrap().revision, 5);
-    assert_eq!(policies.received(&shop(), Primary, 7, wire(0, "")), None);
+    let confirmation = policies.received(&shop(), Primary, 7, wire(0, ""));
+    assert_eq!(confirmation.unwrap().revision, 5);
     policies.received(&shop(), Primary, 8, wire(0, ""));
     assert_eq!(revision(&policies), Some(5));
     policies.received(&shop(), Primary, 7, wire(6, ""));

@@ -61,6 +61,11 @@ impl Sessions {
                 }
             }
         }
+        for site in [Site::Primary].into_iter().chain(backup) {
+            for (service, confirmation) in self.policies.take_corrections(site) {
+                self.session(site).governance.confirm(service, confirmation);
+            }
+        }
         let contact = match self.primary.last_failure() {
             Some(_) => Contact::Failed,
             None if is_live(&self.primary) => Contact::Live,
