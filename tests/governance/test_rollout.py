@@ -290,8 +290,8 @@ def test_a_canary_with_an_ejected_instance_is_rolled_back_although_stable_fails_
     assert "127.0.0.1:2 was ejected" in until("it is rolled back", call_and_look)
 
 
-def test_a_promoted_standby_can_abort_the_split_that_it_copied(servers):
-    primary, standby = (servers.start("serve") for _ in range(2))
+def test_a_promoted_standby_can_abort_a_split_that_it_copied_without_its_rollout(servers):
+    primary, standby = servers.start("serve"), servers.start("serve", "--max-cluster-version", 4)
     with Service([primary], "shop") as service:
         apply(primary, service.document())
         service.rollout("start")

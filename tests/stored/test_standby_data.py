@@ -45,7 +45,7 @@ def test_a_standby_stays_one_until_it_is_promoted(archive, directory, tmp_path, 
 
 def write_standby():
     # The small request limit puts batches in parts into the log.
-    with serving("source") as source, serving("standby", "--max-request-size", "4KiB") as standby:
+    with serving("source") as source, serving("standby", "--max-request-size", "16KiB") as standby:
         mirror = [observe.QUORATE, "mirror", "--from", source, "--to", standby, "--once"]
         write.fill(source)
         observe.run(*mirror)
@@ -54,7 +54,7 @@ def write_standby():
         cli(standby, "standby", "promote", "--at-revision", str(cli(standby, "standby", "status")["revision"]))
         cli(standby, "standby", "demote")
         write.fill_more(source)
-        etcdctl(source, "put", "large", "9876543210" * 1000)
+        etcdctl(source, "put", "large", "9876543210" * 2000)
         observe.run(*mirror)
         cli(standby, "snapshot", "save", "standby.db")
         return describe(standby)

@@ -169,6 +169,7 @@ unary! {
         standby_promote(v1::PromoteRequest) -> v1::StandbyStatusResponse;
         mirror_attach(v1::MirrorAttachRequest) -> v1::StandbyStatusResponse;
         mirror_range(pb::RangeRequest) -> pb::RangeResponse;
+        mirror_catalog(v1::MirrorCatalogRequest) -> v1::MirrorCatalogResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
         mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;
     }

@@ -6,12 +6,15 @@ use quorate_proto::v1::standby_change::Change;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error, refused};
 use quorate_server_catalog::{catalog, policies};
-use quorate_store::EtcdError;
+use quorate_store::kinds::KINDS;
+use quorate_store::{Catalog, EtcdError, MIRRORED_DOCUMENTS_VERSION};
 
 use super::{Caller, Service};
 
 /// How often a change of the registry is tried while other changes of the catalog come first.
 const ATTEMPTS: usize = 32;
+/// The size at which a page of documents ends.
+const PAGE_BYTES: usize = 4 << 20;
 
 impl Service {
     pub async fn standby_status(
@@ -57,7 +60,10 @@ impl Service {
         let (member, _) = self.admit_root(caller).await?;
         let catalog = member.catalog();
         // The store checks the keys and leases.
-        if !catalog.is_standby() && catalog::has_registry_data(&catalog) {
+        let copies_all = member.options().cluster_version.get() >= MIRRORED_DOCUMENTS_VERSION;
+        let would_lose_data =
+            catalog::has_registry_data(&catalog) || (copies_all && has_mirrored_data(&catalog));
+        if !catalog.is_standby() && would_lose_data {
             return Err(refused(EtcdError::NotStandby));
         }
         let action = format!("attach a mirror of cluster {:x}", request.source_cluster_id);
@@ -111,6 +117,23 @@ impl Service {
         Ok(response)
     }
 
+    pub async fn mirror_catalog(
+        &self,
+        caller: &Caller,
+        request: v1::MirrorCatalogRequest,
+    ) -> Result<v1::MirrorCatalogResponse, ServiceError> {
+        let (member, _) = self.admit_root(caller).await?;
+        member
+            .require_version(MIRRORED_DOCUMENTS_VERSION, "copies of the catalog")
+            .await?;
+        member.require_quorum().await?;
+        let catalog = member.catalog();
+        let read = move || Ok(catalog.mirrored(request.since, &request.after, PAGE_BYTES));
+        let mut page = away(read).await?;
+        page.header = member.standby_status().header;
+        Ok(page)
+    }
+
     async fn change_standby(
         &self,
         caller: &Caller,
@@ -125,4 +148,11 @@ impl Service {
         Box::pin(self.audited_as(caller, action, signature, change)).await?;
         Ok(member.standby_status())
     }
+}
+
+/// Whether a mirror would delete a document. What deleted policies leave behind does not count.
+fn has_mirrored_data(catalog: &Catalog) -> bool {
+    let mut kinds =
+        (KINDS.iter()).filter(|kind| kind.is_mirrored() && !kind.prefix.starts_with("policy-"));
+    kinds.any(|kind| catalog.under(kind.prefix).next().is_some())
 }

@@ -7,10 +7,12 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::{
     AuthStatusRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse,
+    ResponseHeader,
 };
 use quorate_proto::v1::{
-    DecisionsRequest, DecisionsResponse, ListPoliciesRequest, MirroredLease, PolicyRevision,
-    StandbyStatusRequest, StandbyStatusResponse,
+    DecisionsRequest, DecisionsResponse, ListPoliciesRequest, MirrorCatalogRequest,
+    MirrorCatalogResponse, MirroredLease, PolicyRevision, StandbyStatusRequest,
+    StandbyStatusResponse,
 };
 use quorate_server_admin::Admin;
 use quorate_server_base::service_error::ServiceError;
@@ -115,12 +117,38 @@ impl Cluster {
         } else {
             self.call(self.channel.range(request)).await?
         };
-        // The channel reconnects by itself, and the address may have been reused.
-        if ![0, response.header.unwrap_or_default().cluster_id].contains(&self.id) {
+        self.check_id(response.header)?;
+        Ok(response)
+    }
+
+    /// The channel reconnects by itself, and the address may have been reused.
+    fn check_id(&self, header: Option<ResponseHeader>) -> Result<(), Stop> {
+        if ![0, header.unwrap_or_default().cluster_id].contains(&self.id) {
             let why = format!("the {} is now another cluster", self.name);
             return Err(Stop::Retry(why));
         }
-        Ok(response)
+        Ok(())
+    }
+
+    /// A page of the mirrored documents; `None` for etcd, below cluster version 5, and without the role root.
+    pub(super) async fn catalog(
+        &self,
+        request: MirrorCatalogRequest,
+    ) -> Result<Option<MirrorCatalogResponse>, Stop> {
+        use ErrorCode::{FailedPrecondition, PermissionDenied, Unimplemented};
+        let call = self.channel.mirror_catalog(requiring_leader(request));
+        match self.try_call(call).await {
+            Ok(page) => self.check_id(page.header).map(|()| Some(page)),
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Unimplemented | FailedPrecondition | PermissionDenied
+                ) =>
+            {
+                Ok(None)
+            }
+            Err(status) => Err(Stop::of(self.name, &status)),
+        }
     }
 
     pub(super) async fn revision(&self) -> Result<i64, Stop> {

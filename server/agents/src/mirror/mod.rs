@@ -4,10 +4,12 @@
 //! something fails. The position is stored in the destination, so the next session or process starts the same way.
 //!
 //! - `side`: the flags of each side, and connecting; `cluster`: its calls; `keys`: paged reads; `history`: its watch;
-//! - `to_standby`, `plan`, `registry`, `policies`: writing to Quorate; `to_etcd`, `etcd_leases`: writing with etcd's calls;
+//! - `to_standby`, `plan`, `documents`: writing to Quorate; `registry`, `policies`: its documents below cluster version 5;
+//! - `to_etcd`, `etcd_leases`: writing with etcd's calls;
 //! - `lag`: progress and metrics; `verify`: comparing the sides; `stop`: why a session ends.
 
 mod cluster;
+mod documents;
 mod etcd_leases;
 mod history;
 mod keys;
@@ -43,7 +45,7 @@ Examples:
   quorate mirror --from etcd-1:2379,etcd-2:2379 --to quorate-1:2379
       Copy the keys and leases of etcd, and follow its changes until interrupted
   quorate mirror --from east:2379 --from-credentials east.pem --to west:2379 --to-credentials west.pem
-      Keep a standby of a Quorate cluster, with its overrides, policies and persistent instances
+      Keep a standby of a Quorate cluster, with its overrides, persistent instances, policies and gateways
   quorate mirror --from etcd-1:2379 --to quorate-1:2379 --once
       Catch up, and exit
   quorate mirror --from etcd-1:2379 --to quorate-1:2379 --verify
@@ -56,6 +58,8 @@ carry them over, start from 'quorate snapshot restore --standby'. Both users nee
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The longest pause of a mirror's background work.
+const MAX_REPEAT_PAUSE: Duration = Duration::from_secs(10);
 /// How long `--once` retries without progress.
 const ONCE_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -68,7 +72,7 @@ pub struct MirrorArguments {
     /// changed are written again in the source, with the same values
     #[arg(long, conflicts_with = "verify")]
     discard_writes: bool,
-    /// Write nothing, and list every difference in keys, revisions, leases, overrides, policies and persistent instances
+    /// Write nothing, and list every difference in keys, revisions, leases and mirrored documents, such as policies
     #[arg(long, conflicts_with_all = ["once", "metrics_listen"])]
     verify: bool,
     /// With --verify, do not compare revisions and versions, which an etcd destination assigns itself
@@ -101,6 +105,7 @@ struct Mirror {
     is_attached: Cell<bool>,
     /// The revision of an etcd destination's position key when this process last saw it.
     position_key_revision: Cell<i64>,
+    has_warned_of_documents: Cell<bool>,
 }
 
 pub(super) async fn run(arguments: MirrorArguments) -> Ending {
@@ -122,6 +127,7 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
         lag: Arc::default(),
         is_attached: Cell::new(false),
         position_key_revision: Cell::new(0),
+        has_warned_of_documents: Cell::new(false),
     };
     if let Some(address) = &arguments.metrics_listen {
         mirror.lag.serve(address).await?;
@@ -245,6 +251,6 @@ async fn repeat(mut work: impl AsyncFnMut() -> Result<(), Stop>) -> Stop {
             return stop;
         }
         let pause = start.elapsed() * 4;
-        tokio::time::sleep(pause.clamp(Duration::from_secs(1), Duration::from_secs(10))).await;
+        tokio::time::sleep(pause.clamp(Duration::from_secs(1), MAX_REPEAT_PAUSE)).await;
     }
 }

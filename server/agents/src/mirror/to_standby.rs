@@ -10,10 +10,12 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use quorate_proto::v1::{
     MirrorAttachRequest, MirrorBatch, MirrorWriteRequest, MirroredRevisions, StandbyStatusResponse,
 };
+use quorate_server_base::failure::warn;
 use quorate_server_cli::progress::share;
 use quorate_store::MAX_MIRROR_BATCH_BYTES;
 
 use super::cluster::Cluster;
+use super::documents::{Catalogs, LEFT_OUT};
 use super::history::{History, revision_of};
 use super::plan::{Comparison, Origin, Plan};
 use super::stop::Stop;
@@ -48,6 +50,7 @@ struct Swept {
     /// The leases that the standby has with the source's TTL.
     leases: BTreeSet<i64>,
     compacted_revision: i64,
+    catalogs: Catalogs,
 }
 
 /// Returns only for `--once`, or with a failure.
@@ -339,7 +342,7 @@ impl Session<'_> {
         .await
     }
 
-    /// Mirrors what a watch does not show: grants and ends of leases, compactions, and the registry's data.
+    /// Mirrors what a watch does not show: grants and ends of leases, compactions, and the catalog's documents.
     async fn sweep(&self, swept: &mut Swept) -> Result<(), Stop> {
         self.fresh_leases.borrow_mut().clear();
         // The standby first: a lease that it has and the source lacks later has ended.
@@ -377,9 +380,27 @@ impl Session<'_> {
             .await?;
             swept.compacted_revision = compacted_revision;
         }
+        if !swept.catalogs.refresh(self.source, self.standby).await? {
+            return Box::pin(self.mirror_registry()).await;
+        }
+        for documents in swept.catalogs.changes() {
+            self.write(MirrorBatch {
+                documents,
+                ..MirrorBatch::default()
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Mirrors the overrides, persistent instances and policies if a side is below cluster version 5.
+    async fn mirror_registry(&self) -> Result<(), Stop> {
         if let Some(wanted) = self.source.registry().await?
             && let Some(present) = self.standby.registry().await?
         {
+            if !self.mirror.has_warned_of_documents.replace(true) {
+                warn(LEFT_OUT);
+            }
             let policies = policies::changes(self.source, self.standby).await?;
             for mut request in registry::changes(&wanted, &present)
                 .into_iter()

@@ -2,40 +2,49 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use prost::Message;
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::v1::{DecisionsResponse, Override};
-use quorate_server_base::failure::Exit;
+use quorate_server_base::failure::{Exit, warn};
 use quorate_server_base::readable::lease_id;
 use quorate_server_catalog::catalog::{effect_text, target_text};
 use quorate_server_cli::output::{Format, Printer, bytes};
 use quorate_server_cli::progress;
+use quorate_store::kinds::Kind;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
+use super::documents::{Catalogs, Documents, LEFT_OUT};
 use super::keys::Scan;
 use super::stop::Stop;
 use super::to_etcd::{POSITION_KEY, Position};
-use super::{counted, policies, registry};
+use super::{MAX_REPEAT_PAUSE, counted, policies, registry};
 
-/// How long a running mirror may take to make progress, or to mirror a lease.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A mirror that has written nothing for so long does not run.
+const IDLE_TIMEOUT: Duration = MAX_REPEAT_PAUSE.saturating_add(Duration::from_secs(2));
+/// How long a running mirror may take to copy a lease or a document, on a busy machine.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One difference. Values may be secret, so only their sizes are shown.
 #[derive(Serialize)]
 struct Difference {
-    /// `key`, `lease`, `override`, `instance` or `cluster`.
+    /// `key`, `lease`, `cluster`, or the noun of a kind of document.
     kind: &'static str,
     name: Value,
     /// `missing` from the destination, `extra` in it, or the field that differs.
     difference: &'static str,
     source: Value,
     destination: Value,
+    /// Hashes of what the source and the destination have, for what has no revisions.
+    #[serde(skip)]
+    contents: [u64; 2],
 }
 
 impl Difference {
@@ -51,6 +60,7 @@ impl Difference {
             difference,
             source,
             destination,
+            contents: [0; 2],
         }
     }
 
@@ -61,7 +71,7 @@ impl Difference {
     }
 
     fn identity(&self) -> String {
-        format!("{} {} {}", self.kind, self.name, self.difference)
+        format!("{} {}", self.kind, self.name)
     }
 
     fn text(&self) -> String {
@@ -146,15 +156,7 @@ pub(super) async fn run(
         let name = format!("{:x}", destination.id).into();
         report.add(Difference::new("cluster", name, "revision", values))?;
     }
-    // Leases and the registry have no history, so a difference counts only if a mirror does not remove it soon.
-    let (leases, mut lasting) = Box::pin(unversioned(source, destination)).await?;
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
-    while is_followed && !lasting.is_empty() && Instant::now() < deadline {
-        tokio::time::sleep(POLL_INTERVAL * 5).await;
-        let (_, again) = Box::pin(unversioned(source, destination)).await?;
-        let again: BTreeSet<_> = again.iter().map(Difference::identity).collect();
-        lasting.retain(|one| again.contains(&one.identity()));
-    }
+    let (leases, lasting) = Box::pin(lasting(source, destination, is_followed)).await?;
     lasting.into_iter().try_for_each(|one| report.add(one))?;
     let (count, keys) = (report.count, keys.get());
     let text = format!(
@@ -179,44 +181,99 @@ pub(super) async fn run(
     }))
 }
 
+/// How far a mirror has got in the destination. It changes about once a second while one writes to a standby.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Progress {
+    revision: i64,
+    /// The source's revision that the destination has completely; `None` if no mirror may write to it.
+    position: Option<i64>,
+    synced_at_ms: u64,
+}
+
+impl Progress {
+    async fn of(destination: &Cluster) -> Result<Self, Stop> {
+        let Some(status) = destination.standby_status().await? else {
+            let (revision, position) = Position::read(destination).await?;
+            return Ok(Self {
+                revision,
+                position: position.map(|position| position.revision),
+                synced_at_ms: 0,
+            });
+        };
+        let revision = status.header.unwrap_or_default().revision;
+        let state = status.state.unwrap_or_default();
+        let position = if state.copying_revision == 0 {
+            revision
+        } else {
+            0
+        };
+        Ok(Self {
+            revision,
+            position: (state.mirror != 0).then_some(position),
+            synced_at_ms: state.synced_at_ms,
+        })
+    }
+}
+
 /// The revisions of the source and the destination to compare, and whether a mirror may be writing to the latter.
 ///
 /// It waits for as long as a mirror makes progress toward the source's current revision.
 async fn revisions(source: &Cluster, destination: &Cluster) -> Result<([i64; 2], bool), Stop> {
     let target = source.revision().await?;
-    let (mut last, mut deadline) = (0, Instant::now());
+    let (mut last, mut moved) = (0, Instant::now());
     loop {
-        let (revision, position) = match destination.standby_status().await? {
-            Some(status) => {
-                let revision = status.header.unwrap_or_default().revision;
-                let state = status.state.filter(|state| state.mirror != 0);
-                (
-                    revision,
-                    state.map(|state| {
-                        if state.copying_revision == 0 {
-                            revision
-                        } else {
-                            0
-                        }
-                    }),
-                )
-            }
-            None => {
-                let (revision, position) = Position::read(destination).await?;
-                (revision, position.map(|position| position.revision))
-            }
-        };
+        let Progress {
+            revision, position, ..
+        } = Progress::of(destination).await?;
         if revision != last {
-            (last, deadline) = (revision, Instant::now() + SETTLE_TIMEOUT);
+            (last, moved) = (revision, Instant::now());
         }
         match position {
             Some(position) if position >= target => {
                 return Ok(([position.min(source.revision().await?), revision], true));
             }
-            Some(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+            Some(_) if moved.elapsed() < IDLE_TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
             _ => return Ok(([target, revision], false)),
         }
     }
+}
+
+/// The number of the source's leases, and the differences in leases and documents.
+///
+/// These have no history to compare at one revision, so a difference counts only if a running mirror does not remove it.
+async fn lasting(
+    source: &Cluster,
+    destination: &Cluster,
+    is_followed: bool,
+) -> Result<(usize, Vec<Difference>), Stop> {
+    let mut catalogs = Catalogs::default();
+    let first = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
+    if first.is_partial {
+        warn(LEFT_OUT);
+    }
+    let mut lasting = first.differences;
+    let (start, mut moved, mut last) = (Instant::now(), Instant::now(), Progress::default());
+    while is_followed && !lasting.is_empty() {
+        tokio::time::sleep(POLL_INTERVAL * 5).await;
+        let progress = Progress::of(destination).await?;
+        if std::mem::replace(&mut last, progress) != progress {
+            moved = Instant::now();
+        }
+        // Decided before the last comparison, so that a slow one cannot use up the wait.
+        let is_over = moved.elapsed() >= IDLE_TIMEOUT || start.elapsed() >= SETTLE_TIMEOUT;
+        let again = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
+        let again = again.differences.iter();
+        let again = BTreeMap::from_iter(again.map(|one| (one.identity(), one.contents)));
+        // What keeps changing in the source is never equal. It is mirrored if it changes on both sides.
+        lasting.retain(|one| {
+            let now = again.get(&one.identity());
+            now.is_some_and(|now| now[0] == one.contents[0] || now[1] == one.contents[1])
+        });
+        if is_over {
+            break;
+        }
+    }
+    Ok((first.leases, lasting))
 }
 
 /// The fields in which two records of a key differ.
@@ -243,39 +300,88 @@ fn fields(a: &KeyValue, b: &KeyValue, ignore_revisions: bool) -> Vec<(&'static s
     all
 }
 
-/// The number of the source's leases, and the differences in leases, overrides, persistent instances and policies.
+/// One comparison of what has no revisions.
+struct Unversioned {
+    /// The number of the source's.
+    leases: usize,
+    differences: Vec<Difference>,
+    /// Whether both sides may have documents that cannot be compared.
+    is_partial: bool,
+}
+
 async fn unversioned(
     source: &Cluster,
     destination: &Cluster,
-) -> Result<(usize, Vec<Difference>), Stop> {
-    let mut all = Vec::new();
+    catalogs: &mut Catalogs,
+) -> Result<Unversioned, Stop> {
+    let (mut all, mut is_partial) = (Vec::new(), false);
     let (theirs, ours) = (ttls(source).await?, ttls(destination).await?);
-    compare("lease", &theirs, &ours, &mut all, |a, b| {
+    compare("lease", [&theirs, &ours], &mut all, |a, b| {
         ("ttl", [(*a).into(), (*b).into()])
     });
-    if let Some(wanted) = source.registry().await? {
-        let present = destination.registry().await?.unwrap_or_default();
-        let changed = || ("definition", [Value::Null, Value::Null]);
-        compare(
-            "override",
-            &overrides(&wanted),
-            &overrides(&present),
-            &mut all,
-            |_, _| changed(),
-        );
-        let [wanted, present] = [&wanted, &present].map(registry::instances);
-        compare("instance", &wanted, &present, &mut all, |_, _| changed());
+    if catalogs.refresh(source, destination).await? {
+        let sides = [&catalogs.source, &catalogs.destination];
+        let [wanted, present] = sides.map(|side| by_kind(&side.documents));
+        let none = BTreeMap::new();
+        for kind in BTreeSet::from_iter(wanted.keys().chain(present.keys())) {
+            let sides = [&wanted, &present].map(|side| side.get(kind).unwrap_or(&none));
+            compare(kind, sides, &mut all, definition);
+        }
+    } else if let Some(wanted) = source.registry().await? {
+        let present = destination.registry().await?;
+        is_partial = present.is_some();
+        let sides = [wanted, present.unwrap_or_default()];
+        let overrides = sides.each_ref().map(|side| encoded(overrides(side)));
+        compare("override", overrides.each_ref(), &mut all, definition);
+        let instances = sides
+            .each_ref()
+            .map(|side| encoded(registry::instances(side)));
+        compare("instance", instances.each_ref(), &mut all, definition);
         let sides = [
             source.policies(true).await?,
             destination.policies(true).await?,
         ];
-        let [wanted, present] = sides.map(|mut all| {
+        let policies = sides.map(|mut all| {
             all.retain(policies::is_live);
-            policies::by_name(all)
+            let all = policies::by_name(all);
+            encoded(all.iter().map(|(name, one)| (name.clone(), one)))
         });
-        compare("policy", &wanted, &present, &mut all, |_, _| changed());
+        compare("policy", policies.each_ref(), &mut all, definition);
     }
-    Ok((theirs.len(), all))
+    Ok(Unversioned {
+        leases: theirs.len(),
+        differences: all,
+        is_partial,
+    })
+}
+
+fn definition<T>(_: &T, _: &T) -> (&'static str, [Value; 2]) {
+    ("definition", [Value::Null, Value::Null])
+}
+
+fn encoded<'a, T: Message + 'a>(all: impl IntoIterator<Item = (String, &'a T)>) -> Documents {
+    let all = all.into_iter();
+    all.map(|(name, one)| (name, one.encode_to_vec())).collect()
+}
+
+/// The contents by their kind's noun, and by a name for people, such as `NAMESPACE/SERVICE`.
+fn by_kind(documents: &Documents) -> BTreeMap<&'static str, BTreeMap<String, &[u8]>> {
+    let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for (name, content) in documents {
+        // The servers may be newer than this program.
+        let (noun, prefix) =
+            Kind::of(name).map_or(("document", ""), |kind| (kind.noun, kind.prefix));
+        let name = match &name[prefix.len()..] {
+            "" => name.clone(),
+            // An override's name is only a number.
+            _ if noun == "override" => {
+                override_name(&Override::decode(&content[..]).unwrap_or_default())
+            }
+            rest => rest.replace(' ', "/"),
+        };
+        all.entry(noun).or_default().insert(name, &content[..]);
+    }
+    all
 }
 
 async fn ttls(cluster: &Cluster) -> Result<BTreeMap<String, i64>, Stop> {
@@ -287,41 +393,39 @@ async fn ttls(cluster: &Cluster) -> Result<BTreeMap<String, i64>, Stop> {
         .collect())
 }
 
-fn overrides(registry: &DecisionsResponse) -> BTreeMap<String, &Override> {
-    let name = |one: &Override| {
-        let target = target_text(&one.target.clone().unwrap_or_default());
-        format!("{}: {target}", effect_text(one.effect))
-    };
-    registry
-        .overrides
-        .iter()
-        .map(|one| (name(one), one))
-        .collect()
+fn overrides(registry: &DecisionsResponse) -> impl Iterator<Item = (String, &Override)> {
+    (registry.overrides.iter()).map(|one| (override_name(one), one))
 }
 
-fn compare<T: PartialEq>(
+fn override_name(one: &Override) -> String {
+    let target = target_text(&one.target.clone().unwrap_or_default());
+    format!("{}: {target}", effect_text(one.effect))
+}
+
+fn compare<T: PartialEq + Hash>(
     kind: &'static str,
-    source: &BTreeMap<String, T>,
-    destination: &BTreeMap<String, T>,
+    [source, destination]: [&BTreeMap<String, T>; 2],
     all: &mut Vec<Difference>,
     describe: impl Fn(&T, &T) -> (&'static str, [Value; 2]),
 ) {
-    for name in source
-        .keys()
-        .chain(destination.keys())
-        .collect::<BTreeSet<_>>()
-    {
-        match (source.get(name), destination.get(name)) {
-            (Some(a), Some(b)) if a == b => {}
-            (Some(a), Some(b)) => {
+    for name in BTreeSet::from_iter(source.keys().chain(destination.keys())) {
+        let sides = [source.get(name), destination.get(name)];
+        let difference = match sides {
+            [a, b] if a == b => continue,
+            [Some(a), Some(b)] => {
                 let (field, values) = describe(a, b);
-                all.push(Difference::new(kind, name.as_str().into(), field, values));
+                Difference::new(kind, name.as_str().into(), field, values)
             }
-            (theirs, _) => all.push(Difference::lone(
-                kind,
-                name.as_str().into(),
-                theirs.is_some(),
-            )),
-        }
+            [theirs, _] => Difference::lone(kind, name.as_str().into(), theirs.is_some()),
+        };
+        let contents = sides.map(|content| {
+            let mut hasher = DefaultHasher::new();
+            content.hash(&mut hasher);
+            hasher.finish()
+        });
+        all.push(Difference {
+            contents,
+            ..difference
+        });
     }
 }

@@ -44,6 +44,7 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Standby/MirrorWrite",
         "quorate.v1.Standby/MirrorRegistry",
         "quorate.v1.Standby/MirrorRange",
+        "quorate.v1.Standby/MirrorCatalog",
         "quorate.v1.Access/WhoAmI",
         "quorate.v1.Access/GrantService",
         "quorate.v1.Access/RevokeService",

@@ -10,15 +10,14 @@ use std::sync::Arc;
 use prost::Message as _;
 use quorate_auth::{AuthError, AuthState, Change};
 use quorate_proto::log::{Amendment, Document};
-use quorate_proto::v1::StandbyState;
+use quorate_proto::v1::{MirrorCatalogResponse, MirroredDocument, StandbyState};
 use redb::ReadableTable;
 use rpds::RedBlackTreeMapSync;
 
 use crate::error::{EtcdError, StoreFault, disk};
+use crate::kinds::{self, Copies, KINDS};
 use crate::{standby, tables};
 
-/// How the names of documents begin that are about this cluster's members. A saved snapshot has none of them.
-const OF_CLUSTER: &str = "cluster/";
 /// Among the single rows: what is before a document's name.
 const ROW: &str = "catalog/";
 /// Among the single rows.
@@ -152,6 +151,41 @@ impl Catalog {
         names.map(|name| &**name).filter(differs).collect()
     }
 
+    /// A page of the mirrored documents after a name: those that changed after the version `since`, or all if that is
+    /// not known. It ends with the document that reaches `max_bytes`.
+    #[must_use]
+    pub fn mirrored(&self, since: u64, after: &str, max_bytes: usize) -> MirrorCatalogResponse {
+        let next = since.saturating_add(1);
+        let is_listing = since == 0 || (since != self.version && !self.journal.contains_key(&next));
+        let mut changed = BTreeSet::new();
+        let names: Box<dyn Iterator<Item = &Arc<str>>> = if is_listing {
+            let rest = self.documents.range::<str, _>((Excluded(after), Unbounded));
+            Box::new(rest.map(|(name, _)| name))
+        } else {
+            changed.extend(self.journal.range(next..).flat_map(|(_, names)| names));
+            Box::new(changed.into_iter().filter(|name| &***name > after))
+        };
+        let mut page = MirrorCatalogResponse {
+            version: self.version,
+            is_listing,
+            ..MirrorCatalogResponse::default()
+        };
+        let mut bytes = 0;
+        for name in names.filter(|name| kinds::is_mirrored(name)) {
+            if bytes >= max_bytes {
+                page.more = true;
+                break;
+            }
+            let document = MirroredDocument {
+                name: name.to_string(),
+                content: self.get(name).map(<[u8]>::to_vec),
+            };
+            bytes += document.encoded_len();
+            page.documents.push(document);
+        }
+        page
+    }
+
     pub(crate) fn new(version: u64, documents: Vec<Document>) -> Result<Self, StoreFault> {
         let mut catalog = Self {
             version,
@@ -199,7 +233,8 @@ impl Catalog {
     /// What another cluster can begin with.
     pub(crate) fn portable(&self) -> Self {
         let mut portable = self.clone();
-        for (name, _) in self.under(OF_CLUSTER) {
+        let local = KINDS.iter().filter(|kind| kind.copies == Copies::None);
+        for (name, _) in local.flat_map(|kind| self.under(kind.prefix)) {
             portable.set(name.into(), None);
         }
         portable.journal = RedBlackTreeMapSync::default();
@@ -308,7 +343,7 @@ mod tests {
             put: put.iter().map(document).collect(),
             delete: delete.iter().map(ToString::to_string).collect(),
         };
-        fixture.propose(Op::Amend(amendment)) == Ok(Reply::Amended(true))
+        fixture.apply(Op::Amend(amendment)) == Ok(Reply::Amended(true))
     }
 
     fn names(fixture: &Fixture) -> Vec<String> {
@@ -401,6 +436,78 @@ mod tests {
         let fixture = fixture.reopened();
         assert_eq!(names(&fixture), ["a", "c"]);
         assert!(amend(&fixture, 2, &[], &[]));
+    }
+
+    #[test]
+    fn only_a_listed_kind_can_be_proposed() {
+        let fixture = Fixture::new();
+        for name in ["new/a", "cluster/new", "policy-clock-2", "gateway"] {
+            let put = vec![Document {
+                name: name.to_owned(),
+                content: Vec::new(),
+            }];
+            let amendment = Amendment {
+                put,
+                ..Amendment::default()
+            };
+            let outcome = fixture.propose(Op::Amend(amendment));
+            assert_eq!(outcome, Err(EtcdError::UnlistedDocument), "{name}");
+        }
+    }
+
+    #[test]
+    fn snapshots_and_mirrors_get_the_kinds_that_the_list_names() {
+        let from = Fixture::new();
+        // These two have commands and tests of their own.
+        let kinds = KINDS.iter();
+        let kinds =
+            kinds.filter(|kind| ![quorate_auth::DIRECTORY, standby::STATE].contains(&kind.prefix));
+        let sorted = |wanted: &[Copies]| {
+            let kinds = kinds.clone().filter(|kind| wanted.contains(&kind.copies));
+            Vec::from_iter(BTreeSet::from_iter(kinds.map(|kind| kind.prefix)))
+        };
+        let all = Vec::from_iter(kinds.clone().map(|kind| kind.prefix));
+        assert!(amend(&from, 0, &all, &[]));
+        assert_eq!(
+            names(&made_of(from.store.snapshot().unwrap())),
+            sorted(&[Copies::StandbyAndSnapshot, Copies::Snapshot])
+        );
+        let page = from.store.catalog().borrow().mirrored(0, "", usize::MAX);
+        let mirrored = Vec::from_iter(page.documents.iter().map(|one| &*one.name));
+        assert_eq!(mirrored, sorted(&[Copies::StandbyAndSnapshot]));
+    }
+
+    #[test]
+    fn a_mirror_reads_the_changes_in_pages_or_everything_if_they_are_forgotten() {
+        let mut catalog = Catalog::default();
+        let put = |name: &str| (name.to_owned(), Some(vec![1]));
+        catalog.advance(["gateway/a", "gateway/b", "gateway/c"].map(put));
+        catalog.advance([
+            ("gateway/a".to_owned(), None),
+            put("gateway/d"),
+            put("audit/1"),
+        ]);
+        let read = |catalog: &Catalog, since, after, max_bytes| {
+            let page = catalog.mirrored(since, after, max_bytes);
+            let name = |one: &MirroredDocument| match one.content {
+                Some(_) => one.name.replace("gateway/", "+"),
+                None => one.name.replace("gateway/", "-"),
+            };
+            let names = String::from_iter(page.documents.iter().map(name));
+            (names, page.is_listing, page.more)
+        };
+        assert_eq!(read(&catalog, 1, "", 1), ("-a".into(), false, true));
+        assert_eq!(
+            read(&catalog, 1, "gateway/a", 1),
+            ("+d".into(), false, false)
+        );
+        assert_eq!(read(&catalog, 2, "", 1), (String::new(), false, false));
+        assert_eq!(read(&catalog, 3, "", 99), ("+b+c+d".into(), true, false));
+        let restarted = Catalog::new(2, catalog.documents()).unwrap();
+        assert_eq!(
+            read(&restarted, 1, "gateway/b", 1),
+            ("+c".into(), true, true)
+        );
     }
 
     #[test]

@@ -140,6 +140,8 @@ errors! {
     MirrorDiverged = FailedPrecondition, FailedPrecondition, "the mirrored changes do not continue the standby's history";
     /// A malformed or oversized request of a mirror, or a revision bump out of range.
     InvalidStandbyChange = InvalidArgument, InvalidArgument, "invalid standby request";
+    /// A catalog document is of no kind in [`crate::kinds::KINDS`].
+    UnlistedDocument = InvalidArgument, InvalidArgument, "the kind of a catalog document is not listed; add it to the store's kinds.rs";
     /// The local state could not be read; see [`crate::Store::fault`].
     Corrupt = DataLoss, Corrupt, "corrupt cluster";
 }

@@ -75,6 +75,11 @@ impl Store {
     }
 }
 
+/// The most memory that one change of a key takes.
+pub(crate) fn change_bytes(key: &[u8]) -> u64 {
+    (key_bytes(key) + CHANGE_BYTES) as u64
+}
+
 /// The memory of a key without its changes. Allocations are multiples of 16 bytes.
 fn key_bytes(key: &[u8]) -> usize {
     KEY_BYTES + key.len().next_multiple_of(16)

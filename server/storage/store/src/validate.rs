@@ -10,6 +10,7 @@ use quorate_proto::log::{Amendment, Command, LeaseGrant};
 
 use crate::changed_keys::ChangedKeys;
 use crate::error::EtcdError;
+use crate::kinds::Kind;
 use crate::lease_table::MAXIMUM_LEASE_TTL;
 use crate::standby;
 
@@ -79,6 +80,9 @@ fn amend(amendment: &Amendment) -> Result<(), EtcdError> {
     let mut names = put.chain(&amendment.delete);
     if names.any(|name| name.starts_with(quorate_auth::DIRECTORY) || name == standby::STATE) {
         return Err(EtcdError::Auth(AuthError::InvalidManagement));
+    }
+    if (amendment.put.iter()).any(|document| Kind::of(&document.name).is_none()) {
+        return Err(EtcdError::UnlistedDocument);
     }
     Ok(())
 }

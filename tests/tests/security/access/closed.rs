@@ -146,7 +146,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(User, "quorate.v1.Standby", "StandbyStatus");
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
-    rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry");
+    rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry MirrorCatalog");
     rule!(Root, "quorate.v1.Standby", "MirrorRange", etcd::RangeRequest { key: "t" });
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");

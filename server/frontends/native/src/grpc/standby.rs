@@ -20,6 +20,7 @@ handlers! {
         mirror_attach(v1::MirrorAttachRequest) -> v1::StandbyStatusResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
         mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;
+        mirror_catalog(v1::MirrorCatalogRequest) -> v1::MirrorCatalogResponse, read if always;
         mirror_range(RangeRequest) -> RangeResponse, read if always;
     }
 }

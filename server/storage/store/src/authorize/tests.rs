@@ -177,14 +177,20 @@ fn an_amendment_needs_its_stated_rights_and_cannot_touch_users() {
     };
     let operating = |namespaces: &[&str]| {
         let scopes = namespaces.iter().copied().map(all_services).collect();
-        fixture.propose(by("alice", scopes, amend("x"))).err()
+        fixture
+            .propose(by("alice", scopes, amend("override/x")))
+            .err()
     };
     assert_eq!(operating(&["a"]), None);
     assert_eq!(operating(&["a", "b"]), DENIED);
     assert_eq!(operating(&["*"]), DENIED);
     assert_eq!(operating(&[]), DENIED);
     assert!(fixture.propose(as_server(amend("auth/settings"))).is_err());
-    assert!(fixture.propose(as_server(as_alice(amend("x")))).is_err());
+    assert!(
+        fixture
+            .propose(as_server(as_alice(amend("override/x"))))
+            .is_err()
+    );
 }
 
 #[test]

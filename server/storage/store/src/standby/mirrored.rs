@@ -13,6 +13,7 @@ use quorate_proto::v1::{MirrorBatch, MirrorWriteRequest, MirroredRevisions};
 
 use super::MAX_REVISION;
 use crate::error::EtcdError;
+use crate::kinds::{self, CLUSTER_VERSION};
 use crate::lease_table::MAXIMUM_LEASE_TTL;
 use crate::writing::{LeaseChange, Writing};
 
@@ -20,6 +21,9 @@ use crate::writing::{LeaseChange, Writing};
 const PARTS: &str = "cluster/mirror-part/";
 /// The limit of an encoded batch, and so of one revision of the source.
 pub const MAX_MIRROR_BATCH_BYTES: usize = 128 << 20;
+
+/// The first cluster version in which a mirror copies the catalog's documents whole.
+pub const MIRRORED_DOCUMENTS_VERSION: u32 = 5;
 
 impl Writing<'_> {
     pub(super) fn write_mirrored(
@@ -51,7 +55,12 @@ impl Writing<'_> {
             return Ok(());
         }
         let batch = MirrorBatch::decode(Bytes::from(parts.concat()));
-        let batch = batch.map_err(|_| EtcdError::InvalidStandbyChange)?;
+        let mut batch = batch.map_err(|_| EtcdError::InvalidStandbyChange)?;
+        let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default());
+        if version.unwrap_or(0) < MIRRORED_DOCUMENTS_VERSION {
+            // As a member does that does not know the field.
+            batch.documents.clear();
+        }
         self.check_batch(&batch)?;
         if request.part > 0 {
             self.discard_parts();
@@ -73,7 +82,8 @@ impl Writing<'_> {
         let are_leases_valid = (batch.leases.iter())
             .all(|lease| lease.id != 0 && (0..=MAXIMUM_LEASE_TTL).contains(&lease.ttl_seconds));
         let reported = batch.report.map_or(0, |report| report.source_revision);
-        if !are_leases_valid || !(0..=MAX_REVISION).contains(&reported) {
+        let are_mirrored = (batch.documents.iter()).all(|one| kinds::is_mirrored(&one.name));
+        if !are_leases_valid || !are_mirrored || !(0..=MAX_REVISION).contains(&reported) {
             return Err(EtcdError::InvalidStandbyChange);
         }
         let mut events = batch.revisions.iter().flat_map(|all| &all.events);
@@ -157,6 +167,10 @@ impl Writing<'_> {
             if let Some(lag_ms) = report.lag_ms {
                 state.synced_at_ms = now_ms.saturating_sub(lag_ms);
             }
+        }
+        if !batch.documents.is_empty() {
+            let documents = batch.documents.into_iter();
+            (self.standing.catalog).advance(documents.map(|one| (one.name, one.content)));
         }
         if state != *self.standing.catalog.standby() {
             self.standing.catalog.set_standby(state);

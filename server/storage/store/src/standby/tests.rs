@@ -7,14 +7,16 @@ use proptest::test_runner::RngSeed;
 use prost::Message as _;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest};
-use quorate_proto::log::Command;
+use quorate_proto::log::{Amendment, Command, Document};
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
 use quorate_proto::v1::{
-    MirrorBatch, MirrorReport, MirrorWriteRequest, MirroredLease, MirroredRevisions, StandbyChange,
+    MirrorBatch, MirrorReport, MirrorWriteRequest, MirroredDocument, MirroredLease,
+    MirroredRevisions, StandbyChange,
 };
 
 use super::*;
+use crate::kinds::{CLUSTER_VERSION, KINDS};
 use crate::snapshot::SnapshotSource;
 use crate::testing::model::Model;
 use crate::testing::{Fixture, delete, grant, put, random, range};
@@ -383,4 +385,37 @@ fn leases_stand_still_on_a_standby_and_start_afresh_at_its_promotion() {
         standby.clock.advance(Duration::from_secs(3));
         assert_eq!(leases.take_expired(9), [1]);
     }
+}
+
+#[test]
+fn a_mirror_writes_only_the_mirrored_kinds_and_only_from_cluster_version_5() {
+    let standby = attached();
+    let catalog = || standby.store.catalog().borrow().clone();
+    let mirror = |name: &str, content| {
+        let name = name.to_owned();
+        let batch = MirrorBatch {
+            documents: vec![MirroredDocument { name, content }],
+            ..MirrorBatch::default()
+        };
+        write(&standby, &batch).is_ok()
+    };
+    for version in [4u32, 5] {
+        let put = vec![Document {
+            name: CLUSTER_VERSION.to_owned(),
+            content: version.encode_to_vec(),
+        }];
+        let amendment = Amendment {
+            version: catalog().version(),
+            put,
+            delete: Vec::new(),
+        };
+        standby.propose(Op::Amend(amendment)).unwrap();
+        for kind in KINDS {
+            let is_accepted = mirror(kind.prefix, Some(b"copy".to_vec()));
+            assert_eq!(is_accepted, version == 4 || kind.is_mirrored(), "{kind:?}");
+            let is_stored = catalog().get(kind.prefix) == Some(b"copy");
+            assert_eq!(is_stored, version == 5 && kind.is_mirrored(), "{kind:?}");
+        }
+    }
+    assert!(mirror("gateway/", None) && catalog().get("gateway/").is_none());
 }

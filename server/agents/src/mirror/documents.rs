@@ -1,0 +1,130 @@
+//! Follows the mirrored documents of both sides' catalogs, and finds the changes that make them equal.
+//!
+//! Documents are copied whole, so nothing here depends on their kind: the servers select them by the store's `kinds`.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use prost::Message;
+use quorate_proto::v1::{MirrorCatalogRequest, MirrorCatalogResponse, MirroredDocument};
+use quorate_store::MAX_MIRROR_BATCH_BYTES;
+
+use super::cluster::Cluster;
+use super::stop::Stop;
+
+/// The warning for two Quorate clusters that [`Catalogs::refresh`] cannot read.
+pub(super) const LEFT_OUT: &str = "gateways, rollouts, silences and the history of policies are neither mirrored nor \
+     compared: that needs cluster version 5 and the role root on both sides";
+/// How often a read of several pages is repeated for the changes that were made during it.
+const MAX_PASSES: usize = 8;
+
+/// The contents by name.
+pub(super) type Documents = BTreeMap<String, Vec<u8>>;
+
+/// One side's documents, as of one version of its catalog.
+#[derive(Default)]
+pub(super) struct Replica {
+    version: u64,
+    pub(super) documents: Documents,
+}
+
+impl Replica {
+    /// `false` if the cluster does not serve its documents.
+    async fn refresh(&mut self, cluster: &Cluster) -> Result<bool, Stop> {
+        for _ in 0..MAX_PASSES {
+            let (mut after, mut first) = (String::new(), None);
+            loop {
+                let request = MirrorCatalogRequest {
+                    since: self.version,
+                    after: after.clone(),
+                };
+                let Some(page) = cluster.catalog(request).await? else {
+                    return Ok(false);
+                };
+                let (version, more) = (page.version, page.more);
+                let first = *first.get_or_insert(version);
+                after = self.take(&after, page);
+                if !more {
+                    self.version = first;
+                    if version == first {
+                        return Ok(true);
+                    }
+                    break;
+                }
+            }
+        }
+        let why = format!(
+            "the catalog of the {} changes faster than it can be read",
+            cluster.name
+        );
+        Err(Stop::Retry(why))
+    }
+
+    /// Applies the page that follows a name, and returns its last name.
+    fn take(&mut self, after: &str, page: MirrorCatalogResponse) -> String {
+        let last = page
+            .documents
+            .last()
+            .map_or(after, |one| &one.name)
+            .to_owned();
+        if page.is_listing {
+            let end = if page.more {
+                Included(last.as_str().max(after))
+            } else {
+                Unbounded
+            };
+            let covered = self.documents.range::<str, _>((Excluded(after), end));
+            for name in Vec::from_iter(covered.map(|(name, _)| name.clone())) {
+                self.documents.remove(&name);
+            }
+        }
+        for MirroredDocument { name, content } in page.documents {
+            match content {
+                Some(content) => self.documents.insert(name, content),
+                None => self.documents.remove(&name),
+            };
+        }
+        last
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Catalogs {
+    pub(super) source: Replica,
+    pub(super) destination: Replica,
+}
+
+impl Catalogs {
+    /// Reads what has changed on both sides. `false` if one is etcd, or is below cluster version 5.
+    pub(super) async fn refresh(
+        &mut self,
+        source: &Cluster,
+        destination: &Cluster,
+    ) -> Result<bool, Stop> {
+        Ok(self.source.refresh(source).await? && self.destination.refresh(destination).await?)
+    }
+
+    /// The changes of the destination. They are one batch, and so take effect together, unless they exceed its limit.
+    pub(super) fn changes(&self) -> Vec<Vec<MirroredDocument>> {
+        let (wanted, present) = (&self.source.documents, &self.destination.documents);
+        let extra = present.keys().filter(|name| !wanted.contains_key(*name));
+        let new = wanted
+            .keys()
+            .filter(|name| present.get(*name) != wanted.get(*name));
+        let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for name in extra.chain(new) {
+            let change = MirroredDocument {
+                name: name.clone(),
+                content: wanted.get(name).cloned(),
+            };
+            bytes += change.encoded_len();
+            batch.push(change);
+            if bytes >= MAX_MIRROR_BATCH_BYTES / 2 {
+                batches.push(std::mem::take(&mut batch));
+                bytes = 0;
+            }
+        }
+        batches.extend((!batch.is_empty()).then_some(batch));
+        batches
+    }
+}

@@ -1,0 +1,111 @@
+//! Every kind of document in the catalog, and which copies of a cluster have it.
+//!
+//! A member proposes no document whose kind is not in [`KINDS`]. The list decides what a saved snapshot has, what
+//! `quorate mirror` copies, and what its `--verify` compares.
+
+/// The copies of a cluster that have a kind of document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Copies {
+    /// A mirror makes a standby's documents equal to its source's, and a restored snapshot has them.
+    StandbyAndSnapshot,
+    /// A restored snapshot has them. A standby keeps its own.
+    Snapshot,
+    /// They are about this cluster's members. Their names must start with `cluster/`, by which older releases know them.
+    None,
+}
+
+/// A kind of document.
+#[derive(Debug)]
+pub struct Kind {
+    /// The start of its names if it ends with a slash, and otherwise its only name.
+    pub prefix: &'static str,
+    /// For people, and in the output of `quorate mirror --verify`.
+    pub noun: &'static str,
+    /// The copies that have it.
+    pub copies: Copies,
+}
+
+/// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
+pub const CLUSTER_VERSION: &str = "cluster/version";
+
+/// All kinds. No prefix starts with another.
+#[rustfmt::skip]
+pub const KINDS: &[Kind] = &[
+    kind("override/", "override", Copies::StandbyAndSnapshot),
+    // Also the registrations of Consul's API.
+    kind("instance/", "instance", Copies::StandbyAndSnapshot),
+    kind("policy/", "policy", Copies::StandbyAndSnapshot),
+    kind("policy-deleted/", "policy_deletion", Copies::StandbyAndSnapshot),
+    kind("policy-history/", "policy_history", Copies::StandbyAndSnapshot),
+    kind("policy-clock", "policy_clock", Copies::StandbyAndSnapshot),
+    kind("rollout/", "rollout", Copies::StandbyAndSnapshot),
+    kind("gateway/", "gateway", Copies::StandbyAndSnapshot),
+    kind("silence/", "silence", Copies::StandbyAndSnapshot),
+
+    // What a cluster has observed and done itself. A promoted standby evaluates the alerts afresh.
+    kind("alert/", "alert", Copies::Snapshot),
+    kind("alert-history/", "alert_history", Copies::Snapshot),
+    kind("audit/", "audit_record", Copies::Snapshot),
+    // Each cluster has its own users and its own CA, and a mirror reads no secrets.
+    kind("auth/", "user_or_role", Copies::Snapshot),
+    kind("authority/", "certificate_authority", Copies::Snapshot),
+    kind("certificate/", "certificate", Copies::Snapshot),
+    kind("revoked/", "revocation", Copies::Snapshot),
+    kind("standby/state", "standby_state", Copies::Snapshot),
+    // The defaults that the cluster was created with.
+    kind("never-upgraded", "default_limits", Copies::Snapshot),
+    kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
+
+    kind("cluster/slots", "slot_table", Copies::None),
+    kind(CLUSTER_VERSION, "cluster_version", Copies::None),
+    kind("cluster/token/", "join_token", Copies::None),
+    kind("cluster/turn/", "catalog_turn", Copies::None),
+    kind("cluster/etcd-downgrade", "etcd_downgrade", Copies::None),
+    kind("cluster/mirror-part/", "mirror_part", Copies::None),
+];
+
+const fn kind(prefix: &'static str, noun: &'static str, copies: Copies) -> Kind {
+    Kind {
+        prefix,
+        noun,
+        copies,
+    }
+}
+
+impl Kind {
+    /// The kind of the document with this name.
+    #[must_use]
+    pub fn of(name: &str) -> Option<&'static Self> {
+        KINDS.iter().find(|kind| {
+            let rest = name.strip_prefix(kind.prefix);
+            rest.is_some_and(|rest| rest.is_empty() || kind.prefix.ends_with('/'))
+        })
+    }
+
+    /// Whether a mirror copies it.
+    #[must_use]
+    pub fn is_mirrored(&self) -> bool {
+        self.copies == Copies::StandbyAndSnapshot
+    }
+}
+
+pub(crate) fn is_mirrored(name: &str) -> bool {
+    Kind::of(name).is_some_and(Kind::is_mirrored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kinds_do_not_overlap_and_older_releases_agree_on_what_a_snapshot_has() {
+        for kind in KINDS {
+            let within = KINDS
+                .iter()
+                .filter(|one| one.prefix.starts_with(kind.prefix));
+            assert_eq!(within.count(), 1, "{kind:?}");
+            let is_local = kind.prefix.starts_with("cluster/");
+            assert_eq!(kind.copies == Copies::None, is_local, "{kind:?}");
+        }
+    }
+}
