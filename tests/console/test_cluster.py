@@ -83,7 +83,7 @@ def test_a_user_without_rights_sees_the_members(secured, name, visit):
 
 
 def test_a_full_quota_and_a_standby_are_shown(servers, visit):
-    server = servers.start("serve", *FAST, "--quota", "1MiB")
+    server = servers.start("serve", *FAST, "--quota", "1MiB", "--auto-compaction-retention", "0")
     until("the quota is full", lambda: server.quorate("put", "key", "x" * 100_000, check=False).returncode)
     until("the alarm is raised", lambda: api(server, "GET", "/v1/cluster")["members"][0]["alarms"])
     server.quorate("standby", "demote")

@@ -5,12 +5,15 @@ import subprocess
 import tarfile
 from pathlib import Path
 
+import history
 import observe
 import pytest
 from observe import serving
+from servers import temporary_servers, until
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
 assert ARCHIVES
+RELEASED = ["6ea089f.tar.xz", "cluster-version-4.tar.xz"]
 
 
 @pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name)
@@ -68,3 +71,14 @@ def test_users_and_roles_are_still_enforced(expected, directory):
 
 def test_a_client_cache_is_read(expected):
     assert observe.cached_instances("cache") == expected["cache"]
+
+
+@pytest.mark.parametrize("expected", [one for one in ARCHIVES if one.name in RELEASED], indirect=True, ids=RELEASED)
+def test_an_upgraded_cluster_compacts_near_its_quota_only_if_it_asks(expected):
+    with temporary_servers() as servers:
+        server = servers.member("serve", "--quota", history.QUOTA, data=Path("single").absolute())
+        history.assert_history_stops_writes(server.start().wait())
+        server.stop()
+        server.command += ["--auto-compaction-retention", "quota"]
+        server.start().wait(quorum=False)
+        until("writes continue", lambda: history.put(server), ignoring=AssertionError)

@@ -38,6 +38,8 @@ pub const INSPECTION: u32 = 4;
 pub const POLICY_EXTENSIONS: u32 = 5;
 /// The first version with silences and the history of alerts.
 pub const SILENCES: u32 = 5;
+/// Clusters that are created by a release with this version compact near the quota by default.
+pub const COMPACTS_NEAR_QUOTA: u32 = 5;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 5;
 

@@ -314,7 +314,9 @@ settings! {
     auto_compaction_mode: CompactionMode,
 
     /// How much key-value history automatic compaction keeps. In periodic mode, a number of hours or a duration
-    /// such as 30m or 1h30m; in revision mode, a number of revisions. 0 disables automatic compaction [default: 0]
+    /// such as 30m or 1h30m; in revision mode, a number of revisions. 'quota' compacts the oldest history when the
+    /// store reaches 90% of --quota, and 0 keeps everything. A cluster that an earlier release created keeps everything
+    /// unless this is set [default: quota]
     #[arg(long, env = "QUORATE_AUTO_COMPACTION_RETENTION", value_name = "RETENTION",
           help_heading = "Compaction", hide_env_values = true)]
     auto_compaction_retention: String,

@@ -39,7 +39,7 @@ use quorate_raft::Timing;
 use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::receivers::Receivers;
-pub use retention::Retention;
+pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
 pub use tls::{CipherSuite, PortTls, TlsSettings, TlsVersion};
 pub use values::{LogFormat, LogLevel, Origin, canonical};
@@ -102,8 +102,9 @@ pub struct Config {
     pub lease_reads: bool,
     pub force_new_cluster: bool,
     pub max_cluster_version: u32,
-    /// How much history is kept; `None`: all of it, until somebody compacts it.
+    /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
+    pub near_quota: NearQuota,
     pub timing: Timing,
     pub watch_progress_interval: Duration,
     /// `None`: never.
@@ -156,6 +157,10 @@ impl Config {
             settings.auto_compaction_retention.as_deref().unwrap_or("0"),
         )
         .map_err(usage)?;
+        let near_quota = NearQuota::of(
+            settings.auto_compaction_retention.as_deref(),
+            settings.from_etcd,
+        );
         let discovery = TokenDiscovery::of(
             settings.discovery_endpoints,
             settings.discovery_token,
@@ -228,6 +233,7 @@ impl Config {
             lease_reads: settings.lease_reads.unwrap_or_default(),
             force_new_cluster: settings.force_new_cluster,
             auto_compaction,
+            near_quota,
             timing: Timing::new(
                 settings
                     .heartbeat_interval

@@ -25,13 +25,36 @@ pub enum Retention {
     Revisions(i64),
 }
 
+/// Whether the oldest history is compacted when the store is nearly at its quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NearQuota {
+    Keep,
+    Compact,
+    /// Unless an earlier release created the cluster.
+    CompactIfNew,
+}
+
+/// The retention that keeps what the quota allows.
+const QUOTA: &str = "quota";
+
+impl NearQuota {
+    pub(crate) fn of(retention: Option<&str>, from_etcd: bool) -> Self {
+        match retention {
+            Some(QUOTA) => Self::Compact,
+            None if !from_etcd => Self::CompactIfNew,
+            _ => Self::Keep,
+        }
+    }
+}
+
 impl Retention {
-    /// Reads it as the mode has it; `None` is no automatic compaction.
+    /// Reads it as the mode has it; `None` is no compaction on a schedule.
     ///
     /// # Errors
     /// What would be valid.
     pub(crate) fn parse(mode: CompactionMode, text: &str) -> Result<Option<Self>, String> {
         match mode {
+            _ if text == QUOTA => Ok(None),
             CompactionMode::Periodic => {
                 // A plain number is hours, as in etcd.
                 let Period(period) = Period::parse(text, Some(Duration::from_secs(3600))).map_err(|cause| {

@@ -240,6 +240,11 @@ impl Identity {
         self.created_with > version::FIRST && !self.recovered && self.origin() != Origin::Joined
     }
 
+    /// As [`began_new_cluster`](Self::began_new_cluster), with a release that compacts near the quota by default.
+    pub fn began_compacting_cluster(&self) -> bool {
+        self.began_new_cluster() && self.created_with >= version::COMPACTS_NEAR_QUOTA
+    }
+
     /// Whether the directory was created by a release that imports etcd's files.
     pub(super) fn knows_etcd_imports(&self) -> bool {
         self.created_with >= version::ETCD_SNAPSHOTS

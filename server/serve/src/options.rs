@@ -67,6 +67,7 @@ pub(super) fn member_options(
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
         max_cluster_version: config.max_cluster_version,
         began_new_cluster: data_dir.identity().began_new_cluster(),
+        began_compacting_cluster: data_dir.identity().began_compacting_cluster(),
     }
 }
 

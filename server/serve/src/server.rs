@@ -188,6 +188,10 @@ impl Server {
                 corruption_check::compare_members(member.clone(), Arc::clone(&admission), interval);
             keepers.spawn(comparing);
         }
+        keepers.spawn(compaction::near_quota::compact(
+            member.clone(),
+            config.near_quota,
+        ));
         if let Some(retention) = config.auto_compaction {
             keepers.spawn(compaction::compact(member.clone(), retention));
         }

@@ -89,7 +89,7 @@ async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 #[tokio::test]
 async fn small_keys_reach_the_warning_and_the_quota_by_their_memory_and_compact_frees_it() {
     const QUOTA: i64 = 1 << 20;
-    let (server, channel) = start(&["--quota", "1MiB"]).await;
+    let (server, channel) = start(&["--quota", "1MiB", "--auto-compaction-retention", "0"]).await;
     let mut written = 0;
     let mut fill_to = async |bytes| {
         while status(&channel).await.db_size_in_use < bytes {

@@ -319,7 +319,7 @@ async fn alarms(channel: &Channel) -> Vec<(u64, AlarmType)> {
 
 #[tokio::test]
 async fn a_reached_quota_refuses_growth_until_there_is_space_again() {
-    let server = start(&["--quota", "1MiB"]);
+    let server = start(&["--quota", "1MiB", "--auto-compaction-retention", "0"]);
     let channel = connect(&server).await;
     let mut kv = KvClient::new(channel.clone());
     let value = "x".repeat(50_000);

@@ -77,7 +77,7 @@ fn tables_show_dates_and_only_the_instance_that_was_added() -> Result<()> {
 
 #[test]
 fn compacting_too_little_at_the_quota_suggests_all() -> Result<()> {
-    let line = CommandLine::start_with(&["--quota", "1MiB"])?;
+    let line = CommandLine::start_with(&["--quota", "1MiB", "--auto-compaction-retention", "0"])?;
     let compact = ["compact", "--keep", "1000"];
     let value = "x".repeat(100_000);
     line.ok(&["put", "k", &value])?;

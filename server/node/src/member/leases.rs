@@ -271,6 +271,7 @@ mod tests {
             max_cluster_version: 1,
             extensions: quorate_server_base::extensions::Extensions::default(),
             began_new_cluster: true,
+            began_compacting_cluster: true,
             cluster_id: 1,
             member_id: 2,
             name: String::new(),

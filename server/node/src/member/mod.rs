@@ -97,6 +97,8 @@ pub struct MemberOptions {
     pub max_cluster_version: u32,
     /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
     pub began_new_cluster: bool,
+    /// The same, with a release that compacts near the quota by default.
+    pub began_compacting_cluster: bool,
     pub limits: limits::Limits,
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,

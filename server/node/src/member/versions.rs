@@ -10,13 +10,14 @@ use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version;
 use quorate_store::Catalog;
+use quorate_store::kinds::CLUSTER_VERSION as VERSION;
 
 use super::Member;
 
-/// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
-const VERSION: &str = "cluster/version";
 /// Present if the data has been subject to the limits of version 2 from its start. A backup keeps it.
 const NEVER_UPGRADED: &str = "never-upgraded";
+/// Present if the cluster was created by a release that compacts near the quota by default. A backup keeps it.
+const COMPACTS_NEAR_QUOTA: &str = "compacts-near-quota";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster version that a catalog records.
@@ -64,6 +65,10 @@ impl Member {
                 .borrow()
                 .get(NEVER_UPGRADED)
                 .is_none()
+    }
+
+    pub(crate) fn compacts_near_quota_by_default(&self) -> bool {
+        self.catalog().get(COMPACTS_NEAR_QUOTA).is_some()
     }
 
     pub(crate) fn version_support(&self) -> VersionSupport {
@@ -120,6 +125,12 @@ impl Member {
         if self.options().began_new_cluster {
             put.push(Document {
                 name: NEVER_UPGRADED.to_owned(),
+                content: Vec::new(),
+            });
+        }
+        if self.options().began_compacting_cluster && catalog.get(VERSION).is_none() {
+            put.push(Document {
+                name: COMPACTS_NEAR_QUOTA.to_owned(),
                 content: Vec::new(),
             });
         }

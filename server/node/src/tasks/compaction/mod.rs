@@ -1,6 +1,7 @@
 //! Compacts history by itself, as [`CompactionSchedule`] says; through the log, as if a client
 //! had asked.
 
+pub mod near_quota;
 mod schedule;
 
 use std::time::Instant;

@@ -1,0 +1,109 @@
+//! Compacts the oldest history when the store is nearly at its quota, so that history alone never stops writes.
+//!
+//! Each step is decided from the store as it is, so a new leader or a restarted one simply continues.
+
+use std::time::{Duration, Instant};
+
+use quorate_auth::Actor;
+use quorate_proto::etcdserverpb::{AlarmType, CompactionRequest};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, refused};
+use quorate_server_config::NearQuota;
+use quorate_store::EtcdError;
+
+use crate::member::Member;
+
+const INTERVAL: Duration = Duration::from_millis(100);
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+/// One step compacts this fraction of the quota, and leaves at least as much history for watchers and mirrors.
+const STEPS_PER_QUOTA: u64 = 32;
+
+/// Compacts until this future is dropped.
+pub async fn compact(member: Member, setting: NearQuota) {
+    let (store, quota) = (member.store(), member.options().quota_bytes);
+    if setting == NearQuota::Keep || quota == 0 {
+        return;
+    }
+    let step = quota / STEPS_PER_QUOTA;
+    let mut warned: Option<Instant> = None;
+    // The usage when the history was last found too short for a step. Measuring it reads the disk.
+    let mut too_short_at: Option<u64> = None;
+    let mut has_compacted = false;
+    loop {
+        if !std::mem::take(&mut has_compacted) {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        // The usage falls only when the rows are deleted, which a snapshot can delay for long.
+        store.compaction_finished(store.compacted_revision()).await;
+        let used = usage(&member);
+        if used < quota - quota / 10
+            || !member.node().is_leader()
+            || (setting == NearQuota::CompactIfNew && !member.compacts_near_quota_by_default())
+            // A standby's copy has no history, and ends in a compaction.
+            || store.standby().1.copying_revision != 0
+        {
+            continue;
+        }
+        let has_alarm = (store.alarms().iter()).any(|one| one.alarm() == AlarmType::Nospace);
+        // Live data then takes nearly all of the quota, and the newest history is all that can go.
+        let is_last_resort = used >= quota - step || (has_alarm && used >= quota - 2 * step);
+        if !is_last_resort && too_short_at.is_some_and(|then| used.abs_diff(then) < step / 4) {
+            continue;
+        }
+        match compact_oldest(&member, step, is_last_resort).await {
+            Ok(None) => too_short_at = Some(used),
+            Ok(Some(revision)) => {
+                (too_short_at, has_compacted) = (None, true);
+                if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                    warned = Some(Instant::now());
+                    tracing::warn!(
+                        revision,
+                        used,
+                        quota,
+                        "compacted the oldest history, because the store uses 90% or more of its quota; choose how \
+                         much to keep with --auto-compaction-retention, or raise --quota"
+                    );
+                }
+            }
+            // Another compaction came first.
+            Err(status) if status.is(EtcdError::Compacted) => {}
+            Err(status) => {
+                tracing::debug!(%status, "cannot compact the oldest history; will retry")
+            }
+        }
+    }
+}
+
+/// What counts toward the alarm.
+fn usage(member: &Member) -> u64 {
+    let store = member.store();
+    let index = if member.is_upgraded() {
+        0
+    } else {
+        store.index_bytes()
+    };
+    store.stored_bytes().saturating_add(index)
+}
+
+/// Returns the revision that it has compacted, if any.
+async fn compact_oldest(
+    member: &Member,
+    step: u64,
+    is_last_resort: bool,
+) -> Result<Option<i64>, ServiceError> {
+    let store = member.store().clone();
+    let (compacted, newest) = (store.compacted_revision(), store.revision());
+    let oldest = away(move || store.end_of_oldest(step).map_err(refused)).await?;
+    // The decision to compact is outdated if a client has compacted meanwhile.
+    let is_current = member.store().compacted_revision() == compacted;
+    let revision = oldest.or(is_last_resort.then_some(newest));
+    let Some(revision) = revision.filter(|revision| is_current && *revision > compacted) else {
+        return Ok(None);
+    };
+    let request = CompactionRequest {
+        revision,
+        physical: false,
+    };
+    member.compact(Actor::Server, request).await?;
+    Ok(Some(revision))
+}
