@@ -47,7 +47,7 @@ upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
 CHAOS_SECURE ?= false true
 CHAOS_SECONDS ?= 60
 CHAOS = CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$(CHAOS_SECONDS) \
-	TEST_TIMEOUT=$${TEST_TIMEOUT:-$$((900 + 10 * $(CHAOS_SECONDS)))} $(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
+	TEST_TIMEOUT=$${TEST_TIMEOUT:-$$((900 + 10 * $(CHAOS_SECONDS)))} $(CARGO_TEST) $(RUST) --test chaos -- --nocapture --include-ignored under_fire
 chaos: debug $(if $(filter false,$(CHAOS_SECURE)),released-server)
 	$(if $(filter-out false true,$(CHAOS_SECURE)),$(error CHAOS_SECURE must be true or false))
 	$(if $(filter false,$(CHAOS_SECURE)),CHAOS_SECURE=false QUORATE_RELEASED=$(RELEASED_SERVER) $(CHAOS))

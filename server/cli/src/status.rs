@@ -132,6 +132,7 @@ fn health(cluster: &ClusterView, member: &MemberView) -> String {
     } else {
         problems.push(member.down_reason());
     }
+    problems.extend(member.disk_problem());
     problems.extend(member.alarms.iter().map(|alarm| format!("alarm {alarm}")));
     if problems.is_empty() {
         return "ok".to_owned();

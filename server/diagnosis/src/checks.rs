@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_proto::v1::DiskState;
 use quorate_server_base::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
 use quorate_server_base::readable::{duration, size};
 use quorate_server_base::{address, voters};
@@ -108,7 +109,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
             own.extend(alarms(member));
             own.extend(security::certificates(member));
             own.extend(security::auth_lag(cluster, member));
-            let checks = [fsync, quota, disk, no_report];
+            let checks = [sick_disk, fsync, quota, disk, no_report];
             own.extend(checks.iter().filter_map(|check| check(member)));
             findings.extend(own.into_iter().map(|finding| Finding {
                 member: Some(format!("{:x}", member.id)),
@@ -315,6 +316,9 @@ fn addresses(cluster: &ClusterView, member: &MemberView) -> Vec<Finding> {
 }
 
 fn lag(cluster: &ClusterView, member: &MemberView) -> Option<Finding> {
+    if member.disk_state() == DiskState::Hung {
+        return None;
+    }
     if cluster.has_quorum && member.status.as_ref()?.leader == 0 {
         return Some(error(
             "member_without_leader",
@@ -346,6 +350,27 @@ fn alarms(member: &MemberView) -> impl Iterator<Item = Finding> {
     })
 }
 
+fn sick_disk(member: &MemberView) -> Option<Finding> {
+    let problem = format!("is unfit to lead: {}", member.disk_problem()?);
+    Some(match member.disk_state() {
+        DiskState::Hung => error(
+            "disk_hung",
+            problem,
+            "check the volume and the kernel's log; the member catches up when the disk responds, or else replace it",
+        ),
+        DiskState::Full => error(
+            "disk_full",
+            problem,
+            "free space on that volume, or enlarge it; the member exits when a write fails",
+        ),
+        DiskState::Slow | DiskState::Healthy => warning(
+            "disk_slow",
+            problem,
+            "check the volume's health and its I/O limits, and what else loads it",
+        ),
+    })
+}
+
 fn fsync(member: &MemberView) -> Option<Finding> {
     let micros = &member.report.as_ref()?.fsync_micros;
     let count = Some(micros.len()).filter(|count| *count >= MIN_FSYNCS)?;
@@ -371,13 +396,10 @@ fn quota(member: &MemberView) -> Option<Finding> {
 fn disk(member: &MemberView) -> Option<Finding> {
     let free = member.report.as_ref()?.disk_free_bytes?;
     let reserve = size(DISK_RESERVE);
-    (free < MIN_DISK_FREE).then(|| {
+    (free < MIN_DISK_FREE && member.disk_state() != DiskState::Full).then(|| {
         warning(
             "disk_nearly_full",
-            format!(
-                "has {} of disk space left, and writes stop at {reserve}",
-                size(free)
-            ),
+            format!("has {} of disk space left, and needs {reserve}", size(free)),
             "free space on the volume of its data directory, or enlarge it",
         )
     })

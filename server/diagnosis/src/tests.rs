@@ -1,7 +1,7 @@
 //! Each check on both sides of its threshold.
 
 use quorate_proto::etcdserverpb::StatusResponse;
-use quorate_proto::v1::{CertificateStatus, ListenerStatus, MemberReport};
+use quorate_proto::v1::{CertificateStatus, DiskState, ListenerStatus, MemberReport};
 
 use super::checks::{Finding, Severity, diagnose};
 use super::view::{ClusterView, MemberView};
@@ -76,6 +76,9 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
     fn fsyncs(member: &mut MemberView, fast: usize, slow: usize, slow_micros: u64) {
         report(member).fsync_micros = [vec![500; fast], vec![slow_micros; slow]].concat();
     }
+    fn disk(member: &mut MemberView, state: DiskState) {
+        report(member).disk.get_or_insert_default().set_state(state);
+    }
     /// The days are counted from the member's clock, which is at 0.
     fn certificate(member: &mut MemberView, name: &str, first_day: i64, last_day: i64) {
         report(member).certificates.push(CertificateStatus {
@@ -120,6 +123,16 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
         ("disk_nearly_full", |m| {
             report(m).disk_free_bytes = Some((1 << 30) - 1)
         }),
+        ("disk_hung!", |m| {
+            disk(m, DiskState::Hung);
+            status(m).leader = 0;
+        }),
+        ("disk_full!", |m| {
+            disk(m, DiskState::Full);
+            report(m).disk_free_bytes = Some(0);
+        }),
+        ("disk_slow", |m| disk(m, DiskState::Slow)),
+        ("", |m| disk(m, DiskState::Healthy)),
         ("alarm_nospace!", |m| m.alarms = vec!["NOSPACE".into()]),
         ("alarm_corrupt!", |m| m.alarms = vec!["CORRUPT".into()]),
         ("alarm!", |m| m.alarms = vec!["NEW".into()]),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_proto::etcdserverpb::StatusResponse;
-use quorate_proto::v1::{MemberReport, MemberStatus};
+use quorate_proto::v1::{DiskReport, DiskState, MemberReport, MemberStatus};
 use quorate_server_base::address;
 
 /// The query of one client address.
@@ -242,6 +242,16 @@ impl MemberView {
 
     pub fn state(&self) -> &'static str {
         if self.is_up { "up" } else { "down" }
+    }
+
+    pub(crate) fn disk_state(&self) -> DiskState {
+        let disk = self.report.as_ref().and_then(|report| report.disk.as_ref());
+        disk.map_or(DiskState::Healthy, DiskReport::state)
+    }
+
+    /// What is wrong with its disk, as a clause that names it.
+    pub fn disk_problem(&self) -> Option<String> {
+        quorate_alert::disk_problem(self.report.as_ref()?.disk.as_ref()?)
     }
 
     /// Why it counts as down, as a clause.

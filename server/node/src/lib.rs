@@ -10,5 +10,6 @@ pub mod auth;
 pub mod executor;
 pub mod member;
 pub mod peers;
+pub mod process;
 pub mod tasks;
 pub mod tls;

@@ -37,7 +37,7 @@ pub(crate) async fn identity(
     }
     let proxied = Box::pin(proxy::discover(config, own)).await?;
     if !proxied.is_empty() {
-        return join_discovered(&proxied, own).await;
+        return joining::identity(&proxied, own).await;
     }
     if let Some(discovery) = &config.discovery_v2 {
         return match gathering::v2::gather(discovery, &config.name, Some(own)).await? {
@@ -47,7 +47,7 @@ pub(crate) async fn identity(
                  --discovery-fallback to proxy"
                     .to_owned(),
             ),
-            Place::Surplus(founders) => join_discovered(&founders, own).await,
+            Place::Surplus(founders) => joining::identity(&founders, own).await,
         };
     }
     if let Some(discovery) = &config.discovery_srv {
@@ -62,7 +62,7 @@ pub(crate) async fn identity(
                  or set --discovery-fallback to learner or proxy",
                 discovery.token
             )),
-            Place::Surplus(founders) => join_discovered(&founders, own).await,
+            Place::Surplus(founders) => joining::identity(&founders, own).await,
         };
     }
     refuse_idle_founder(config.role)?;
@@ -101,14 +101,6 @@ async fn found(cluster: &InitialCluster, config: &Config) -> Result<Identity, St
         }
     }
     Ok(cluster.identity())
-}
-
-/// An identity in the cluster of discovered members.
-async fn join_discovered(members: &[PeerUrl], own: &[String]) -> Result<Identity, String> {
-    let identity = joining::identity(members, own).await?;
-    // The list may be gone when it starts again, before it was added.
-    let contacts = members.iter().map(ToString::to_string).collect();
-    Ok(identity.with_contacts(contacts))
 }
 
 /// What a member is, by its flags and how it came to its cluster.

@@ -22,8 +22,8 @@ use quorate_server_node::peers;
 use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
-    credentials, lease_expiry, peer_address, persistent_instances, policy_delivery, quota_alarm,
-    registry_expiry, registry_replication, registry_rights, rollouts, silence_expiry,
+    credentials, disk_watch, lease_expiry, peer_address, persistent_instances, policy_delivery,
+    quota_alarm, registry_expiry, registry_replication, registry_rights, rollouts, silence_expiry,
     slot_placement, traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
@@ -183,6 +183,7 @@ impl Server {
             None => secured.cancel(),
         }
         keepers.spawn(quota_alarm::keep(member.clone()));
+        keepers.spawn(Box::pin(disk_watch::watch(member.clone())));
         if let Some(interval) = config.corruption_check_interval {
             let comparing =
                 corruption_check::compare_members(member.clone(), Arc::clone(&admission), interval);

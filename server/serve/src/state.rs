@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_raft::{ConsensusThread, Member as NodeMember, Node, NodeConfig, Peers, RaftFault};
+use quorate_raft::{
+    ConsensusThread, Directory, DiskTimer, Member as NodeMember, Node, NodeConfig, Peers, RaftFault,
+};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_data_dir::{DataDir, Origin};
 use quorate_server_node::member::MemberOptions;
@@ -33,7 +35,10 @@ pub(super) fn open(
         lease_extension: 2 * options.timing.election,
         ..StoreOptions::default()
     };
-    let store = Store::open(&directory, store_options)
+    let disk = Directory::open(&directory)
+        .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
+    let store_timer = DiskTimer::default();
+    let store = Store::open_on(store_timer.attach(Arc::new(disk)), store_options)
         .map_err(|fault| store_failure(data_dir.path(), &fault))?;
     let member = NodeMember {
         name: options.name.clone(),
@@ -49,6 +54,7 @@ pub(super) fn open(
     );
     config.founding = bootstrap::founding(data_dir.identity());
     config.timing = options.timing.clone();
+    config.store_timer = store_timer;
     config.lease_reads = options.lease_reads;
     config.limits.learners = config
         .limits

@@ -93,6 +93,7 @@ pub(crate) struct Hosts {
     router: OwnedChild,
     /// See `preload.c`.
     clocks: Vec<File>,
+    sync_delays: Vec<File>,
     /// On each disk, a file that takes what is left of it when it is to be full.
     ballast: Vec<File>,
 }
@@ -117,9 +118,12 @@ impl Hosts {
         let files = std::env::temp_dir();
         let preload = preload::build(&files)?;
         let (mut hosts, mut clocks, mut ballast) = (Vec::new(), Vec::new(), Vec::new());
+        let mut sync_delays = Vec::new();
         for (member, namespace) in namespaces.split_whitespace().enumerate() {
             let clock = files.join(format!("clock-{member}"));
             clocks.push(File::create(&clock)?);
+            let sync_delay = files.join(format!("sync-delay-{member}"));
+            sync_delays.push(File::create(&sync_delay)?);
             let disk = mount(files.join(format!("disk-{member}")))?;
             ballast.push(File::create(disk.join("ballast"))?);
             let launcher = vec![
@@ -128,6 +132,7 @@ impl Hosts {
                 "env".to_owned(),
                 format!("LD_PRELOAD={}", preload.display()),
                 format!("CLOCK_STEP_FILE={}", clock.display()),
+                format!("SYNC_DELAY_FILE={}", sync_delay.display()),
             ];
             hosts.push(Host {
                 address: address(member),
@@ -139,6 +144,7 @@ impl Hosts {
         let mut this = Self {
             router,
             clocks,
+            sync_delays,
             ballast,
         };
         this.heal()?;
@@ -174,6 +180,11 @@ impl Hosts {
         Ok(self.clocks[member].write_all_at(&seconds.to_ne_bytes(), 0)?)
     }
 
+    /// With a negative time, syncs hang.
+    pub(crate) fn delay_syncs(&self, member: usize, millis: i64) -> Result<()> {
+        Ok(self.sync_delays[member].write_all_at(&millis.to_ne_bytes(), 0)?)
+    }
+
     pub(crate) fn fill_disk(&self, member: usize) -> Result<()> {
         let ballast = &self.ballast[member];
         loop {
@@ -195,11 +206,12 @@ impl Hosts {
         }
     }
 
-    /// Packets pass, clocks are right, and disks have space.
+    /// Packets pass, clocks are right, and disks are fast and have space.
     pub(crate) fn heal(&mut self) -> Result<()> {
         for (member, ballast) in self.ballast.iter().enumerate() {
             ballast.set_len(0)?;
             self.step_clock(member, 0)?;
+            self.delay_syncs(member, 0)?;
         }
         self.order("heal\n")
     }

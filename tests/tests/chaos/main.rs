@@ -8,6 +8,7 @@
 //! during the first half of the plan. `CHAOS_SECURE=true` turns on TLS and authentication instead.
 
 mod accidents;
+mod availability;
 mod checks;
 mod clients;
 mod hosts;
@@ -55,12 +56,13 @@ fn setting<T: FromStr<Err: std::error::Error + Send + Sync + 'static>>(
 }
 
 /// The command line that runs the test of this thread, and no other.
-fn this_test() -> Result<[OsString; 4]> {
+fn this_test() -> Result<[OsString; 5]> {
     let name = std::thread::current().name().context("no test")?.into();
     Ok([
         std::env::current_exe()?.into(),
         name,
         "--exact".into(),
+        "--include-ignored".into(),
         "--nocapture".into(),
     ])
 }
@@ -241,6 +243,8 @@ fn inflict(fault: Fault, cluster: &mut Cluster, hosts: &mut Option<Hosts>) -> Re
         ) => hosts.disturb_all(member, f64::from(loss) / 100.0, delay)?,
         (Fault::Clock { member, seconds }, Some(hosts)) => hosts.step_clock(member, seconds)?,
         (Fault::DiskFull(member), Some(hosts)) => hosts.fill_disk(member)?,
+        (Fault::DiskHung(member), Some(hosts)) => hosts.delay_syncs(member, -1)?,
+        (Fault::DiskSlow { member, millis }, Some(hosts)) => hosts.delay_syncs(member, millis)?,
     }
     Ok(())
 }

@@ -5,8 +5,11 @@ use std::time::Duration;
 use fastrand::Rng;
 
 /// What is tested when nobody names a seed and a time: every kind of fault.
-pub(crate) const USUAL_SEED: u64 = 2;
-pub(crate) const USUAL_SECONDS: u64 = 20;
+pub(crate) const USUAL_SEED: u64 = 90;
+pub(crate) const USUAL_SECONDS: u64 = 25;
+
+/// A member does nothing about a hung or slow disk before this time.
+const DISK_NOTICED_AFTER: Duration = Duration::from_secs(3);
 
 /// One thing that goes wrong. Members are numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +36,10 @@ pub(crate) enum Fault {
     Clock { member: usize, seconds: i64 },
     /// Not a byte is left on its disk.
     DiskFull(usize),
+    /// No sync of its disk returns.
+    DiskHung(usize),
+    /// Each sync of its disk takes so long.
+    DiskSlow { member: usize, millis: i64 },
 }
 
 /// Something that happens to the data directory of a member, which must then be replaced.
@@ -65,7 +72,7 @@ pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
     let (mut accident_random, mut accident_deck) = (Rng::with_seed(!seed), Vec::new());
     let mut left = time;
     loop {
-        let step = Step {
+        let mut step = Step {
             // Sometimes in the middle of an election, sometimes when all are at work again.
             quiet: Duration::from_millis(if random.bool() {
                 random.u64(50..400)
@@ -82,6 +89,11 @@ pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
             accident: (members > 2 && steps.len().is_multiple_of(3))
                 .then(|| accident(&mut accident_deck, members, &mut accident_random)),
         };
+        let is_of_disk =
+            |fault: &Fault| matches!(fault, Fault::DiskHung(_) | Fault::DiskSlow { .. });
+        if step.faults.iter().any(is_of_disk) {
+            step.lasts += DISK_NOTICED_AFTER;
+        }
         let Some(rest) = left.checked_sub(step.quiet + step.lasts) else {
             return steps;
         };
@@ -91,7 +103,7 @@ pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
 }
 
 /// How many kinds of faults there are.
-const KINDS: u8 = 9;
+const KINDS: u8 = 11;
 
 /// Kinds are drawn as from a deck of cards, so that a short plan has them all.
 fn fault(deck: &mut Vec<u8>, members: usize, random: &mut Rng) -> Fault {
@@ -118,7 +130,12 @@ fn fault(deck: &mut Vec<u8>, members: usize, random: &mut Rng) -> Fault {
             member,
             seconds: random.i64(-100_000..100_000),
         },
-        _ => Fault::DiskFull(member),
+        8 => Fault::DiskFull(member),
+        9 => Fault::DiskHung(member),
+        _ => Fault::DiskSlow {
+            member,
+            millis: random.i64(50..1_000),
+        },
     }
 }
 

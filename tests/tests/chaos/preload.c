@@ -25,18 +25,33 @@ ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
 
 /* With CLOCK_STEP_FILE, the time of day is off by the seconds that file holds at the moment, as an int64_t. */
 static const volatile int64_t *step;
+/* With SYNC_DELAY_FILE, each sync takes the milliseconds that file holds at the moment; it hangs while they are negative. */
+static const volatile int64_t *sync_delay;
 static int (*real_clock)(clockid_t, struct timespec *);
 
-__attribute__((constructor)) static void find_clock(void) {
-  *(void **)&real_clock = dlsym(RTLD_NEXT, "clock_gettime");
-  const char *path = getenv("CLOCK_STEP_FILE");
-  if (!path) return;
+static const volatile int64_t *map_setting(const char *variable) {
+  const char *path = getenv(variable);
+  if (!path) return NULL;
   int file = open(path, O_RDONLY);
-  void *mapped = mmap(NULL, sizeof *step, PROT_READ, MAP_SHARED, file, 0);
+  void *mapped = mmap(NULL, sizeof(int64_t), PROT_READ, MAP_SHARED, file, 0);
   if (mapped == MAP_FAILED) abort();
   close(file);
-  step = mapped;
+  return mapped;
 }
+
+__attribute__((constructor)) static void set_up(void) {
+  *(void **)&real_clock = dlsym(RTLD_NEXT, "clock_gettime");
+  step = map_setting("CLOCK_STEP_FILE");
+  sync_delay = map_setting("SYNC_DELAY_FILE");
+}
+
+static int delayed_sync(long call, int file) {
+  for (int64_t waited = 0; sync_delay && (*sync_delay < 0 || waited < *sync_delay); waited += 10) usleep(10000);
+  return (int)syscall(call, file);
+}
+
+int fsync(int file) { return delayed_sync(SYS_fsync, file); }
+int fdatasync(int file) { return delayed_sync(SYS_fdatasync, file); }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
   int failed = real_clock ? real_clock(clock, time) : (int)syscall(SYS_clock_gettime, clock, time);

@@ -1,6 +1,7 @@
 //! Alerts, without I/O or clocks.
 //!
 //! - `rules`: the conditions; `problems`: why a service cannot take calls; `tracker`: when an alert fires or resolves;
+//! - `servers`: the conditions on the servers' own resources;
 //! - `silence`: which alerts a silence covers, and when it ends; `stopwatch`: durations on a monotonic clock;
 //! - `delivery`: which receiver is owed which alert; `payload`: the JSON of webhooks, Alertmanager and the HTTP API.
 
@@ -8,6 +9,7 @@ mod delivery;
 mod payload;
 mod problems;
 mod rules;
+mod servers;
 pub mod silence;
 mod stopwatch;
 #[cfg(test)]
@@ -18,5 +20,6 @@ pub use self::delivery::{Notification, Outbox, Retention, mark_delivered};
 pub use self::payload::{AlertDocument, SilenceDocument, Source, test_alert, to_json};
 pub use self::problems::{Problem, problems};
 pub use self::rules::{Condition, Finding, eviction_budget, instances, rollout, traffic};
+pub use self::servers::{Servers, disk_problem};
 pub use self::stopwatch::Now;
 pub use self::tracker::{MAX_ALERTS, Tracker};

@@ -6,6 +6,7 @@ use quorate_proto::v1::{Alert, AlertTarget, Silence};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use crate::rules::{EVICTION_BUDGET, NAMES};
+use crate::servers;
 use crate::stopwatch::{Now, Stopwatch};
 
 /// As a target's namespace.
@@ -36,8 +37,9 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
     }
     if !target.alert.is_empty() {
         let given = input::trim(&target.alert).replace(['-', '_'], "");
-        let known = NAMES.iter().find(|name| name.eq_ignore_ascii_case(&given));
-        let unknown = || invalid(format!("unknown alert; use one of {}", NAMES.join(", ")));
+        let names = [&NAMES[..], &servers::RULES.map(|(name, ..)| name)].concat();
+        let known = names.iter().find(|name| name.eq_ignore_ascii_case(&given));
+        let unknown = || invalid(format!("unknown alert; use one of {}", names.join(", ")));
         target.alert = (*known.ok_or_else(unknown)?).to_owned();
     }
     Ok(target)
@@ -48,9 +50,11 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
 /// # Errors
 /// `InvalidArgument`.
 pub fn check(target: &AlertTarget, duration_ms: u64) -> Result<(), Error> {
-    if target.alert == EVICTION_BUDGET && target.namespace != ALL_NAMESPACES {
+    let alert = &target.alert;
+    let is_of_servers = servers::RULES.iter().any(|(name, ..)| name == alert);
+    if (alert == EVICTION_BUDGET || is_of_servers) && target.namespace != ALL_NAMESPACES {
         return Err(invalid(format!(
-            "{EVICTION_BUDGET} concerns the whole cluster; silence '*/*', or over HTTP the namespace '*'"
+            "{alert} concerns the whole cluster; silence '*/*', or over HTTP the namespace '*'"
         )));
     }
     if !(MIN_DURATION_MS..=MAX_DURATION_MS).contains(&duration_ms) {

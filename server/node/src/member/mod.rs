@@ -2,6 +2,7 @@
 
 mod auth;
 
+pub(crate) mod disk;
 mod downgrade;
 
 pub(crate) mod hash_check;
@@ -150,6 +151,8 @@ struct Inner {
     stopping: CancellationToken,
     draining: CancellationToken,
     pulse: Pulse,
+    /// The latest sample: a disk that hangs must not hold up those who ask.
+    disk_free: parking_lot::Mutex<Option<u64>>,
     next_lease_id: AtomicI64,
     /// Whether requests are rejected until the users and roles are known to be current.
     awaits_users: AtomicBool,
@@ -187,6 +190,7 @@ impl Member {
         stopping: CancellationToken,
     ) -> Self {
         Self(Arc::new(Inner {
+            disk_free: disk::free_bytes(&options.data_dir).into(),
             node,
             store,
             peers,

@@ -6,7 +6,7 @@ use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_server_base::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
 use quorate_store::Store;
 
-use crate::member::Member;
+use crate::member::{Member, disk};
 
 /// What is used, and what there is.
 #[derive(Clone, Copy, Debug)]
@@ -38,14 +38,14 @@ impl Space {
     /// A member's at this moment.
     pub fn of(member: &Member) -> Self {
         let options = member.options();
-        let disk = rustix::fs::statvfs(&options.data_dir).ok();
+
         Self {
             stored: member.store().stored_bytes(),
             index: member.store().index_bytes(),
             is_upgraded: member.is_upgraded(),
             only_tombstones: has_only_tombstones(member.store()),
             quota: options.quota_bytes,
-            disk_free: disk.and_then(|disk| disk.f_bavail.checked_mul(disk.f_frsize)),
+            disk_free: member.disk_free(),
         }
     }
 
@@ -78,8 +78,9 @@ impl Space {
         if quota > 0 && used >= quota - margin(quota) && !self.only_tombstones {
             return Some(Shortage::Quota { used, quota });
         }
-        let needed = DISK_RESERVE + margin(DISK_RESERVE);
-        let free = self.disk_free.filter(|free| *free < needed)?;
+        let free = self
+            .disk_free
+            .filter(|free| disk::is_full(*free, was_short))?;
         Some(Shortage::Disk { free })
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
 use quorate_proto::etcdserverpb::{AlarmMember, StatusResponse};
-use quorate_proto::v1::{Done, MemberReport, MemberStatus, Refusal, RefusalReason};
+use quorate_proto::v1::{Done, MemberReport, MemberStatus, Refusal, RefusalReason, ResourceReport};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::no_leader;
@@ -13,6 +13,7 @@ use quorate_server_base::version::ETCD_VERSION;
 
 use super::Member;
 use super::quota::Space;
+use crate::process::{Capacity, Usage};
 
 /// An empty store is reported as one page: etcd's tools divide by the size.
 const MIN_DB_SIZE: u64 = 4096;
@@ -50,7 +51,7 @@ impl Member {
         }
     }
 
-    /// This member's report. It queries the disk, so it is not built on the thread that sends heartbeats.
+    /// This member's report. It reads files in `/proc`, so it is not built on the thread that sends heartbeats.
     pub(crate) async fn answer_report(&self) -> PeerAnswer {
         let member = self.clone();
         match away(move || Ok(member.report())).await {
@@ -71,7 +72,9 @@ impl Member {
             certificates: self.options().tls.certificates(),
             listeners: self.options().tls.listeners.clone(),
             status: Some(self.status()),
-            disk_free_bytes: Space::of(self).disk_free,
+            disk_free_bytes: self.disk_free(),
+            disk: Some(self.disk_report()),
+            resources: Some(self.resource_report()),
             auto_compaction: self.options().auto_compaction,
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
             unix_ms: unix_ms(),
@@ -79,6 +82,19 @@ impl Member {
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
+        }
+    }
+
+    fn resource_report(&self) -> ResourceReport {
+        let (usage, capacity) = (Usage::now().ok(), Capacity::now());
+        let commits = self.node().metrics().commit_times;
+        ResourceReport {
+            resident_bytes: usage.as_ref().map_or(0, |usage| usage.resident_bytes),
+            memory_limit_bytes: capacity.memory_bytes,
+            cpu_seconds: usage.map_or(0.0, |usage| usage.cpu_seconds),
+            cpu_limit_cores: capacity.cores,
+            commits: commits.count(),
+            commit_seconds: commits.sum().as_secs_f64(),
         }
     }
 

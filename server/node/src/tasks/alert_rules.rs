@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_alert::{Finding, Now, Retention, Tracker};
+use parking_lot::Mutex;
+use quorate_alert::{Finding, Now, Retention, Servers, Tracker};
 use quorate_policy::{Alerts, Scope};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
 use quorate_registry::Registry;
 use quorate_server_base::clock::now_ms;
+use quorate_server_base::quota::DISK_RESERVE;
 use quorate_server_base::version;
 use quorate_server_catalog::{alert_history, alerts, policies, rollouts};
 use quorate_store::Catalog;
@@ -25,6 +27,9 @@ const WINDOW_INTERVALS: u32 = 6;
 /// Services in one page of a listing or a traffic query.
 const PAGE: u32 = 1_000;
 
+/// The least time between two queries of the members.
+const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Both clocks, with the monotonic one counted from `started`.
 pub(super) fn now(started: Instant) -> Now {
     Now {
@@ -35,6 +40,28 @@ pub(super) fn now(started: Instant) -> Now {
 
 /// Runs until this future is dropped.
 pub async fn evaluate(member: Member, registry: Registry) {
+    let servers = Mutex::default();
+    tokio::join!(
+        survey(&member, &servers),
+        check(member.clone(), registry, &servers)
+    );
+}
+
+/// Collects the members' reports. It runs beside the checks, which must not wait for a member that is down.
+async fn survey(member: &Member, servers: &Mutex<Servers>) {
+    let (interval, started) = (member.traffic().interval(), Instant::now());
+    loop {
+        tokio::time::sleep(interval.max(MIN_SURVEY_INTERVAL)).await;
+        if leading::term(member).is_some() {
+            let members = member.survey().await.members;
+            servers.lock().observe(members, started.elapsed());
+        } else {
+            *servers.lock() = Servers::default();
+        }
+    }
+}
+
+async fn check(member: Member, registry: Registry, servers: &Mutex<Servers>) {
     let (interval, started) = (member.traffic().interval(), Instant::now());
     let new_tracker = || Tracker::new(interval * DELAY_INTERVALS);
     let (mut last_term, mut tracker, mut retention) = (None, new_tracker(), Retention::default());
@@ -62,7 +89,8 @@ pub async fn evaluate(member: Member, registry: Registry) {
             catalog,
             uptime: started.elapsed(),
         };
-        let findings = Box::pin(round.findings()).await;
+        let mut findings = Box::pin(round.findings()).await;
+        findings.extend(servers.lock().findings(2 * DISK_RESERVE));
         // The checks take time, in which another member may have become the leader.
         if leading::term(&member) != term {
             continue;

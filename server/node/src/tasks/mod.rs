@@ -7,6 +7,7 @@ pub mod cluster_version;
 pub mod compaction;
 pub mod corruption_check;
 pub mod credentials;
+pub mod disk_watch;
 mod leading;
 pub mod lease_expiry;
 pub mod peer_address;

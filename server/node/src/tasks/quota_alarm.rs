@@ -1,5 +1,8 @@
 //! Watches over the space this member has, and tells all members when it has none left, and when it has again: as
 //! [`Space`] says, through the log. Logs a warning before that.
+//!
+//! The alarm stops the whole cluster. So a full disk raises it only if no majority has room, and the leader clears the
+//! alarm of a member that cannot do so itself.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +12,7 @@ use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_server_base::quota::QUOTA_ADVICE;
 
 use crate::member::Member;
+use crate::member::disk::is_working;
 use crate::member::quota::{Shortage, Space};
 
 /// How often to look: what is written in between goes beyond the quota.
@@ -19,13 +23,73 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// scripts expect that to find the alarm.
 const DISARM_GRACE: Duration = Duration::from_secs(10);
 
+/// So many surveys in a row must agree: one response may be late.
+const SURVEYS: u32 = 3;
+
 /// Watches until this future is dropped.
 pub async fn keep(member: Member) {
+    Box::pin(futures::future::join(
+        keep_own(&member),
+        clear_abandoned(&member),
+    ))
+    .await;
+}
+
+/// Clears the alarms of members that are down, while the others have room. If the data is over the quota, the others
+/// have alarms of their own.
+async fn clear_abandoned(member: &Member) {
+    let mut surveys = 0;
+    loop {
+        tokio::time::sleep(member.options().timing.election).await;
+        let mut alarms = member.store().alarms();
+        alarms.retain(|known| known.alarm() == AlarmType::Nospace);
+        let is_over_quota = || {
+            matches!(
+                Space::of(member).shortage(true),
+                Some(Shortage::Quota { .. })
+            )
+        };
+        if alarms.is_empty() || !member.node().is_leader() || is_over_quota() {
+            surveys = 0;
+            continue;
+        }
+        let survey = member.survey().await;
+        let is_down = |id| {
+            survey
+                .members
+                .iter()
+                .any(|one| one.id == id && !is_working(one))
+        };
+        alarms.retain(|known| is_down(known.member_id) && survey.majority_has_room(true));
+        surveys = if alarms.is_empty() { 0 } else { surveys + 1 };
+        if surveys < SURVEYS {
+            continue;
+        }
+        for known in alarms {
+            let request = AlarmRequest {
+                action: AlarmAction::Deactivate.into(),
+                member_id: known.member_id,
+                alarm: known.alarm,
+            };
+            if member.alarm(Actor::Server, request).await.is_ok() {
+                let id = format!("{:x}", known.member_id);
+                tracing::info!(
+                    member = id,
+                    "cleared the NOSPACE alarm of a member that is down"
+                );
+            }
+        }
+    }
+}
+
+async fn keep_own(member: &Member) {
     let member_id = member.options().member_id;
     let mut warned: Option<Instant> = None;
     // The stored bytes when the alarm was last seen on; `None` once they have grown without it.
     let mut stored_under_alarm = None;
     let mut last_short = Instant::now();
+    // The surveys in a row that found no majority with room.
+    let mut without_room = 0;
     loop {
         tokio::time::sleep(EVERY).await;
         let store = member.store();
@@ -33,7 +97,7 @@ pub async fn keep(member: Member) {
             .alarms()
             .iter()
             .any(|known| known.member_id == member_id && known.alarm() == AlarmType::Nospace);
-        let space = Space::of(&member);
+        let space = Space::of(member);
         if space.is_near_quota() && warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             warned = Some(Instant::now());
             tracing::warn!(
@@ -42,7 +106,24 @@ pub async fn keep(member: Member) {
                 "the store uses 75% or more of its quota; {QUOTA_ADVICE}"
             );
         }
-        let shortage = space.shortage(is_on);
+        let mut shortage = space.shortage(is_on);
+        if matches!(shortage, Some(Shortage::Disk { .. })) && member.has_leader() {
+            let survey = member.survey().await;
+            without_room = if survey.majority_has_room(is_on) {
+                0
+            } else {
+                SURVEYS.min(without_room + 1)
+            };
+            let is_certain =
+                is_on || without_room == SURVEYS || survey.members.iter().all(|one| one.responded);
+            shortage = shortage.filter(|_| without_room > 0 && is_certain);
+        } else if matches!(shortage, Some(Shortage::Disk { .. })) {
+            // A proposal would wait for the next leader, and be outdated by then.
+            without_room = 0;
+            continue;
+        } else {
+            without_room = 0;
+        }
         if shortage.is_some() {
             last_short = Instant::now();
         }

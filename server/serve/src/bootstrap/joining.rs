@@ -23,6 +23,8 @@ use super::automatic;
 
 /// How long members are waited for that do not answer yet, or have not heard of this one.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a cluster that responds may be without a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two rounds of asking.
 const TRY_AGAIN: Duration = Duration::from_millis(200);
 /// How long a member may take to say who is there.
@@ -32,7 +34,15 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 pub(super) async fn identity(join: &[PeerUrl], own: &[String]) -> Result<Identity, String> {
     ask_until(join, |known| {
         let added = find_added(&known, own)?;
-        Ok(Some(Identity::joined(known.cluster_id, added)))
+        // The member that has responded may be gone before this one is added.
+        let urls = known
+            .members
+            .iter()
+            .filter(|member| Some(member.id) != added)
+            .flat_map(|member| &member.peer_urls);
+        let contacts = urls.filter(|url| refuse_local(join, [*url]).is_ok());
+        let identity = Identity::joined(known.cluster_id, added);
+        Ok(Some(identity.with_contacts(contacts.cloned().collect())))
     })
     .await
 }
@@ -151,7 +161,7 @@ pub(crate) async fn join(node: &Node, config: &Config, join: &[PeerUrl]) -> Resu
     {
         return Ok(());
     }
-    let known = ask_until(join, |known| {
+    let same_cluster = |known: IdentifyResponse| {
         if known.cluster_id == status.cluster_id {
             return Ok(Some(known));
         }
@@ -160,20 +170,38 @@ pub(crate) async fn join(node: &Node, config: &Config, join: &[PeerUrl]) -> Resu
              or use an empty directory to join that cluster",
             status.cluster_id, known.cluster_id
         ))
-    })
-    .await?;
+    };
+    let mut known = ask_until(join, same_cluster).await?;
     if !config.join_or_bootstrap.is_empty() {
         // The group may have shrunk since an earlier start chose this identity.
         automatic::until_in_group(&config.name, &known).await;
     }
     tracing::info!("requesting to be added to the cluster");
-    let mut others = known.members;
-    others.retain(|member| member.id != status.member_id);
-    refuse_local(join, others.iter().flat_map(|other| &other.peer_urls))?;
-    node.join(others).await.map_err(|error| match error {
-        ProposeError::Etcd(error) => format!("the cluster rejected this member: {error}"),
-        error => format!("cannot add this member to the cluster: {error}; restart it to retry"),
-    })
+    let deadline = Instant::now() + LEADER_TIMEOUT;
+    loop {
+        let mut others = known.members;
+        others.retain(|member| member.id != status.member_id);
+        let urls = others.iter().flat_map(|other| &other.peer_urls);
+        refuse_local(join, urls.clone())?;
+        let mut urls: Vec<PeerUrl> = urls.filter_map(|url| url.parse().ok()).collect();
+        match node.join(others).await {
+            Ok(()) => return Ok(()),
+            Err(ProposeError::NoLeader { .. }) if Instant::now() < deadline => {
+                tracing::info!("waiting for the cluster to have a leader");
+            }
+            Err(ProposeError::Etcd(error)) => {
+                return Err(format!("the cluster rejected this member: {error}"));
+            }
+            Err(error) => {
+                return Err(format!(
+                    "cannot add this member to the cluster: {error}; restart it to retry"
+                ));
+            }
+        }
+        // The next leader may be a member that was not listed yet, and the one in --join may be gone.
+        urls.extend_from_slice(join);
+        known = ask_until(&urls, same_cluster).await?;
+    }
 }
 
 /// Refuses addresses that mean something else on each machine, unless all members are on one.

@@ -4,12 +4,15 @@
 
 #[cfg(feature = "crash-disk")]
 pub mod crash_disk;
+mod timed;
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+pub use self::timed::{DiskTimer, DiskTimes};
 
 /// A directory. Names are plain file names.
 pub trait Disk: Send + Sync {

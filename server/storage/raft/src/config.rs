@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_wal::WalOptions;
+use quorate_wal::{DiskTimer, WalOptions};
 
 use crate::encoding::Identity;
 use crate::error::RaftFault;
@@ -32,6 +32,10 @@ pub struct NodeConfig {
     pub wal_dir: PathBuf,
     /// The log's sizes.
     pub wal: WalOptions,
+    /// Times the log's disk.
+    pub log_timer: DiskTimer,
+    /// Times the store's disk, if the caller has attached it.
+    pub store_timer: DiskTimer,
     /// Heartbeats and elections.
     pub timing: Timing,
     /// What is bounded, and how.
@@ -189,6 +193,8 @@ impl NodeConfig {
             lease_reads: false,
             wal_dir: wal_dir.into(),
             wal: WalOptions::default(),
+            log_timer: DiskTimer::default(),
+            store_timer: DiskTimer::default(),
             timing: Timing::default(),
             limits: Limits::default(),
         }

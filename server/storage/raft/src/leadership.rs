@@ -186,6 +186,7 @@ pub(crate) async fn follow(
     leadership: Arc<Leadership>,
     route: watch::Sender<Route>,
     contact: Contact,
+    mut aside: watch::Receiver<Option<Route>>,
 ) {
     let mut metrics = raft.server_metrics();
     let mut term_led = None;
@@ -195,7 +196,7 @@ pub(crate) async fn follow(
             let metrics = metrics.borrow_and_update();
             let term = metrics.vote.leader_id.term;
             leadership.term.fetch_max(term, Ordering::Relaxed);
-            Route::of(&metrics)
+            aside.borrow_and_update().unwrap_or(Route::of(&metrics))
         };
         if let Route::Here(term) | Route::To(Leader { term, .. }) = now
             && last_term_with_leader.replace(term) != Some(term)
@@ -220,6 +221,7 @@ pub(crate) async fn follow(
         if let Some(term) = leads.filter(|_| term_led.is_none()) {
             let taken_over = tokio::select! {
                 taken_over = take_over(&raft, &leadership, applied.clone()) => taken_over,
+                Ok(()) = aside.changed() => continue,
                 // It may be over already: look again.
                 changed = metrics.changed() => match changed {
                     Ok(()) => continue,
@@ -240,7 +242,12 @@ pub(crate) async fn follow(
                 }
             }
         }
-        if metrics.changed().await.is_err() {
+        let changed = tokio::select! {
+            biased;
+            changed = metrics.changed() => changed,
+            Ok(()) = aside.changed() => Ok(()),
+        };
+        if changed.is_err() {
             // Consensus has stopped.
             if term_led.is_some() {
                 store.leases().step_down();

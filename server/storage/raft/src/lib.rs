@@ -28,6 +28,7 @@
 //! | `propose`, `barrier` | writes in batches, reads at linearizable points; elsewhere, if another leads |
 //! | `leadership`, `routing` | whether this member leads, and may read locally; who leads else |
 //! | `promise` | lease reads: voters that need not be asked for a moment |
+//! | `aside` | a member whose disk hangs |
 //! | `vigil` | heartbeats, and what follows when there are none |
 //! | `log`, `machine`, `network` | openraft's three sides: the log, the state, the others |
 //! | `peers`, `messages` | the way to the others, and what is said |
@@ -42,6 +43,7 @@
 #![forbid(unsafe_code)]
 
 pub mod answering;
+mod aside;
 mod barrier;
 mod config;
 mod consensus_thread;
@@ -87,5 +89,6 @@ pub use peers::{
 };
 pub use propose::Gathering;
 pub use quorate_store::Reply;
+pub use quorate_wal::{Directory, DiskTimer, DiskTimes};
 pub use status::{MemberStatus, NodeMetrics, NodeStatus};
 pub use types::{Member, Suffrage};

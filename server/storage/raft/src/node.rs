@@ -18,6 +18,7 @@ use quorate_store::{Reply, Store};
 use quorate_wal::Disk;
 use tokio::sync::watch;
 
+use crate::aside::Aside;
 use crate::barrier::Barrier;
 use crate::config::NodeConfig;
 use crate::consensus_thread::ConsensusThread;
@@ -30,7 +31,7 @@ use crate::machine::{ApplierThread, ApplyQueue, Machine};
 use crate::membership::{Asker, MemberChange, Removal, Roll};
 use crate::peers::{Peers, WireVote};
 use crate::propose::{Gathering, Proposer};
-use crate::routing::{Route, Routing};
+use crate::routing::{Leader, Route, Routing};
 use crate::status::{self, NodeMetrics, NodeStatus};
 use crate::types::Raft;
 use crate::vigil::Contact;
@@ -55,6 +56,7 @@ struct Inner {
     routing: Routing,
     asker: Asker,
     contact: Contact,
+    aside: Aside,
     removal: Removal,
     /// Who belongs to the cluster, as applied.
     rolls: watch::Receiver<Arc<Roll>>,
@@ -85,7 +87,7 @@ impl Node {
         peers: Arc<dyn Peers>,
         thread: ConsensusThread,
     ) -> Result<Self, RaftFault> {
-        let disk = log::directory(&config.wal_dir)?;
+        let disk = config.log_timer.attach(log::directory(&config.wal_dir)?);
         Self::start_on(disk, config, store, peers, thread)
     }
 
@@ -132,6 +134,7 @@ impl Node {
             .store
             .validate(&command)
             .map_err(ProposeError::Etcd)?;
+        self.ensure_not_aside()?;
         let applied = self.inner.proposer.propose(command).await?;
         Ok(applied.reply)
     }
@@ -166,7 +169,16 @@ impl Node {
     /// # Errors
     /// [`ProposeError`], but for `Etcd` and `TooManyRequests`.
     pub async fn read_barrier(&self) -> Result<(), ProposeError> {
+        self.ensure_not_aside()?;
         self.inner.barrier.pass().await
+    }
+
+    /// Fails at once, so that the client tries another member.
+    fn ensure_not_aside(&self) -> Result<(), ProposeError> {
+        if self.inner.aside.is_on() {
+            return Err(ProposeError::NoLeader { leader: None });
+        }
+        Ok(())
     }
 
     /// The newest vote this member has saved. Sent with a question to the leader, it may [save](Self::is_confirmed_by)
@@ -191,6 +203,7 @@ impl Node {
     /// [`ProposeError::Etcd`] if it would endanger the cluster, or makes no sense. After
     /// [`Timeout`](ProposeError::Timeout) it may still be made.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), ProposeError> {
+        self.ensure_not_aside()?;
         self.inner.asker.ask(change).await
     }
 
@@ -210,6 +223,31 @@ impl Node {
     /// waits meanwhile is done by the next leader.
     pub async fn hand_over(&self) -> Option<u64> {
         self.inner.asker.changer.hand_over().await
+    }
+
+    /// If this member leads, starts a transfer of the leadership to that voter. Unlike [`hand_over`](Self::hand_over), it
+    /// waits for neither a change of the membership nor the outcome: both need this member's disk.
+    pub async fn start_transfer(&self, to: u64) {
+        // It fails only if consensus has stopped.
+        let _ = self.inner.raft.trigger().transfer_leader(to).await;
+    }
+
+    /// For a member whose disk hangs: until [`take_part`](Self::take_part), it rejects writes, linearizable reads, appends
+    /// and votes. `leader` is the term and the id of the other member that leads, if one is known.
+    pub fn stand_aside(&self, leader: Option<(u64, u64)>) {
+        let route = leader.map_or(Route::Nowhere, |(term, id)| Route::To(Leader { id, term }));
+        self.inner.aside.set(Some(route));
+    }
+
+    /// Ends [`stand_aside`](Self::stand_aside).
+    pub fn take_part(&self) {
+        self.inner.aside.set(None);
+    }
+
+    /// What it was started with.
+    #[must_use]
+    pub fn config(&self) -> &NodeConfig {
+        &self.inner.config
     }
 
     /// Waits until somebody says that this member was removed from the cluster. It must end then, for good.
@@ -232,13 +270,15 @@ impl Node {
     pub fn status(&self) -> NodeStatus {
         let config = &self.inner.config;
         let applied = *self.inner.applied.borrow();
-        status::read(
+        let mut status = status::read(
             &self.inner.raft,
             config.cluster_id,
             config.member_id,
             applied,
             &self.inner.rolls.borrow(),
-        )
+        );
+        status.is_leader &= !self.inner.aside.is_on();
+        status
     }
 
     /// What it has counted since it started.
@@ -275,13 +315,14 @@ impl Node {
     /// Whether it leads, and has applied everything committed before it did.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.inner.leadership.is_ready()
+        self.leads_in().is_some()
     }
 
     /// The term in which it leads, with everything before applied, if it does.
     #[must_use]
     pub fn leads_in(&self) -> Option<u64> {
-        self.inner.leadership.ready_term()
+        let term = self.inner.leadership.ready_term();
+        term.filter(|_| !self.inner.aside.is_on())
     }
 
     /// The other member that leads, as far as this one knows.
@@ -293,10 +334,13 @@ impl Node {
         }
     }
 
-    /// Whether somebody leads, as far as this member knows, and it is not [cut off](Self::cut_off).
+    /// Whether somebody leads, as far as this member knows, and it is neither [cut off](Self::cut_off) nor
+    /// [aside](Self::stand_aside).
     #[must_use]
     pub fn has_leader(&self) -> bool {
-        *self.inner.routing.borrow() != Route::Nowhere && !self.inner.contact.is_cut_off()
+        *self.inner.routing.borrow() != Route::Nowhere
+            && !self.inner.contact.is_cut_off()
+            && !self.inner.aside.is_on()
     }
 
     /// Waits until this member has had neither a leader nor a majority for some election timeouts:

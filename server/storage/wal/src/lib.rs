@@ -105,7 +105,7 @@ pub use options::WalOptions;
 pub use queue::{Appended, Completion};
 #[cfg(feature = "crash-disk")]
 pub use quorate_disk::crash_disk;
-pub use quorate_disk::{Directory, Disk, DiskFile};
+pub use quorate_disk::{Directory, Disk, DiskFile, DiskTimer, DiskTimes};
 pub use record::{Position, Record, StoredRecord};
 pub use recovery::{Recovery, TornTail};
 pub use sync_times::SyncTimes;

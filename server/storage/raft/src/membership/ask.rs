@@ -118,7 +118,8 @@ impl Asker {
         while Instant::now() < deadline {
             for (other, _) in others {
                 let asked = self.ask_member(*other, &change, true);
-                match tokio::time::timeout_at(deadline, asked).await {
+                // A member that is frozen must not use up the others' time. A change that it has begun goes on.
+                match tokio::time::timeout(self.answer_within / 3, asked).await {
                     Ok(Ok(index)) => {
                         let mut applied = self.applied.clone();
                         let reached = applied.wait_for(|applied| applied.unwrap_or(0) >= index);
@@ -129,9 +130,14 @@ impl Asker {
                         let peer_urls = member.peer_urls.clone();
                         change = MemberChange::Move { id, peer_urls };
                     }
-                    Ok(Err(ProposeError::NoLeader { .. } | ProposeError::LeaderChanged)) => {}
+                    Ok(Err(
+                        ProposeError::NoLeader { .. }
+                        | ProposeError::LeaderChanged
+                        | ProposeError::Timeout
+                        | ProposeError::TooManyRequests,
+                    ))
+                    | Err(_) => {}
                     Ok(Err(error)) => return Err(error),
-                    Err(_) => break,
                 }
             }
             tokio::time::sleep(TRY_AGAIN).await;

@@ -57,6 +57,14 @@ impl Node {
         // What a poll does must not depend on how much the task has done before: see above.
         let answer = tokio::task::unconstrained(async {
             match request {
+                PeerRequest::Append(_)
+                | PeerRequest::Vote(_)
+                | PeerRequest::PreVote(_)
+                | PeerRequest::TakeOver(_)
+                    if inner.aside.is_on() =>
+                {
+                    Err(stopped("its disk hangs"))
+                }
                 PeerRequest::Append(request) => inner.append(request).await,
                 PeerRequest::Vote(request) => inner.vote(&request).await,
                 PeerRequest::PreVote(request) => inner.pre_vote(&request).await,

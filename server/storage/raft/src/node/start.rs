@@ -1,5 +1,6 @@
 //! Starting: opens log and state, checks that they fit, and brings the parts up in order.
 
+use crate::aside::Aside;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -176,6 +177,7 @@ pub(super) fn recover(
             answer_within: config.timing.answer,
         };
         run(&config, &raft, &log, &leadership, &fault).await?;
+        let aside = Aside::default();
         tokio::spawn(leadership::follow(
             raft.clone(),
             store.clone(),
@@ -183,6 +185,7 @@ pub(super) fn recover(
             Arc::clone(&leadership),
             route,
             contact.clone(),
+            aside.route(),
         ));
         tokio::spawn(trim::follow(raft.clone(), log.clone(), receivers, durable));
         let timing = &config.timing;
@@ -232,6 +235,7 @@ pub(super) fn recover(
             routing,
             asker,
             contact,
+            aside,
             removal,
             rolls,
             queue,

@@ -1,0 +1,158 @@
+"""A member with a hung, slow or full disk does not stop the others, and is named. A join outlasts a leader."""
+
+import json
+import os
+import signal
+import struct
+
+import pytest
+import quorate
+from canary import FAST, cli, leader_of, shown
+from servers import QUORATE, ROOT, run, until
+
+
+@pytest.fixture(scope="module")
+def preload(tmp_path_factory):
+    library = tmp_path_factory.mktemp("preload") / "preload.so"
+    run("cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/tests/chaos/preload.c")
+    return library
+
+
+def start(members):
+    initial = ",".join(f"{member.name}={member.peer_url}" for member in members)
+    for member in members:
+        member.command += ["--initial-cluster", initial]
+        member.start()
+    return [member.wait() for member in members]
+
+
+def delay_file(member):
+    return member.log.with_suffix(".delay")
+
+
+def delay_syncs(member, millis):
+    """With a negative time they hang."""
+    with delay_file(member).open("r+b") as file:
+        file.write(struct.pack("q", millis))
+
+
+@pytest.fixture
+def delayable(servers, preload):
+    members = [servers.member("serve", *FAST) for _ in range(3)]
+    for member in members:
+        delay_file(member).write_bytes(bytes(8))
+        member.env |= {"LD_PRELOAD": str(preload), "SYNC_DELAY_FILE": str(delay_file(member))}
+    return start(members)
+
+
+@pytest.fixture
+def fillable(servers):
+    """Each member has a file system of its own, with a little more than the reserve."""
+    unshare = ["unshare", "--user", "--map-root-user", "--mount"]
+    disk = servers.directory / "disk"
+    disk.mkdir()
+    script = [*unshare, "sh", "-c", f'mount -t tmpfs -o size=310m none {disk} && exec "$@"', "sh"]
+    if run(*script, "true", check=False).returncode:
+        pytest.skip("it needs unprivileged user namespaces")
+    return start([servers.member("serve", *FAST, binary=[*script, QUORATE], data=disk / "data") for _ in range(3)])
+
+
+def ballast(member):
+    return f"/proc/{member.process.pid}/root{member.data.parent}/ballast"
+
+
+def fill(member):
+    run("fallocate", "--length", "56M", ballast(member))
+
+
+def put(member):
+    return member.http("/v3/kv/put", '{"key": "YQ=="}')
+
+
+def status(member):
+    return json.loads(member.http("/v3/maintenance/status", "{}")[1])
+
+
+def leader_and_others(members):
+    leader = leader_of(members)
+    return leader, [member for member in members if member is not leader]
+
+
+def until_replaced(leader, others):
+    """Keeps writing, because an idle disk shows no fault."""
+    sick = status(leader)["header"]["member_id"]
+    until("another leads", lambda: put(others[0]) and status(others[0]).get("leader", sick) != sick)
+
+
+def finding(member, code):
+    def find():
+        findings = json.loads(member.quorate("doctor", "--output", "json", check=False).stdout)
+        return next((one["problem"] for one in findings if one["code"] == code), None)
+
+    return until(f"doctor finds {code}", find)
+
+
+def alert(member, name):
+    return next((one["summary"] for one in shown(member, "alerts") if one["name"] == name), "")
+
+
+def test_a_leader_whose_disk_hangs_stands_aside_and_returns(delayable):
+    sick, others = leader_and_others(delayable)
+    # The holder knows only the sick member, which must pass its renewals on.
+    with quorate.Client([sick.client]) as client, client.lock("job", ttl=8) as guard:
+        delay_syncs(sick, -1)
+        until_replaced(sick, others)
+        until("it rejects writes", lambda: "no leader" in put(sick)[1])
+        assert sick.http("/readyz")[0] == 503
+        assert str(sick.data) in finding(others[0], "disk_hung")
+        assert f"the disk of {sick.data}" in cli(others[0], "status").stdout
+        assert str(sick.data) in until("the alert fires", lambda: alert(others[0], "ServerDiskHung"))
+        # It ends after the lock would have, without renewals.
+        lease = json.loads(others[0].http("/v3/lease/grant", '{"TTL": 8}')[1])["ID"]
+        until("a lease expires", lambda: lease not in others[0].http("/v3/lease/leases", "{}")[1])
+        assert not guard.lost.is_set()
+        delay_syncs(sick, 0)
+        until("it writes again", lambda: put(sick)[0] == 200)
+    until("the alert resolves", lambda: not alert(others[0], "ServerDiskHung"))
+
+
+def test_a_slow_leader_hands_over_only_to_a_faster_member(delayable):
+    for member in delayable:
+        delay_syncs(member, 300)
+    slow, others = leader_and_others(delayable)
+    until("it finds its disk slow", lambda: put(slow) and "is slow" in slow.output())
+    for _ in range(5):
+        put(slow)
+    assert not any("a better disk" in member.output() for member in delayable)
+    slow, others = leader_and_others(delayable)
+    for member in others:
+        delay_syncs(member, 0)
+    until_replaced(slow, others)
+    assert str(slow.data) in finding(others[0], "disk_slow")
+
+
+def test_full_disks_stop_writes_only_while_no_majority_has_room(fillable):
+    first, (second, third) = leader_and_others(fillable)
+    fill(first)
+    until_replaced(first, [second, third])
+    assert str(first.data) in finding(third, "disk_full")
+    assert str(first.data) in until("the alert fires", lambda: alert(third, "ServerDiskNearlyFull"))
+    assert put(third)[0] == 200 and "NOSPACE alarm raised" not in first.output()
+    fill(second)
+    until("both raise the alarm", lambda: str(status(third).get("errors")).count("NOSPACE") == 2)
+    assert "space exceeded" in put(third)[1]
+    first.kill()
+    os.remove(ballast(second))
+    until("the majority writes again", lambda: put(third)[0] == 200)
+
+
+def test_a_join_outlasts_a_frozen_leader_and_a_time_without_any(servers):
+    leader, (frozen, contact) = leader_and_others(servers.cluster("serve", 3))
+    for member in (leader, frozen):
+        member.process.send_signal(signal.SIGSTOP)
+    # Its first attempt ends after 5 s and two election timeouts.
+    timing = ("--election-timeout", "200ms", "--heartbeat-interval", "50ms")
+    new = servers.member("serve", "--join", contact.peer, *timing).start()
+    new.until("it has found no leader", lambda: "waiting for the cluster to have a leader" in new.output())
+    frozen.process.send_signal(signal.SIGCONT)
+    new.wait(quorum=False)
