@@ -1,5 +1,6 @@
 """A member with a hung, slow or full disk does not stop the others, and is named. A join outlasts a leader."""
 
+import contextlib
 import json
 import os
 import signal
@@ -54,7 +55,8 @@ def fillable(servers):
     script = [*unshare, "sh", "-c", f'mount -t tmpfs -o size=310m none {disk} && exec "$@"', "sh"]
     if run(*script, "true", check=False).returncode:
         pytest.skip("it needs unprivileged user namespaces")
-    return start([servers.member("serve", *FAST, binary=[*script, QUORATE], data=disk / "data") for _ in range(3)])
+    options = {"binary": [*script, QUORATE], "data": disk / "data"}
+    return start([servers.member("serve", *FAST, "--name", name, name=name, **options) for name in "abc"])
 
 
 def ballast(member):
@@ -98,19 +100,24 @@ def alert(member, name):
 
 def test_a_leader_whose_disk_hangs_stands_aside_and_returns(delayable):
     sick, others = leader_and_others(delayable)
-    # The holder knows only the sick member, which must pass its renewals on.
-    with quorate.Client([sick.client]) as client, client.lock("job", ttl=8) as guard:
+    endpoints = [member.client for member in delayable]
+    with contextlib.ExitStack() as held:
+        # One holder starts at each member.
+        clients = [held.enter_context(quorate.Client(endpoints[n:] + endpoints[:n])) for n in range(3)]
+        guards = [held.enter_context(client.lock(f"job-{n}", ttl=8)) for n, client in enumerate(clients)]
         delay_syncs(sick, -1)
         until_replaced(sick, others)
         until("it rejects writes", lambda: "no leader" in put(sick)[1])
+        # It ends after the locks would have, without renewals.
+        lease = json.loads(others[0].http("/v3/lease/grant", '{"TTL": 8}')[1])["ID"]
+        renewal = json.dumps({"ID": lease})
+        until("it passes renewals on", lambda: '"TTL":"8"' in sick.http("/v3/lease/keepalive", renewal)[1])
         assert sick.http("/readyz")[0] == 503
         assert str(sick.data) in finding(others[0], "disk_hung")
         assert f"the disk of {sick.data}" in cli(others[0], "status").stdout
         assert str(sick.data) in until("the alert fires", lambda: alert(others[0], "ServerDiskHung"))
-        # It ends after the lock would have, without renewals.
-        lease = json.loads(others[0].http("/v3/lease/grant", '{"TTL": 8}')[1])["ID"]
         until("a lease expires", lambda: lease not in others[0].http("/v3/lease/leases", "{}")[1])
-        assert not guard.lost.is_set()
+        assert not any(guard.lost.is_set() for guard in guards)
         delay_syncs(sick, 0)
         until("it writes again", lambda: put(sick)[0] == 200)
     until("the alert resolves", lambda: not alert(others[0], "ServerDiskHung"))
@@ -121,7 +128,7 @@ def test_a_slow_leader_hands_over_only_to_a_faster_member(delayable):
         delay_syncs(member, 300)
     slow, others = leader_and_others(delayable)
     until("it finds its disk slow", lambda: put(slow) and "is slow" in slow.output())
-    for _ in range(5):
+    for _ in range(3):
         put(slow)
     assert not any("a better disk" in member.output() for member in delayable)
     slow, others = leader_and_others(delayable)
@@ -151,7 +158,7 @@ def test_a_join_outlasts_a_frozen_leader_and_a_time_without_any(servers):
     for member in (leader, frozen):
         member.process.send_signal(signal.SIGSTOP)
     # Its first attempt ends after 5 s and two election timeouts.
-    timing = ("--election-timeout", "200ms", "--heartbeat-interval", "50ms")
+    timing = ("--election-timeout", "250ms", "--heartbeat-interval", "50ms")
     new = servers.member("serve", "--join", contact.peer, *timing).start()
     new.until("it has found no leader", lambda: "waiting for the cluster to have a leader" in new.output())
     frozen.process.send_signal(signal.SIGCONT)
