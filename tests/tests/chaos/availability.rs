@@ -158,5 +158,5 @@ fn report(outcomes: &[Outcome], what: &str) {
         .map(|(_, took)| *took)
         .max()
         .unwrap_or_default();
-    println!("{found:8.1}% {listed:8.1}% {written:8.1}% {slowest:14.1?}  {what}");
+    println!("{found:8.1}% {listed:8.1}% {written:8.1}% {slowest:>14.1?}  {what}");
 }
