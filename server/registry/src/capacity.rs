@@ -1,6 +1,7 @@
 //! Which of a service's instances can take calls. The rule is [`Capacity`]; this module gives it the instances after
 //! overrides, the policy and the ejections.
 
+use crate::holders::Server;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -63,7 +64,7 @@ impl Registry {
     /// `ResourceExhausted` if this node mirrors too many services.
     pub async fn capacity(&self, key: &ServiceKey) -> Result<(v1::ServiceCapacity, bool), Error> {
         let plane = &self.plane;
-        plane.learn(key).await?;
+        plane.learn(key, &Server).await?;
         let freshness = plane.slots.lock(key).freshness(key, plane.lease.now());
         Ok((plane.capacity(key), freshness.complete))
     }

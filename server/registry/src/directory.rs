@@ -1,54 +1,119 @@
-//! The names of all services in order, across slots: for listing, and for counting those of a
-//! namespace.
+//! The names of all services in order, across slots: for listing, and for counting the registered ones.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use quorate_share::Tally;
 use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use crate::holders::{Holder, InstanceCount, Requester};
+use crate::options::Limits;
 
 /// Every service in memory, by namespace and name.
 #[derive(Default)]
 pub(crate) struct Directory {
-    namespaces: BTreeMap<Box<str>, BTreeMap<Box<str>, Arc<ServiceKey>>>,
+    namespaces: BTreeMap<Box<str>, Namespace>,
+    /// The namespaces that have a registered service, by holder.
+    registered: Tally<u64>,
+}
+
+#[derive(Default)]
+struct Namespace {
+    services: BTreeMap<Box<str>, Arc<ServiceKey>>,
+    /// The registered ones, by holder.
+    registered: Tally<u64>,
+    /// The holder of the namespace, while it has a registered service.
+    holder: Option<u64>,
+    instances: InstanceCount,
 }
 
 // === impl Directory ===
 
 impl Directory {
-    /// The number of namespaces, if this service would add one.
-    pub(crate) fn other_namespaces(&self, key: &ServiceKey) -> Option<usize> {
-        (!self.namespaces.contains_key(key.namespace())).then_some(self.namespaces.len())
-    }
-
-    /// Enters a service.
-    ///
-    /// # Errors
-    /// `ResourceExhausted` if its namespace is full.
-    pub(crate) fn enter(&mut self, key: &Arc<ServiceKey>, limit: usize) -> Result<(), Error> {
-        let names = match self.namespaces.get_mut(key.namespace()) {
-            Some(names) => names,
-            None => self.namespaces.entry(key.namespace().into()).or_default(),
-        };
-        if names.len() >= limit && !names.contains_key(key.name()) {
-            return Err(Error::new(
-                ErrorCode::ResourceExhausted,
-                format!(
-                    "service limit reached in namespace {} ({limit} services); raise the server's \
-                     --max-services-per-namespace to allow more",
-                    key.namespace()
-                ),
-            ));
-        }
-        names.insert(key.name().into(), key.clone());
-        Ok(())
+    /// Lists a service, and returns the count of its namespace's instances.
+    pub(crate) fn enter(&mut self, key: &Arc<ServiceKey>) -> InstanceCount {
+        let namespace = self.namespaces.entry(key.namespace().into()).or_default();
+        namespace.services.insert(key.name().into(), key.clone());
+        namespace.instances.clone()
     }
 
     pub(crate) fn leave(&mut self, key: &ServiceKey) {
-        if let Some(names) = self.namespaces.get_mut(key.namespace()) {
-            names.remove(key.name());
-            if names.is_empty() {
+        if let Some(namespace) = self.namespaces.get_mut(key.namespace()) {
+            namespace.services.remove(key.name());
+            if namespace.services.is_empty() {
                 self.namespaces.remove(key.namespace());
+            }
+        }
+    }
+
+    pub(crate) fn instances(&self, namespace: &str) -> usize {
+        let namespace = self.namespaces.get(namespace);
+        namespace.map_or(0, |one| one.instances.load(Ordering::Relaxed))
+    }
+
+    /// Admits one more registered service.
+    ///
+    /// # Errors
+    /// `ResourceExhausted` if its namespace is full, or would be one too many.
+    pub(crate) fn check_room(
+        &self,
+        key: &ServiceKey,
+        requester: &dyn Requester,
+        limits: &Limits,
+        is_upgraded: bool,
+    ) -> Result<(), Error> {
+        let namespace = self.namespaces.get(key.namespace());
+        let Some(namespace) = namespace.filter(|one| one.holder.is_some()) else {
+            let holder = holder_of_namespace(requester);
+            let usage = self.registered.usage(&holder.id, holder.is_root);
+            return limits
+                .namespaces
+                .check_share("namespace", usage, is_upgraded);
+        };
+        let (holder, limit) = (
+            Holder::of(requester, key.namespace()),
+            limits.services_per_namespace,
+        );
+        if namespace
+            .registered
+            .usage(&holder.id, holder.is_root)
+            .admits(1, limit)
+        {
+            return Ok(());
+        }
+        Err(Error::new(
+            ErrorCode::ResourceExhausted,
+            format!(
+                "service limit reached in namespace {} ({limit} services); raise the server's \
+                 --max-services-per-namespace to allow more",
+                key.namespace()
+            ),
+        ))
+    }
+
+    /// Counts a listed service as registered, and returns its holder.
+    pub(crate) fn count(&mut self, key: &ServiceKey, requester: &dyn Requester) -> u64 {
+        let holder = Holder::of(requester, key.namespace()).id;
+        if let Some(namespace) = self.namespaces.get_mut(key.namespace()) {
+            namespace.registered.add(holder, 1);
+            if namespace.holder.is_none() {
+                let holder = holder_of_namespace(requester).id;
+                namespace.holder = Some(holder);
+                self.registered.add(holder, 1);
+            }
+        }
+        holder
+    }
+
+    /// Undoes [`count`](Self::count).
+    pub(crate) fn uncount(&mut self, key: &ServiceKey, holder: u64) {
+        if let Some(namespace) = self.namespaces.get_mut(key.namespace()) {
+            namespace.registered.remove(&holder, 1);
+            let is_empty = namespace.registered.iter().next().is_none();
+            if let Some(holder) = namespace.holder.take_if(|_| is_empty) {
+                self.registered.remove(&holder, 1);
             }
         }
     }
@@ -66,7 +131,7 @@ impl Directory {
             .namespaces
             .range::<str, _>((first.map_or(Unbounded, Included), Unbounded))
             .take_while(|(name, _)| namespace.is_none_or(|wanted| ***name == *wanted))
-            .flat_map(|(name, services)| {
+            .flat_map(|(name, Namespace { services, .. })| {
                 let above = after
                     .filter(|after| after.namespace() == &**name)
                     .map_or(Unbounded, |after| Excluded(after.name()));
@@ -81,6 +146,11 @@ impl Directory {
     }
 }
 
+/// A namespace cannot be its own holder, or each would get a share. So those without a user have one holder together.
+fn holder_of_namespace(requester: &dyn Requester) -> Holder {
+    Holder::of(requester, "")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -89,7 +159,7 @@ mod tests {
         let mut directory = Directory::default();
         for (namespace, name) in names {
             let key = Arc::new(ServiceKey::new(namespace, name).unwrap());
-            directory.enter(&key, 100).unwrap();
+            directory.enter(&key);
         }
         directory
     }
@@ -134,18 +204,5 @@ mod tests {
                 .is_empty()
         );
         assert!(directory.page(Some("none"), None, 9).0.is_empty());
-    }
-
-    #[test]
-    fn a_namespace_has_a_limit_and_forgets_who_leaves() {
-        let mut directory = Directory::default();
-        let key = |name| Arc::new(ServiceKey::new("", name).unwrap());
-        directory.enter(&key("a"), 1).unwrap();
-        directory.enter(&key("a"), 1).unwrap();
-        let error = directory.enter(&key("b"), 1).unwrap_err();
-        assert_eq!(error.code(), ErrorCode::ResourceExhausted);
-        assert!(error.message().contains("1 services"));
-        directory.leave(&key("a"));
-        directory.enter(&key("b"), 1).unwrap();
     }
 }

@@ -1,5 +1,6 @@
 //! A service's instances as an operator sees them: those out of service included, each with one state, searched and paged.
 
+use crate::holders::Anonymous;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -120,7 +121,7 @@ impl Registry {
     /// # Errors
     /// `ResourceExhausted` if this node mirrors too many services.
     pub async fn owners(&self, key: &ServiceKey) -> Result<BTreeSet<u64>, Error> {
-        self.plane.learn(key).await?;
+        self.plane.learn(key, &Anonymous).await?;
         let slot = self.plane.slots.lock(key);
         let entries = slot.get(key).into_iter().flat_map(|one| one.entries());
         let me = self.plane.options.member_id;

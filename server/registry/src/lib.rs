@@ -23,7 +23,7 @@
 //! - `persistent`: the writes that a persistent instance rejects, and its failed probes;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `polling`: cheap checks for readers without a subscription;
-//! - `limit`: a limit that an upgraded cluster only warns about;
+//! - `limit`: a limit that an upgraded cluster only warns about; `holders`: who has how much of the limits;
 //! - `registry`: the front of it all.
 //!
 //! ```
@@ -48,6 +48,7 @@ mod directory;
 mod explain;
 mod fact;
 mod gaps;
+mod holders;
 mod inspection;
 mod inventory;
 mod lease_clock;
@@ -84,6 +85,7 @@ mod watch;
 pub use audience::{MAX_LAGGARDS, Subscribers};
 pub use clock::{Clock, SystemClock};
 pub use gaps::PolicyGaps;
+pub use holders::{Charge, Holder, Pool, Requester};
 pub use inventory::{InstanceDetails, InstancePage, InstanceQuery, InstanceState};
 pub use limit::Limit;
 pub use metrics::Metrics;

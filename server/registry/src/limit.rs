@@ -1,6 +1,7 @@
 //! A limit that earlier releases did not have. Its default only logs a warning in an upgraded cluster, which may have
 //! been above it all along.
 
+use quorate_share::Usage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -48,6 +49,19 @@ impl Limit {
     #[must_use]
     pub fn is_reached(&self, count: usize) -> bool {
         count >= self.max
+    }
+
+    /// As [`check`](Self::check), for a limit that holders share.
+    pub(crate) fn check_share(
+        &self,
+        what: &str,
+        usage: Usage,
+        is_upgraded: bool,
+    ) -> Result<(), Error> {
+        if (self.is_explicit || !is_upgraded) && usage.admits(1, self.max) {
+            return Ok(());
+        }
+        self.check(what, usage.total, is_upgraded)
     }
 
     /// Admits one more `what` beside `count` others.

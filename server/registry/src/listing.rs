@@ -176,6 +176,8 @@ impl Plane {
             slot: key.slot().number().into(),
             ..Default::default()
         };
+        // A name that is only read has no capacity, and so neither problems nor alerts.
+        let has_capacity = is_kept && slot.get(key).is_some_and(Service::was_registered);
         if let Some(service) = slot.get_mut(key).filter(|_| is_kept) {
             let hidden = service.hidden(&Rules::of(&overrides, key));
             summary.instances = service.len() as u32;
@@ -183,7 +185,7 @@ impl Plane {
             summary.out_of_service = hidden.all as u32;
         }
         drop(slot);
-        summary.capacity = is_kept.then(|| self.capacity(key));
+        summary.capacity = has_capacity.then(|| self.capacity(key));
         summary
     }
 }

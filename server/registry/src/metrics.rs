@@ -144,7 +144,10 @@ impl Plane {
         let mut omitted = 0;
         for number in 0..SLOTS {
             let slot = self.slots.lock_number(number);
-            for service in slot.services().filter(|_| slot.is_kept()) {
+            for service in slot
+                .services()
+                .filter(|one| slot.is_kept() && one.was_registered())
+            {
                 largest.push((Reverse(service.len()), service.key().clone()));
                 if largest.len() > limit {
                     largest.pop();

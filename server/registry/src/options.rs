@@ -74,7 +74,7 @@ pub struct EvictionBudget {
 /// message.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Namespaces with a service in this node's memory.
+    /// Namespaces with a registered service in this node's memory.
     pub namespaces: Limit,
     /// Instances in this node's memory, replicas and mirrors included.
     pub instances: Limit,
@@ -89,7 +89,13 @@ pub struct Limits {
     pub instances_per_session: usize,
     /// Services one session subscribes to.
     pub subscriptions_per_session: usize,
-    /// Services of one namespace.
+    /// Subscriptions of all sessions, and the policies that they watch.
+    pub subscriptions: usize,
+    /// Services that are in memory only because they are read.
+    pub unregistered_services: usize,
+    /// The instances that subscribers' filtered views are made from: views × the sizes of their services.
+    pub filtered_instances: usize,
+    /// Registered services of one namespace.
     pub services_per_namespace: usize,
     /// Sessions, attached or waiting to be resumed.
     pub sessions: usize,
@@ -145,6 +151,9 @@ impl Default for Limits {
             tombstones_per_service: 1_024,
             instances_per_session: 10_000,
             subscriptions_per_session: 10_000,
+            subscriptions: 10_000_000,
+            unregistered_services: 200_000,
+            filtered_instances: 50_000_000,
             services_per_namespace: 100_000,
             sessions: 100_000,
             mirrors: 200_000,

@@ -1,5 +1,7 @@
 //! Who keeps an instance alive.
 
+use crate::holders::InstanceCount;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use quorate_proto::v1::InstanceOwner;
@@ -27,6 +29,8 @@ pub(crate) struct Lease {
     pub(crate) last_sign: u64,
     /// When the sweeper looks at it next.
     pub(crate) scheduled: u64,
+    /// Of its user, if it has one.
+    pub(crate) user_instances: Option<InstanceCount>,
 }
 
 /// The node that keeps an instance, as nodes tell each other.
@@ -59,6 +63,27 @@ impl Keeper {
 // === impl Owner ===
 
 impl Owner {
+    /// The count of its user's instances. Nodes do not replicate users.
+    pub(crate) fn user_instances(&self) -> Option<&InstanceCount> {
+        match self {
+            Self::Session(session) => session.user_instances.as_ref(),
+            Self::Lease(lease) => lease.user_instances.as_ref(),
+            Self::Elsewhere(_) | Self::Taken(_) => None,
+        }
+    }
+
+    pub(crate) fn count_instance(&self) {
+        if let Some(count) = self.user_instances() {
+            count.fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn uncount_instance(&self) {
+        if let Some(count) = self.user_instances() {
+            count.fetch_sub(1, Relaxed);
+        }
+    }
+
     pub(crate) fn is(&self, session: &Arc<SessionState>) -> bool {
         matches!(self, Self::Session(owner) if Arc::ptr_eq(owner, session))
     }

@@ -1,5 +1,6 @@
 //! Cheap checks for readers without a subscription: whether a service has changed, and whether a listing lacks any.
 
+use crate::holders::Requester;
 use quorate_types::{Error, SLOTS, ServiceKey};
 
 use crate::Registry;
@@ -11,12 +12,23 @@ impl Registry {
     ///
     /// # Errors
     /// `ResourceExhausted` if this node mirrors too many services.
-    pub async fn revision(&self, key: &ServiceKey) -> Result<Option<u64>, Error> {
-        self.plane.learn(key).await?;
+    pub async fn revision(
+        &self,
+        requester: &dyn Requester,
+        key: &ServiceKey,
+    ) -> Result<Option<u64>, Error> {
+        self.plane.learn(key, requester).await?;
         let now = self.plane.lease.now();
         let slot = self.plane.slots.lock(key);
         let revision = slot.get(key).map_or(slot.floor(), Service::order);
         Ok(slot.freshness(key, now).complete.then_some(revision))
+    }
+
+    /// Whether this node knows the name from a registration, and not just from reads.
+    #[must_use]
+    pub fn was_registered(&self, key: &ServiceKey) -> bool {
+        let slot = self.plane.slots.lock(key);
+        slot.get(key).is_some_and(Service::was_registered)
     }
 
     /// Whether a read of this service would make this node mirror it, which counts toward the node's limits.

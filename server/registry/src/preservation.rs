@@ -5,10 +5,14 @@
 //! until it is back or the budget has grown back for it. So this ends by itself: with the default,
 //! everything that is really dead is gone within some seven minutes.
 //!
+//! The budget for all services is shared among namespaces. Users cannot be its holders: nodes that decide about the
+//! same instances do not all know them, and one user may register for every team.
+//!
 //! The node that keeps an instance decides, and the others follow. Where a node is silent itself,
 //! each of the others decides by the same rule and in the same order, so they differ for seconds at
 //! most.
 
+use quorate_share::{Tally, divide};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,13 +35,27 @@ const REFILL: Duration = Duration::from_secs(60);
 /// After which time suspects are looked at again, in milliseconds.
 pub(crate) const AGAIN: u64 = 5_000;
 
-/// What silence may still take of a service, or of all. Grows back steadily.
+/// The node's budget refills in steps of at least so many milliseconds, since each looks at all who have used it.
+const REFILL_STEP: u64 = 100;
+
+/// What silence may still take of a service. Grows back steadily.
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
     /// When it will have grown back whole, on the lease clock in microseconds.
     whole_at: u64,
     /// The most instances there were since it was whole: what is left of a service that dies must
     /// not make it die ever more slowly.
+    size: usize,
+}
+
+/// The same for all services. An eviction costs the time in which the budget refills by one.
+#[derive(Default)]
+struct SharedAllowance {
+    /// The microseconds that each namespace has spent, and that have not been refilled.
+    spent: Tally<Box<str>>,
+    /// On the lease clock.
+    refilled_at: u64,
+    /// As in [`Allowance`].
     size: usize,
 }
 
@@ -49,7 +67,7 @@ pub(crate) struct Preservation {
 
 #[derive(Default)]
 struct State {
-    of_node: Allowance,
+    of_node: SharedAllowance,
     /// Services with suspects, and how many they had when they were looked at last.
     suspects: HashMap<Arc<ServiceKey>, u64>,
 }
@@ -65,11 +83,54 @@ impl Allowance {
             self.size = 0;
         }
         self.size = self.size.max(size);
-        let share = self.size * usize::from(budget.percent) / 100;
-        let refill = budget.refill.as_micros() as u64;
-        let cost = refill / share.max(least) as u64;
-        (self.whole_at + cost <= now + refill).then_some(cost)
+        let cost = cost_of_one(self.size, least, budget);
+        (self.whole_at + cost <= now + budget.refill.as_micros() as u64).then_some(cost)
     }
+}
+
+impl SharedAllowance {
+    /// As [`Allowance::cost`].
+    fn cost(
+        &mut self,
+        now: u64,
+        namespace: &str,
+        size: usize,
+        budget: EvictionBudget,
+    ) -> Option<u64> {
+        self.refill(now);
+        let usage = self.spent.usage(namespace, false);
+        if usage.total == 0 {
+            self.size = 0;
+        }
+        self.size = self.size.max(size);
+        let cost = cost_of_one(self.size, LEAST_OF_NODE, budget);
+        usage
+            .admits(cost as usize, budget.refill.as_micros() as usize)
+            .then_some(cost)
+    }
+
+    /// Divides the time that has passed equally among the namespaces.
+    fn refill(&mut self, now: u64) {
+        let elapsed = now.saturating_sub(self.refilled_at);
+        if elapsed < REFILL_STEP {
+            return;
+        }
+        self.refilled_at = now;
+        let spent = self.spent.iter().map(|(name, spent)| (name.clone(), spent));
+        let (namespaces, spent): (Vec<_>, Vec<_>) = spent.unzip();
+        for (namespace, part) in namespaces
+            .iter()
+            .zip(divide(elapsed as usize * 1_000, &spent))
+        {
+            self.spent.remove(&**namespace, part);
+        }
+    }
+}
+
+/// In microseconds.
+fn cost_of_one(size: usize, least: usize, budget: EvictionBudget) -> u64 {
+    let share = size * usize::from(budget.percent) / 100;
+    budget.refill.as_micros() as u64 / share.max(least) as u64
 }
 
 // === impl Plane ===
@@ -90,22 +151,25 @@ impl Plane {
         };
         let size = service.len();
         let all = self.counters.instances.get() as usize;
+        let key = service.key().clone();
         let of_service = &mut service.allowance;
         let mut state = self.preservation.state.lock();
         let costs = (
             of_service.cost(now, size, LEAST_OF_SERVICE, budget),
             match given {
-                None => state.of_node.cost(now, all, LEAST_OF_NODE, budget),
+                None => state.of_node.cost(now, key.namespace(), all, budget),
                 Some(0) => None,
                 Some(_) => Some(0),
             },
         );
         if let (Some(of_service_cost), Some(of_node_cost)) = costs {
             of_service.whole_at += of_service_cost;
-            state.of_node.whole_at += of_node_cost;
+            state
+                .of_node
+                .spent
+                .add(key.namespace().into(), of_node_cost as usize);
             return true;
         }
-        let key = service.key().clone();
         if !state.suspects.contains_key(&key) {
             if state.suspects.is_empty() {
                 tracing::warn!(

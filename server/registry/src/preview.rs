@@ -1,5 +1,6 @@
 //! Counts the effect that an operator's change would have on each service, without making it.
 
+use crate::holders::Anonymous;
 use std::collections::BTreeMap;
 
 use quorate_policy::router::{Availability, Capacity};
@@ -63,7 +64,7 @@ impl Registry {
         id: &str,
         new: Option<Instance>,
     ) -> Result<RegistryEffect, Error> {
-        self.plane.learn(key).await?;
+        self.plane.learn(key, &Anonymous).await?;
         let new = new.map(|new| Draft::new(new).into_record(0));
         let routing = self.plane.routing(key);
         let slot = self.plane.slots.lock(key);

@@ -1,5 +1,6 @@
 //! The registry's front: what the server calls.
 
+use crate::holders::{Anonymous, Requester};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -85,10 +86,22 @@ impl Registry {
         &self,
         request: v1::RegisterRequest,
     ) -> Result<v1::RegisterResponse, Error> {
+        self.register_as(&Anonymous, request).await
+    }
+
+    /// As [`register`](Self::register); the instance counts against the requester.
+    ///
+    /// # Errors
+    /// As [`register`](Self::register).
+    pub async fn register_as(
+        &self,
+        requester: &dyn Requester,
+        request: v1::RegisterRequest,
+    ) -> Result<v1::RegisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
         let instance = convert::instance(request.instance)?;
-        // The same again, at another node, is no change.
-        self.plane.learn_of(&key, &instance.id).await?;
+        // The same again, at another node, is no change. If readers have used up the mirrors, it is one.
+        drop(self.plane.learn_of(&key, &instance.id, requester).await);
         if let Some(record) = self.plane.check_registration(&key, &instance)? {
             return Ok(v1::RegisterResponse {
                 id: instance.id,
@@ -96,7 +109,8 @@ impl Registry {
                 ttl_ms: record.ttl().as_millis(),
             });
         }
-        self.register_leased(key, instance, request.majority).await
+        self.register_leased(requester, key, instance, request.majority)
+            .await
     }
 
     /// Registers a persistent instance on behalf of its definition.
@@ -109,17 +123,19 @@ impl Registry {
         instance: v1::Instance,
     ) -> Result<v1::RegisterResponse, Error> {
         let instance = convert::instance(Some(instance))?;
-        self.plane.learn_of(service, &instance.id).await?;
-        self.register_leased(service.clone(), instance, false).await
+        drop(self.plane.learn_of(service, &instance.id, &Anonymous).await);
+        self.register_leased(&Anonymous, service.clone(), instance, false)
+            .await
     }
 
     async fn register_leased(
         &self,
+        requester: &dyn Requester,
         key: ServiceKey,
         instance: Instance,
         majority: bool,
     ) -> Result<v1::RegisterResponse, Error> {
-        let standing = self.plane.register(key, instance, 0, None)?;
+        let standing = self.plane.register(key, instance, 0, None, requester)?;
         let Standing { key, record, .. } = &standing;
         if let Some(session) = &standing.displaced {
             let replaced = Tombstone::replaced(record, self.plane.lease.moment());
@@ -152,13 +168,25 @@ impl Registry {
         &self,
         request: &v1::HeartbeatRequest,
     ) -> Result<v1::HeartbeatResponse, Error> {
+        self.heartbeat_as(&Anonymous, request).await
+    }
+
+    /// As [`heartbeat`](Self::heartbeat); an instance that comes from another node counts against the requester.
+    ///
+    /// # Errors
+    /// As [`heartbeat`](Self::heartbeat).
+    pub async fn heartbeat_as(
+        &self,
+        requester: &dyn Requester,
+        request: &v1::HeartbeatRequest,
+    ) -> Result<v1::HeartbeatResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
-        self.plane.learn_of(&key, &request.id).await?;
+        self.plane.learn_of(&key, &request.id, requester).await?;
         let definition = self.plane.persistent.definition(&key, &request.id);
         let ttl_ms = match definition.and_then(|_| self.plane.record(&key, &request.id)) {
             // It stays with the node that probes it.
             Some(record) => record.ttl().as_millis(),
-            None => self.plane.heartbeat(&key, &request.id)?,
+            None => self.plane.heartbeat(&key, &request.id, requester)?,
         };
         Ok(v1::HeartbeatResponse { ttl_ms })
     }
@@ -174,7 +202,7 @@ impl Registry {
     ) -> Result<v1::DeregisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
         self.plane.check_deregistration(&key, &request.id)?;
-        self.plane.learn_of(&key, &request.id).await?;
+        self.plane.learn_of(&key, &request.id, &Anonymous).await?;
         let routes = self.plane.nodes.routes();
         let route = routes.of(key.slot().number());
         let is_cut_off = !route.is_kept && route.source.is_none();
@@ -206,9 +234,21 @@ impl Registry {
         &self,
         request: &v1::DiscoverRequest,
     ) -> Result<v1::DiscoverResponse, Error> {
+        self.discover_as(&Anonymous, request).await
+    }
+
+    /// As [`discover`](Self::discover); a new mirror counts against the requester.
+    ///
+    /// # Errors
+    /// As [`discover`](Self::discover).
+    pub async fn discover_as(
+        &self,
+        requester: &dyn Requester,
+        request: &v1::DiscoverRequest,
+    ) -> Result<v1::DiscoverResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
         let reading = Reading::new(&request.selector, None)?;
-        self.plane.learn(&key).await?;
+        self.plane.learn(&key, requester).await?;
         Ok(v1::DiscoverResponse {
             snapshot: self
                 .plane
@@ -219,7 +259,7 @@ impl Registry {
 
     /// One instance as it is registered, whatever operators have decided.
     pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
-        self.plane.learn_of(service, id).await.ok()?;
+        self.plane.learn_of(service, id, &Anonymous).await.ok()?;
         Some(self.plane.record(service, id)?.to_wire())
     }
 
@@ -292,7 +332,19 @@ impl Registry {
     /// `InvalidArgument`; `ResourceExhausted` if there are too many watches or services;
     /// `Unavailable` while draining.
     pub fn watch(&self, request: &v1::WatchServiceRequest) -> Result<ServiceWatch, Error> {
-        ServiceWatch::open(&self.plane, request)
+        self.watch_as(&Anonymous, request)
+    }
+
+    /// As [`watch`](Self::watch); the watch counts against the requester.
+    ///
+    /// # Errors
+    /// As [`watch`](Self::watch).
+    pub fn watch_as(
+        &self,
+        requester: &dyn Requester,
+        request: &v1::WatchServiceRequest,
+    ) -> Result<ServiceWatch, Error> {
+        ServiceWatch::open(&self.plane, requester, request)
     }
 
     /// Tells another node what clients of this one do, and keeps the two alike. One at a time for
@@ -368,10 +420,12 @@ impl Registry {
         self.plane.audiences.send_quota(service, session, event)
     }
 
-    /// This node's subscribers, by service and caller. Looks at every subscription.
+    /// This node's subscribers, by service and caller; those of registered services first. Looks at every subscription.
     #[must_use]
     pub fn subscribers(&self) -> Vec<Subscribers> {
-        self.plane.audiences.subscribers()
+        let mut all = self.plane.audiences.subscribers();
+        all.sort_by_cached_key(|one| !self.was_registered(&one.service));
+        all
     }
 
     /// Sets whether an earlier release created the cluster, in which case a default [`Limit`](crate::Limit) only warns.

@@ -3,6 +3,7 @@
 //!
 //! Order of locks: a session's registrations or what is known of nodes, then a slot, then anything else.
 
+use crate::holders::{Anonymous, Requester};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -119,55 +120,56 @@ impl Slots {
         self.slots[usize::from(number)].lock()
     }
 
-    /// The service, made if there is none; `true` if it was made.
+    /// The service, made if there is none; `true` if it was made. It is listed, but counts toward no limit on names.
+    pub(crate) fn open<'a>(&self, slot: &'a mut Slot, key: ServiceKey) -> (&'a mut Service, bool) {
+        let (key, floor, mut made) = (Arc::new(key), slot.floor, false);
+        let service = slot.services.entry(key.clone()).or_insert_with(|| {
+            made = true;
+            let namespace_instances = self.directory.lock().enter(&key);
+            Service::new(key, floor, namespace_instances)
+        });
+        (service, made)
+    }
+
+    /// Counts a service that is about to get an instance toward the limits on names.
     ///
     /// # Errors
     /// `ResourceExhausted` if the namespace is full, or would be one too many.
-    pub(crate) fn open<'a>(
+    pub(crate) fn admit(
         &self,
-        slot: &'a mut Slot,
-        key: ServiceKey,
-    ) -> Result<(&'a mut Service, bool), Error> {
-        self.open_within(slot, key, Some(&self.limits))
-    }
-
-    /// As [`open`](Self::open), for what other nodes have: they keep to the limits.
-    pub(crate) fn open_for_others<'a>(
-        &self,
-        slot: &'a mut Slot,
-        key: ServiceKey,
-    ) -> Result<(&'a mut Service, bool), Error> {
-        self.open_within(slot, key, None)
-    }
-
-    fn open_within<'a>(
-        &self,
-        slot: &'a mut Slot,
-        key: ServiceKey,
-        limits: Option<&Limits>,
-    ) -> Result<(&'a mut Service, bool), Error> {
-        let key = Arc::new(key);
-        let made = !slot.services.contains_key(&key);
-        if made {
+        service: &mut Service,
+        requester: &dyn Requester,
+    ) -> Result<(), Error> {
+        if service.holder.is_none() {
             let mut directory = self.directory.lock();
-            if let Some((limits, count)) = limits.zip(directory.other_namespaces(&key)) {
-                let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
-                limits.namespaces.check("namespace", count, is_upgraded)?;
-            }
-            let services = limits.map_or(usize::MAX, |limits| limits.services_per_namespace);
-            directory.enter(&key, services)?;
+            let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
+            directory.check_room(service.key(), requester, &self.limits, is_upgraded)?;
+            service.set_holder(directory.count(service.key(), requester));
         }
-        let floor = slot.floor;
-        let service = slot
-            .services
-            .entry(key.clone())
-            .or_insert_with(|| Service::new(key, floor));
-        Ok((service, made))
+        Ok(())
     }
 
-    /// Forgets a service if it is idle; `true` if it did.
+    /// As [`admit`](Self::admit), after a merge: the other node has checked the limits.
+    pub(crate) fn count_replicated(&self, service: &mut Service) {
+        if service.holder.is_none() && service.is_registered() {
+            service.set_holder(self.directory.lock().count(service.key(), &Anonymous));
+        }
+    }
+
+    /// The instances of a namespace in this node's memory.
+    pub(crate) fn instances(&self, namespace: &str) -> usize {
+        self.directory.lock().instances(namespace)
+    }
+
+    /// Stops counting a service that is no longer registered, and forgets it if it is idle; `true` if it did that.
     pub(crate) fn reap(&self, slot: &mut Slot, key: &ServiceKey) -> bool {
-        if !slot.services.get(key).is_some_and(Service::is_idle) {
+        let Some(service) = slot.get_mut(key).filter(|one| !one.is_registered()) else {
+            return false;
+        };
+        if let Some(holder) = service.holder.take() {
+            self.directory.lock().uncount(key, holder);
+        }
+        if !service.is_idle() {
             return false;
         }
         if let Some(service) = slot.services.remove(key) {

@@ -4,6 +4,7 @@
 //! send is worked out when the receiver is ready to send it, from the version it was sent last.
 //! So a slow receiver costs one flag per service, and always gets the newest.
 
+use crate::holders::Charge;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -48,6 +49,7 @@ pub(crate) struct Subscription {
     pub(crate) index: AtomicUsize,
     /// Locked before a slot.
     pub(crate) reading: Mutex<Reading>,
+    _charge: Charge,
 }
 
 /// What waits for one receiver: a session's connection, or a watch.
@@ -96,7 +98,12 @@ pub(crate) enum Taken {
 // === impl Subscription ===
 
 impl Subscription {
-    pub(crate) fn new(key: Arc<ServiceKey>, mailbox: Arc<Mailbox>, reading: Reading) -> Arc<Self> {
+    pub(crate) fn new(
+        key: Arc<ServiceKey>,
+        mailbox: Arc<Mailbox>,
+        reading: Reading,
+        charge: Charge,
+    ) -> Arc<Self> {
         Arc::new(Self {
             key,
             mailbox,
@@ -105,6 +112,7 @@ impl Subscription {
             active: AtomicBool::new(true),
             index: AtomicUsize::new(0),
             reading: Mutex::new(reading),
+            _charge: charge,
         })
     }
 

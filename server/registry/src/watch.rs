@@ -1,5 +1,6 @@
 //! Watching one service without a session: a snapshot, then deltas.
 
+use crate::holders::{Holder, Requester};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -52,16 +53,10 @@ impl Watches {
         }
     }
 
-    fn add(&self, mailbox: Arc<Mailbox>, limit: usize) -> Result<u64, Error> {
+    fn add(&self, mailbox: Arc<Mailbox>) -> Result<u64, Error> {
         let mut open = self.open.lock();
         if let Some(why) = &open.closed {
             return Err(Error::new(ErrorCode::Unavailable, why.clone()));
-        }
-        if open.mailboxes.len() >= limit {
-            return Err(Error::new(
-                ErrorCode::ResourceExhausted,
-                format!("watch limit reached ({limit} per server)"),
-            ));
         }
         open.last_number += 1;
         let number = open.last_number;
@@ -75,15 +70,23 @@ impl Watches {
 impl ServiceWatch {
     pub(crate) fn open(
         plane: &Arc<Plane>,
+        requester: &dyn Requester,
         request: &v1::WatchServiceRequest,
     ) -> Result<Self, Error> {
         let key = convert::service_key(request.service.as_ref())?;
-        let reading = Reading::new(&request.selector, request.known.map(Position::from))?;
+        let mut reading = Reading::new(&request.selector, request.known.map(Position::from))?;
+        let holder = Holder::of(requester, key.namespace());
+        plane.admit_reading(&key, &mut reading, holder)?;
+        let charge = plane.pools.watches.take(holder, 1).ok_or_else(|| {
+            let limit = plane.options.limits.watches;
+            let why = format!(
+                "watch limit reached ({limit} per server); end some, or use another member"
+            );
+            Error::new(ErrorCode::ResourceExhausted, why)
+        })?;
         let mailbox = Arc::new(Mailbox::default());
-        let number = plane
-            .watches
-            .add(mailbox.clone(), plane.options.limits.watches)?;
-        match plane.subscribe(key, &mailbox, reading) {
+        let number = plane.watches.add(mailbox.clone())?;
+        match plane.subscribe(key, &mailbox, reading, (holder, charge)) {
             Ok(subscription) => Ok(Self {
                 plane: plane.clone(),
                 number,

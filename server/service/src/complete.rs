@@ -81,7 +81,7 @@ impl RegistryService {
     ) -> Result<ServiceVersion, Error> {
         let (registry, user) = self.admit_user(caller)?;
         user.require(service, Discover)?;
-        let instances = registry.revision(service).await?;
+        let instances = registry.revision(&user, service).await?;
         let policy = registry.policy(service);
         Ok(ServiceVersion {
             instances: instances.ok_or_else(|| incomplete(&format!("service {service}")))?,

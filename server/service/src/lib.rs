@@ -63,8 +63,8 @@ mod watch;
 use futures::Stream;
 use futures::stream::BoxStream;
 pub use quorate_registry::{
-    Consumer, Feed, FeedEvent, InstanceDetails, InstanceQuery, InstanceState, PolicyGaps,
-    ServicePolicy, ServiceWatch as RegistryWatch,
+    Charge, Consumer, Feed, FeedEvent, Holder, InstanceDetails, InstanceQuery, InstanceState,
+    PolicyGaps, Pool, ServicePolicy, ServiceWatch as RegistryWatch,
 };
 use quorate_server_base::service_error::ServiceError;
 

@@ -14,7 +14,9 @@ use quorate_auth::{Actor, AuthError};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::decision::What;
 use quorate_proto::{convert, v1};
-use quorate_registry::{Consumer, Feed, PolicyGaps, ServicePolicy, ServiceWatch};
+use quorate_registry::{
+    Consumer, Feed, Holder, PolicyGaps, Requester, ServicePolicy, ServiceWatch,
+};
 use quorate_server_base::address;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
@@ -104,12 +106,27 @@ impl Permitted {
     }
 }
 
+impl Requester for Permitted {
+    fn user(&self) -> Option<&str> {
+        self.name()
+    }
+
+    fn is_root(&self) -> bool {
+        self.user.as_ref().is_none_or(Requester::is_root)
+    }
+}
+
 /// Live instances. Nothing here needs a quorum.
 impl Permitted {
+    /// The holder of what this user creates in a namespace.
+    pub fn holder(&self, namespace: &str) -> Holder {
+        Holder::of(self, namespace)
+    }
+
     /// Changes with a service's instances and overrides; `None` while this member's view of it is incomplete.
     pub async fn revision(&self, service: &ServiceKey) -> Result<Option<u64>, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.revision(service).await
+        self.admin.registry.revision(self, service).await
     }
 
     pub async fn discover(
@@ -121,22 +138,30 @@ impl Permitted {
             service: Some(service.into()),
             selector: String::new(),
         };
-        Ok(self.admin.registry.discover(&request).await?.snapshot)
+        Ok(self
+            .admin
+            .registry
+            .discover_as(self, &request)
+            .await?
+            .snapshot)
     }
 
     /// Subscribes to a service. The right is checked only now, so check it again before passing a change on.
     pub fn watch(&self, service: &ServiceKey) -> Result<ServiceWatch, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.watch(&v1::WatchServiceRequest {
-            service: Some(service.into()),
-            ..Default::default()
-        })
+        self.admin.registry.watch_as(
+            self,
+            &v1::WatchServiceRequest {
+                service: Some(service.into()),
+                ..Default::default()
+            },
+        )
     }
 
     /// As [`watch`](Self::watch), with the service's policy and ejections.
     pub fn feed(&self, service: &ServiceKey) -> Result<Feed, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.feed(service)
+        self.admin.registry.feed(self, service)
     }
 
     /// A live instance, for a user who may register it.
@@ -186,7 +211,8 @@ impl Permitted {
         report: v1::TrafficReport,
     ) {
         self.admin.member.traffic().report_calls(
-            Source::new(self.name().unwrap_or_default(), client_id, 0),
+            Source::new(self.name().unwrap_or_default(), client_id, 0)
+                .of_root(Requester::is_root(self)),
             caller,
             report,
             |service| self.require(service, Discover).is_ok(),

@@ -21,11 +21,11 @@ impl RegistryService {
         caller: &Caller,
         mut request: v1::RegisterRequest,
     ) -> Result<v1::RegisterResponse, Error> {
-        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Register)?;
         if let Some(instance) = &mut request.instance {
             reachable::correct(instance, caller.source);
         }
-        registry.register(request).await
+        registry.register_as(&sender, request).await
     }
 
     pub async fn deregister(
@@ -50,8 +50,8 @@ impl RegistryService {
         caller: &Caller,
         request: v1::HeartbeatRequest,
     ) -> Result<v1::HeartbeatResponse, Error> {
-        let registry = self.admit(caller, request.service.as_ref(), Register)?;
-        registry.heartbeat(&request).await
+        let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Register)?;
+        registry.heartbeat_as(&sender, &request).await
     }
 
     pub async fn discover(
@@ -59,8 +59,8 @@ impl RegistryService {
         caller: &Caller,
         request: v1::DiscoverRequest,
     ) -> Result<v1::DiscoverResponse, Error> {
-        let registry = self.admit(caller, request.service.as_ref(), Discover)?;
-        registry.discover(&request).await
+        let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Discover)?;
+        registry.discover_as(&sender, &request).await
     }
 
     pub async fn list_services(
@@ -113,7 +113,7 @@ impl RegistryService {
         let service = convert::service_key(request.service.as_ref())?;
         user.require(&service, Discover)?;
         Ok(ServiceWatch {
-            watch: registry.watch(request)?,
+            watch: registry.watch_as(&user, request)?,
             denied: user.loses_discovery(service).fuse(),
         })
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use quorate_auth::{AuthError, ServiceRight, all_services};
 use quorate_proto::{convert, v1};
-use quorate_registry::{Registry, Rights};
+use quorate_registry::{Registry, Requester, Rights};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_node::auth::{Auth, Identity};
@@ -94,12 +94,22 @@ impl RegistryService {
         service: Option<&v1::ServiceKey>,
         right: ServiceRight,
     ) -> Result<&Registry, Error> {
+        Ok(self.admit_sender(caller, service, right)?.0)
+    }
+
+    /// As [`admit`](Self::admit), for a request that may create something that counts against its sender.
+    pub(super) fn admit_sender(
+        &self,
+        caller: &Caller,
+        service: Option<&v1::ServiceKey>,
+        right: ServiceRight,
+    ) -> Result<(&Registry, Sender<'_>), Error> {
         let (namespace, name) = service.map_or(("", ""), |key| (&*key.namespace, &*key.name));
         match self
             .auth
             .require_service(&caller.credentials, namespace, name, right)
         {
-            Ok(_) => Ok(&self.registry),
+            Ok(identity) => Ok((&self.registry, Sender(&self.auth, identity))),
             Err(AuthError::PermissionDenied) => {
                 let subject = format!("service {}", convert::service_key(service)?);
                 Err(self.user(caller)?.lacks(right, &subject))
@@ -116,6 +126,29 @@ impl RegistryService {
     /// As [`admit_user`](Self::admit_user), for traffic statistics.
     pub(super) fn admit_traffic(&self, caller: &Caller) -> Result<(&Traffic, User), Error> {
         Ok((&self.traffic, self.user(caller)?))
+    }
+}
+
+/// The sender of an admitted request.
+pub(super) struct Sender<'a>(&'a Auth, Identity);
+
+impl Requester for Sender<'_> {
+    fn user(&self) -> Option<&str> {
+        self.1.name()
+    }
+
+    fn is_root(&self) -> bool {
+        Requester::is_root(&User::known(self.0, self.1.clone()))
+    }
+}
+
+impl Requester for User {
+    fn user(&self) -> Option<&str> {
+        self.identity.name()
+    }
+
+    fn is_root(&self) -> bool {
+        self.identity.name().is_some() && self.auth.is_enabled() && User::is_root(self)
     }
 }
 
@@ -258,11 +291,17 @@ impl std::fmt::Debug for SessionRights {
     }
 }
 
-impl Rights for SessionRights {
+impl Requester for SessionRights {
     fn user(&self) -> Option<&str> {
         self.user.identity.name()
     }
 
+    fn is_root(&self) -> bool {
+        Requester::is_root(&self.user)
+    }
+}
+
+impl Rights for SessionRights {
     fn revision(&self) -> u64 {
         self.user.auth.epoch()
     }

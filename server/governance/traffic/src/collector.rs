@@ -1,5 +1,6 @@
 //! A session node's part: adds up its clients' reports and demands, and makes a batch for each other node.
 
+use crate::pool::{Holder, Pool, in_fair_order};
 use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -25,7 +26,7 @@ const BURST: u64 = 32;
 /// Clients whose reports are numbered and paced.
 const MAX_CLIENTS: usize = 500_000;
 
-/// Batches share a connection with Raft. Beyond this many bytes in a tick, the largest services keep only a few edges
+/// Batches share a connection with Raft. Beyond this many bytes in a tick, the largest holders' largest services keep only a few edges
 /// and their totals, and beyond twice as many they are left out. Subscribers have as many bytes again.
 pub(crate) const MAX_BYTES: usize = 4 << 20;
 
@@ -35,6 +36,7 @@ pub struct Source {
     /// The same on every node.
     pub(crate) client: u64,
     pub(crate) session: u64,
+    user: Option<Holder>,
 }
 
 impl Source {
@@ -42,7 +44,27 @@ impl Source {
     #[must_use]
     pub fn new(user: &str, client_id: &str, session: u64) -> Self {
         let client = xxh3_64_with_seed(client_id.as_bytes(), xxh3_64(user.as_bytes()));
-        Self { client, session }
+        let user = (!user.is_empty()).then(|| Holder::user(user));
+        Self {
+            client,
+            session,
+            user,
+        }
+    }
+
+    /// States whether the user has the root role.
+    #[must_use]
+    pub fn of_root(mut self, is_root: bool) -> Self {
+        if let Some(user) = &mut self.user {
+            user.is_root = is_root;
+        }
+        self
+    }
+
+    /// The holder of what it reports about a service.
+    pub(crate) fn holder(&self, service: Option<&ServiceKey>) -> Holder {
+        let namespace = || Holder::namespace(service.map_or("", ServiceKey::namespace));
+        self.user.unwrap_or_else(namespace)
     }
 }
 
@@ -71,15 +93,18 @@ pub struct Collector {
 #[derive(Default)]
 struct Pending {
     services: Collected,
-    series: usize,
-    evidence: usize,
+    names: Pool<MAX_SERVICES>,
+    series: Pool<MAX_SERIES>,
+    evidence: Pool<MAX_SERIES>,
     clients: HashMap<u64, Pace>,
+    paced: Pool<MAX_CLIENTS>,
     /// Reports since the last flush that were taken whole, and those that were not.
     reports: [u64; 2],
 }
 
 #[derive(Default)]
 struct Pace {
+    holder: Holder,
     number: u64,
     /// The generic cell rate algorithm's theoretical arrival time.
     due: u64,
@@ -104,24 +129,30 @@ impl Collector {
     /// Adds a report, unless it is a repetition or its client reports too often.
     pub fn report(&self, now: u64, source: Source, report: Report) {
         let pending = &mut *self.pending.lock();
-        let Some(is_evidence) = pending.admit(now, source, report.number, self.timing) else {
+        let Some(is_evidence) = pending.admit(now, source, &report, self.timing) else {
             pending.reports[1] += 1;
             return;
         };
-        let (mut is_cut, mut room) = (report.is_cut, MAX_SERIES - pending.series);
-        let mut evidence_room = MAX_SERIES - pending.evidence;
+        let mut is_cut = report.is_cut;
         for (key, traffic, is_witness) in report.services {
-            if pending.services.len() >= MAX_SERVICES && !pending.services.contains_key(&key) {
+            let holder = source.holder(Some(&key));
+            if !pending.services.contains_key(&key) && !pending.names.take(holder, 1) {
                 is_cut = true;
                 continue;
             }
-            let (sums, testimony) = pending.services.entry(key).or_default();
-            if is_evidence && is_witness {
-                testimony.add(source.client, &traffic.instances, &mut evidence_room);
+            let new = || (holder, Sums::default(), Testimony::default());
+            let (owner, sums, testimony) = pending.services.entry(key).or_insert_with(new);
+            // Of those who report a service, the smallest holds it, so a flood does not take others' services with it.
+            let names = &mut pending.names;
+            if names.usage(holder).held + 1 < names.usage(*owner).held && names.take(holder, 1) {
+                names.release(std::mem::replace(owner, holder), 1);
             }
-            sums.add(traffic, &mut room);
+            if is_evidence && is_witness {
+                let add = |room: &mut usize| testimony.add(source.client, &traffic.instances, room);
+                pending.evidence.within(holder, add);
+            }
+            sums.add_for(holder, traffic, &mut pending.series);
         }
-        (pending.series, pending.evidence) = (MAX_SERIES - room, MAX_SERIES - evidence_room);
         pending.reports[usize::from(is_cut)] += 1;
     }
 
@@ -176,9 +207,9 @@ impl Collector {
         let mut totals = self.totals.lock();
         totals.begin(now, reports);
         let mut parts = Vec::new();
-        for (key, (mut sums, testimony)) in services {
+        for (key, (holder, mut sums, testimony)) in services {
             let mut traffic = sums.take();
-            totals.add(now, &key, &traffic);
+            totals.add(now, holder, &key, &traffic);
             traffic.service = Some(traffic_name(&key));
             let evidence = TrafficEvidence {
                 service: traffic.service.clone(),
@@ -186,6 +217,7 @@ impl Collector {
             };
             parts.push((
                 traffic.encoded_len() + evidence.encoded_len(),
+                holder,
                 key,
                 traffic,
                 evidence,
@@ -194,7 +226,8 @@ impl Collector {
         drop(totals);
         parts.sort_unstable_by_key(|(size, ..)| *size);
         let mut bytes = 0;
-        for (mut size, key, mut traffic, mut evidence) in parts {
+        let parts = in_fair_order(parts, |(size, holder, ..)| (*holder, *size));
+        for (mut size, _, key, mut traffic, mut evidence) in parts {
             if bytes + size > MAX_BYTES {
                 traffic = condensed(traffic);
                 evidence.instances.clear();
@@ -210,7 +243,11 @@ impl Collector {
             });
         }
         let mut bytes = 0;
-        for one in state.subscribers {
+        let subscribers = in_fair_order(state.subscribers, |one| {
+            let namespace = one.service.as_ref().map_or("", |name| &name.namespace);
+            (Holder::namespace(namespace), one.encoded_len())
+        });
+        for one in subscribers {
             bytes += one.encoded_len();
             if bytes > MAX_BYTES {
                 break;
@@ -278,16 +315,23 @@ fn condensed(traffic: ServiceTraffic) -> ServiceTraffic {
     }
 }
 
-type Collected = HashMap<ServiceKey, (Sums, Testimony)>;
+type Collected = HashMap<ServiceKey, (Holder, Sums, Testimony)>;
 
 impl Pending {
     /// `None` if a report is rejected; else whether it counts as evidence, which reporting often must not multiply.
-    fn admit(&mut self, now: u64, source: Source, number: u64, timing: Timing) -> Option<bool> {
-        if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&source.client) {
+    fn admit(&mut self, now: u64, source: Source, report: &Report, timing: Timing) -> Option<bool> {
+        let (number, holder) = (
+            report.number,
+            source.holder(report.services.first().map(|(key, ..)| key)),
+        );
+        if !self.clients.contains_key(&source.client) && !self.paced.take(holder, 1) {
             return None;
         }
         let (pace, cost) = (
-            self.clients.entry(source.client).or_default(),
+            self.clients.entry(source.client).or_insert(Pace {
+                holder,
+                ..Pace::default()
+            }),
             timing.interval / 2,
         );
         if (pace.due > 0 && number <= pace.number) || pace.due >= now + BURST * cost {
@@ -303,9 +347,14 @@ impl Pending {
 
     fn take(&mut self, now: u64, timing: Timing) -> (Collected, [u64; 2]) {
         let memory = BURST * timing.interval;
-        self.clients
-            .retain(|_, pace| pace.due.abs_diff(now) < memory);
-        (self.series, self.evidence) = (0, 0);
+        self.clients.retain(|_, pace| {
+            let is_kept = pace.due.abs_diff(now) < memory;
+            if !is_kept {
+                self.paced.release(pace.holder, 1);
+            }
+            is_kept
+        });
+        (self.names, self.series, self.evidence) = Default::default();
         (
             std::mem::take(&mut self.services),
             std::mem::take(&mut self.reports),

@@ -1,5 +1,6 @@
 //! The current demand of a node's clients for fleet limits.
 
+use crate::pool::{Holder, Pool};
 use std::collections::{HashMap, HashSet};
 
 use quorate_proto::v1::TrafficLimit;
@@ -36,12 +37,13 @@ pub struct Demand {
 #[derive(Default)]
 pub(crate) struct Demands {
     by_client: HashMap<u64, Process>,
-    count: usize,
+    pool: Pool<MAX_DEMANDS>,
     /// The latest `since` of a process.
     newest: u64,
 }
 
 struct Process {
+    holder: Holder,
     session: u64,
     /// When it last added a limit.
     since: u64,
@@ -52,7 +54,8 @@ struct Process {
 impl Demands {
     pub(crate) fn replace(&mut self, now: u64, source: Source, demands: Vec<Demand>) {
         let before = self.remove(source.client);
-        if demands.is_empty() || self.count + demands.len() > MAX_DEMANDS {
+        let holder = source.holder(demands.first().map(|one| &one.service));
+        if demands.is_empty() || !self.pool.take(holder, demands.len()) {
             return;
         }
         let before = before.filter(|before| {
@@ -63,8 +66,8 @@ impl Demands {
         if since == now {
             self.newest = now;
         }
-        self.count += demands.len();
         let process = Process {
+            holder,
             session: source.session,
             since,
             seen: now,
@@ -96,7 +99,10 @@ impl Demands {
     ) -> Vec<(ServiceKey, TrafficLimit)> {
         let processes = &mut self.by_client;
         processes.retain(|_, process| process.seen.abs_diff(now) < TTL);
-        self.count = processes.values().map(|one| one.demands.len()).sum();
+        self.pool = processes
+            .values()
+            .map(|one| (one.holder, one.demands.len()))
+            .collect();
         let is_wanted =
             |process: &Process| !newcomers_only || process.since.abs_diff(now) < NEW_FOR;
         let mut limits: HashMap<_, TrafficLimit> = HashMap::new();
@@ -118,7 +124,7 @@ impl Demands {
 
     fn remove(&mut self, client: u64) -> Option<Process> {
         let process = self.by_client.remove(&client)?;
-        self.count -= process.demands.len();
+        self.pool.release(process.holder, process.demands.len());
         Some(process)
     }
 }

@@ -5,6 +5,7 @@
 //! own circuit breakers leave a broken instance few calls beside its long healthy past. Only the reports of a
 //! [`Role::Witness`](crate::Role::Witness) count.
 
+use crate::pool::{Holder, Pool};
 use std::collections::HashMap;
 
 use quorate_proto::v1::{InstanceEvidence, InstanceTraffic, TrafficEvidence};
@@ -112,34 +113,37 @@ pub(crate) struct Finding {
 #[derive(Default)]
 pub(crate) struct Evidence {
     services: HashMap<ServiceKey, Table<String, Record>>,
-    records: usize,
+    /// Of each of these services.
+    holders: HashMap<ServiceKey, Holder>,
+    records: Pool<MAX_SERIES>,
 }
 
 impl Evidence {
-    pub(crate) fn add(&mut self, key: ServiceKey, evidence: TrafficEvidence) {
-        let mut room = MAX_SERIES - self.records;
-        if evidence.instances.is_empty() || (room == 0 && !self.services.contains_key(&key)) {
-            return;
-        }
-        let records = self.services.entry(key).or_default();
-        for InstanceEvidence {
-            id,
-            calls,
-            errors,
-            witnesses,
-        } in evidence.instances
-        {
-            let record = records.entry(Some(id), MAX_INSTANCES, &mut room);
-            for window in &mut record.windows {
-                window.add(Tally { calls, errors });
+    pub(crate) fn add(&mut self, key: ServiceKey, holder: Holder, evidence: TrafficEvidence) {
+        self.records.within(holder, |room| {
+            if evidence.instances.is_empty() || (*room == 0 && !self.services.contains_key(&key)) {
+                return;
             }
-            for client in witnesses {
-                record.witnesses.retain(|(known, _)| *known != client);
-                record.witnesses.insert(0, (client, 0));
-                record.witnesses.truncate(MAX_WITNESSES);
+            self.holders.insert(key.clone(), holder);
+            let records = self.services.entry(key).or_default();
+            for InstanceEvidence {
+                id,
+                calls,
+                errors,
+                witnesses,
+            } in evidence.instances
+            {
+                let record = records.entry(Some(id), MAX_INSTANCES, room);
+                for window in &mut record.windows {
+                    window.add(Tally { calls, errors });
+                }
+                for client in witnesses {
+                    record.witnesses.retain(|(known, _)| *known != client);
+                    record.witnesses.insert(0, (client, 0));
+                    record.witnesses.truncate(MAX_WITNESSES);
+                }
             }
-        }
-        self.records = MAX_SERIES - room;
+        });
     }
 
     /// Begins a new interval.
@@ -156,7 +160,13 @@ impl Evidence {
             });
             !records.series.is_empty()
         });
-        self.records = self.services.values().map(|one| one.series.len()).sum();
+        self.holders
+            .retain(|key, _| self.services.contains_key(key));
+        let holdings = self
+            .holders
+            .iter()
+            .map(|(key, holder)| (*holder, self.services[key].series.len()));
+        self.records = holdings.collect();
     }
 
     /// The services in which an instance has enough witnesses.

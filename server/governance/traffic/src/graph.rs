@@ -1,5 +1,7 @@
 //! The call graph of the services in a node's slots, and how complete it is.
 
+use crate::pool::{Holder, Names, Pool};
+use quorate_share::divide;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 
@@ -28,12 +30,15 @@ pub(crate) struct Graph {
     services: BTreeMap<ServiceKey, Service>,
     /// By number; `None` if it is not kept.
     slots: Vec<Option<Slot>>,
-    room: usize,
+    pub(crate) names: Names,
+    service_pool: Pool<MAX_SERVICES>,
+    series_pool: Pool<MAX_SERIES>,
     pub(crate) bytes: usize,
 }
 
 #[derive(Default)]
 pub(crate) struct Service {
+    holder: Holder,
     open: Sums,
     pub(crate) history: History,
     /// By session node: when it listed them, and its sessions by caller.
@@ -65,7 +70,9 @@ impl Graph {
             closed: timing.floor(now),
             services: BTreeMap::new(),
             slots: vec![None; usize::from(SLOTS)],
-            room: MAX_SERIES,
+            names: Names(Box::new(|_| true)),
+            service_pool: Pool::default(),
+            series_pool: Pool::default(),
             bytes: 0,
         }
     }
@@ -112,19 +119,29 @@ impl Graph {
     fn service(&mut self, now: u64, name: Option<&TrafficName>) -> Option<&mut Service> {
         let key = service_key(name)?;
         let slot = self.slots[index(&key)].as_mut()?;
-        if self.services.len() >= MAX_SERVICES && !self.services.contains_key(&key) {
-            slot.complete_since = slot.complete_since.max(self.timing.next(now));
-            return None;
+        let mut holder = Holder::default();
+        if !self.services.contains_key(&key) {
+            holder = self.names.holder(&key);
+            if !self.service_pool.take(holder, 1) {
+                if holder != Holder::UNREGISTERED {
+                    slot.complete_since = slot.complete_since.max(self.timing.next(now));
+                }
+                return None;
+            }
         }
-        Some(self.services.entry(key).or_default())
+        let new = || Service {
+            holder,
+            ..Service::default()
+        };
+        Some(self.services.entry(key).or_insert_with(new))
     }
 
     pub(crate) fn add(&mut self, now: u64, traffic: ServiceTraffic) {
-        let mut room = self.room;
+        let mut pool = std::mem::take(&mut self.series_pool);
         if let Some(service) = self.service(now, traffic.service.as_ref()) {
-            service.open.add(traffic, &mut room);
+            service.open.add_for(service.holder, traffic, &mut pool);
         }
-        self.room = room;
+        self.series_pool = pool;
     }
 
     /// Replaces a node's subscribers of the services that it lists.
@@ -149,32 +166,47 @@ impl Graph {
         }
         self.closed = to;
         let ttl = (2 * timing.interval).max(2_000);
-        self.services.retain(|_, service| {
+        self.services.retain(|key, service| {
+            if service.holder == Holder::UNREGISTERED {
+                service.holder = self.names.holder(key);
+            }
             service.history.push(from, to, &service.open.take());
             service.history.compact(to, timing);
             service.subscribers.retain(|_, (seen, _)| now < *seen + ttl);
             !service.history.frames.is_empty() || !service.subscribers.is_empty()
         });
-        let series = self.services.values().map(|one| one.open.series());
-        self.room = MAX_SERIES.saturating_sub(series.sum());
+        let services = || self.services.values();
+        self.service_pool = services().map(|one| (one.holder, 1)).collect();
+        self.series_pool = services()
+            .map(|one| (one.holder, one.open.series()))
+            .collect();
         self.trim(MAX_BYTES);
     }
 
-    /// Shortens the largest histories first, so that one service cannot cost the others theirs.
+    /// Shortens the largest histories of the largest holders first, so that nobody can cost the others theirs.
     pub(crate) fn trim(&mut self, max_bytes: usize) {
-        let sizes = self.services.values().map(|one| one.history.bytes());
-        let (sizes, mut each): (Vec<_>, _) = (sizes.collect(), MAX_SERVICE_BYTES);
-        while sizes.iter().map(|size| each.min(*size)).sum::<usize>() > max_bytes {
-            each = each * 7 / 8;
-        }
-        self.bytes = 0;
+        let mut by_holder: HashMap<_, (Vec<_>, Vec<usize>)> = HashMap::new();
         for (key, service) in &mut self.services {
-            if let Some(end) = service.history.trim(each)
-                && let Some(slot) = &mut self.slots[index(key)]
-            {
-                slot.complete_since = slot.complete_since.max(end);
+            let (services, sizes) = by_holder.entry(service.holder).or_default();
+            sizes.push(service.history.bytes().min(MAX_SERVICE_BYTES));
+            services.push((key, service));
+        }
+        let holdings = Vec::from_iter(by_holder.into_values());
+        let totals: Vec<usize> = holdings
+            .iter()
+            .map(|(_, sizes)| sizes.iter().sum())
+            .collect();
+        self.bytes = 0;
+        for ((services, sizes), share) in holdings.into_iter().zip(divide(max_bytes, &totals)) {
+            for ((key, service), bytes) in services.into_iter().zip(divide(share, &sizes)) {
+                if let Some(end) = service.history.trim(bytes)
+                    && service.holder != Holder::UNREGISTERED
+                    && let Some(slot) = &mut self.slots[index(key)]
+                {
+                    slot.complete_since = slot.complete_since.max(end);
+                }
+                self.bytes += service.history.bytes();
             }
-            self.bytes += service.history.bytes();
         }
     }
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! - `counts`: arithmetic on outcomes and histograms; `samples`: statuses and traces; `sums`: bounded tables of them;
-//! - `name`, `timing`: names and periods;
+//! - `name`, `timing`: names and periods; `pool`: how users and namespaces share the tables;
 //! - `report`: checks what a client sends; `collector`: adds it up; `totals`: the counters for Prometheus;
 //! - `demands`: the clients' demand for fleet limits; `link`: which batches are sent;
 //! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;
@@ -28,6 +28,7 @@ mod history;
 mod link;
 mod name;
 mod notable;
+mod pool;
 mod query;
 mod quota;
 mod replica;

@@ -1,5 +1,6 @@
 //! A node's part as a replica of slots: merges batches, decides as a primary, and serves queries.
 
+use crate::pool::Names;
 use std::collections::{BTreeSet, HashMap};
 
 use quorate_policy::Policy;
@@ -53,6 +54,16 @@ impl Replica {
         }
     }
 
+    /// Sets how to tell whether a service has been registered. Without it, all count as registered.
+    #[must_use]
+    pub fn with_registry(
+        mut self,
+        was_registered: impl Fn(&ServiceKey) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.graph.names = Names(Box::new(was_registered));
+        self
+    }
+
     /// Sets the time of the calls that follow.
     pub fn at(&mut self, now: u64) -> &mut Self {
         self.now = self.now.max(now);
@@ -104,7 +115,8 @@ impl Replica {
         self.graph.subscribe(now, from, batch.subscribers);
         for evidence in batch.evidence {
             if let Some(key) = service_key(evidence.service.as_ref()) {
-                self.evidence.add(key, evidence);
+                let holder = self.graph.names.holder(&key);
+                self.evidence.add(key, holder, evidence);
             }
         }
         self.quotas.add(now, from, &batch.demands);

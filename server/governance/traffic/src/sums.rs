@@ -1,5 +1,6 @@
 //! Tables of series with a bounded size. Series over the bound are added to one overflow series, so totals stay right.
 
+use crate::pool::{Holder, Pool};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::Hash;
@@ -84,7 +85,26 @@ pub(crate) struct Sums {
 
 impl Sums {
     pub(crate) fn add(&mut self, traffic: ServiceTraffic, room: &mut usize) {
-        let if_spare = |room: usize, max| if room > KEPT_FOR_EVIDENCE { max } else { 0 };
+        self.add_within(traffic, room, KEPT_FOR_EVIDENCE);
+    }
+
+    /// As [`add`](Self::add), within a holder's share of a node's series. Its share of the headroom is for any kind.
+    pub(crate) fn add_for(
+        &mut self,
+        holder: Holder,
+        traffic: ServiceTraffic,
+        pool: &mut Pool<MAX_SERIES>,
+    ) {
+        let headroom = pool.headroom(holder);
+        pool.within(holder, |room| {
+            let kept = KEPT_FOR_EVIDENCE.min(room.saturating_sub(headroom));
+            self.add_within(traffic, room, kept);
+        });
+    }
+
+    /// Instances and untrusted edges leave `kept` of the room.
+    fn add_within(&mut self, traffic: ServiceTraffic, room: &mut usize, kept: usize) {
+        let if_spare = |room: usize, max| if room > kept { max } else { 0 };
         for edge in traffic.edges {
             let max = match edge.untrusted {
                 true => if_spare(*room, MAX_UNTRUSTED_EDGES),

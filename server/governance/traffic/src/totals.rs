@@ -1,7 +1,8 @@
 //! Counters of what this node's clients have reported, for Prometheus. A report reaches exactly one node, so the sum
 //! over all nodes counts each call once, whichever replicas are up.
 
-use std::collections::HashMap;
+use crate::pool::{Holder, Pool};
+
 use std::hash::Hash;
 
 use quorate_proto::v1::{ServiceTraffic, TrafficCounts};
@@ -40,23 +41,28 @@ pub struct SeriesTotal {
     pub subset: String,
 }
 
-/// Counters since the start, each with the time of its last change.
+/// Counters since the start.
 #[derive(Default)]
 pub struct Totals {
-    calls: Table<SeriesTotal, (TrafficCounts, u64)>,
-    refusals: Table<(ServiceKey, String), (Refusals, u64)>,
+    calls: Counters<SeriesTotal, TrafficCounts>,
+    refusals: Counters<(ServiceKey, String), Refusals>,
     reports: [u64; 2],
 }
 
 impl Totals {
     pub(crate) fn begin(&mut self, now: u64, reports: [u64; 2]) {
-        expire(&mut self.calls.series, now);
-        expire(&mut self.refusals.series, now);
+        self.calls.expire(now);
+        self.refusals.expire(now);
         self.reports = [0, 1].map(|kind| self.reports[kind] + reports[kind]);
     }
 
-    pub(crate) fn add(&mut self, now: u64, service: &ServiceKey, traffic: &ServiceTraffic) {
-        let mut room = usize::MAX;
+    pub(crate) fn add(
+        &mut self,
+        now: u64,
+        holder: Holder,
+        service: &ServiceKey,
+        traffic: &ServiceTraffic,
+    ) {
         for edge in &traffic.edges {
             let key = (!edge.overflow).then(|| SeriesTotal {
                 service: service.clone(),
@@ -64,31 +70,29 @@ impl Totals {
                 route: edge.route.clone(),
                 subset: edge.subset.clone(),
             });
-            let (sum, changed) = self.calls.entry(key, MAX_SERIES, &mut room);
+            let sum = self.calls.entry(now, holder, key);
             edge.counts.iter().for_each(|counts| sum.add(counts));
-            *changed = now;
         }
         for one in &traffic.admissions {
             // Not by caller: without mutual TLS that is whatever a request's header says.
             let key = Some((service.clone(), one.limit.clone()));
-            let (sum, changed) = self.refusals.entry(key, MAX_SERIES, &mut room);
+            let sum = self.refusals.entry(now, holder, key);
             sum.denied = sum.denied.saturating_add(one.denied);
             sum.audited = sum.audited.saturating_add(one.audited);
             sum.limited = sum.limited.saturating_add(one.limited);
-            *changed = now;
         }
     }
 
     /// The calls of each series. The labels of the overflow series are `None`.
     #[must_use]
     pub fn calls(&self) -> Vec<(Option<SeriesTotal>, TrafficCounts)> {
-        copy(&self.calls)
+        self.calls.copy()
     }
 
     /// The refusals by service and limit. The labels of the overflow series are `None`.
     #[must_use]
     pub fn refusals(&self) -> Vec<(Option<(ServiceKey, String)>, Refusals)> {
-        copy(&self.refusals)
+        self.refusals.copy()
     }
 
     /// How many reports were taken whole, and how many were rejected in whole or in part.
@@ -98,14 +102,46 @@ impl Totals {
     }
 }
 
-fn expire<K: Eq + Hash, V>(series: &mut HashMap<K, (V, u64)>, now: u64) {
-    series.retain(|_, (_, changed)| now < *changed + IDLE);
+/// The series of one kind, each with the time of its last change and its holder.
+struct Counters<K, V> {
+    table: Table<K, (V, u64, Holder)>,
+    pool: Pool<MAX_SERIES>,
 }
 
-fn copy<K: Clone, V: Clone>(table: &Table<K, (V, u64)>) -> Vec<(Option<K>, V)> {
-    let series = table.series.iter();
-    let series = series.map(|(key, (value, _))| (Some(key.clone()), value.clone()));
-    let (overflow, changed) = &table.overflow;
-    let overflow = (*changed > 0).then(|| (None, overflow.clone()));
-    series.chain(overflow).collect()
+impl<K, V: Default> Default for Counters<K, V> {
+    fn default() -> Self {
+        Self {
+            table: Table::default(),
+            pool: Pool::default(),
+        }
+    }
+}
+
+impl<K: Clone + Eq + Hash, V: Clone + Default> Counters<K, V> {
+    fn entry(&mut self, now: u64, holder: Holder, key: Option<K>) -> &mut V {
+        let is_new = key
+            .as_ref()
+            .is_some_and(|key| !self.table.series.contains_key(key));
+        let mut room = usize::from(is_new && self.pool.take(holder, 1));
+        let (value, changed, owner) = self.table.entry(key, usize::MAX, &mut room);
+        *changed = now;
+        if is_new {
+            *owner = holder;
+        }
+        value
+    }
+
+    fn expire(&mut self, now: u64) {
+        let series = &mut self.table.series;
+        series.retain(|_, (_, changed, _)| now < *changed + IDLE);
+        self.pool = series.values().map(|(.., holder)| (*holder, 1)).collect();
+    }
+
+    fn copy(&self) -> Vec<(Option<K>, V)> {
+        let series = self.table.series.iter();
+        let series = series.map(|(key, (value, ..))| (Some(key.clone()), value.clone()));
+        let (overflow, changed, _) = &self.table.overflow;
+        let overflow = (*changed > 0).then(|| (None, overflow.clone()));
+        series.chain(overflow).collect()
+    }
 }

@@ -271,7 +271,7 @@ impl Round<'_> {
         }
     }
 
-    /// The services that the registry knows. A data node of an earlier release lists no capacity.
+    /// The registered services, without the names that are only read. A data node of an earlier release lists no capacity.
     async fn capacities(
         &self,
         namespace: &str,
@@ -284,7 +284,8 @@ impl Round<'_> {
         let mut counts = BTreeMap::new();
         loop {
             let page = self.registry.list_services(&request).await?;
-            for one in &page.services {
+            let listed = page.services.iter();
+            for one in listed.filter(|one| one.capacity.is_some() || one.instances > 0) {
                 counts.insert(
                     convert::service_key(one.service.as_ref())?,
                     one.capacity.clone(),

@@ -1,5 +1,7 @@
 //! How clients of this node change instances, and what others are told of it.
 
+use crate::holders::Requester;
+use quorate_share::Usage;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -49,12 +51,13 @@ impl Plane {
         instance: Instance,
         resumes: u64,
         session: Option<&Arc<SessionState>>,
+        requester: &dyn Requester,
     ) -> Result<Standing, Error> {
         let mut draft = Draft::new(instance);
         let moment = self.lease.moment();
         let owner = match session {
             Some(session) => Owner::Session(session.clone()),
-            None => new_lease(moment),
+            None => self.new_lease(moment, requester),
         };
         let mut slot = self.slots.lock(&key);
         let limit = &self.options.limits.instances;
@@ -63,7 +66,15 @@ impl Plane {
         let lacks_it = |service: &Service| service.get(draft.id().as_bytes()).is_none();
         if limit.is_reached(count) && slot.get(&key).is_none_or(lacks_it) {
             let is_upgraded = self.slots.is_upgraded.load(Ordering::Relaxed);
-            limit.check("instance", count, is_upgraded)?;
+            let of_user = owner
+                .user_instances()
+                .map(|own| own.load(Ordering::Relaxed));
+            let usage = Usage {
+                total: count,
+                held: of_user.unwrap_or_else(|| self.slots.instances(key.namespace())),
+                is_root: requester.is_root(),
+            };
+            limit.check_share("instance", usage, is_upgraded)?;
         }
         let is_kept = slot.is_kept();
         if resumes > 0 && !slot.is_whole() {
@@ -79,17 +90,18 @@ impl Plane {
                 self.prolong_warm_up(moment.lease);
             }
         }
-        let (service, made) = self.slots.open(&mut slot, key)?;
+        let (service, made) = self.slots.open(&mut slot, key);
         let key = service.key().clone();
-        let registered = match service.register(draft, owner, self.context(moment)) {
-            Ok(registered) => registered,
-            Err(error) => {
-                if made {
-                    self.slots.reap(&mut slot, &key);
+        let admitted = self.slots.admit(service, requester);
+        let registered =
+            match admitted.and_then(|()| service.register(draft, owner, self.context(moment))) {
+                Ok(registered) => registered,
+                Err(error) => {
+                    let reaped = self.slots.reap(&mut slot, &key);
+                    self.counters.services.subtract(u64::from(reaped && !made));
+                    return Err(error);
                 }
-                return Err(error);
-            }
-        };
+            };
         let subscribers = registered.changed.then(|| self.changed(service)).flatten();
         let record = registered.record;
         let fact = self.fact(&record, registered.claim, session.is_none());
@@ -284,7 +296,12 @@ impl Plane {
 
     /// Extends the life of an instance that no session keeps; returns its TTL in milliseconds. If
     /// its heartbeats went to another node so far, they come here from now on.
-    pub(crate) fn heartbeat(&self, key: &ServiceKey, id: &str) -> Result<u32, Error> {
+    pub(crate) fn heartbeat(
+        &self,
+        key: &ServiceKey,
+        id: &str,
+        requester: &dyn Requester,
+    ) -> Result<u32, Error> {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
         let Some(service) = slot.get_mut(key) else {
@@ -300,7 +317,8 @@ impl Plane {
             lease.last_sign = lease.last_sign.max(moment.lease);
         } else if is_leased_elsewhere {
             let draft = Draft::new(record.to_instance());
-            let registered = service.register(draft, new_lease(moment), self.context(moment))?;
+            let owner = self.new_lease(moment, requester);
+            let registered = service.register(draft, owner, self.context(moment))?;
             self.schedule_new_lease(service, &record, moment);
             let key = service.key().clone();
             drop(slot);
@@ -320,6 +338,14 @@ impl Plane {
             ));
         }
         Ok(ttl)
+    }
+
+    fn new_lease(&self, moment: Moment, requester: &dyn Requester) -> Owner {
+        Owner::Lease(Box::new(Lease {
+            last_sign: moment.lease,
+            scheduled: u64::MAX,
+            user_instances: self.pools.instances_of(requester),
+        }))
     }
 
     fn schedule_new_lease(&self, service: &mut Service, record: &Record, moment: Moment) {
@@ -342,7 +368,12 @@ impl Plane {
     }
 
     /// As [`learn`](Self::learn), unless this node keeps the instance alive itself.
-    pub(crate) async fn learn_of(&self, key: &ServiceKey, id: &str) -> Result<(), Error> {
+    pub(crate) async fn learn_of(
+        &self,
+        key: &ServiceKey,
+        id: &str,
+        requester: &dyn Requester,
+    ) -> Result<(), Error> {
         let is_own = |service: &Service| {
             service
                 .get(id.as_bytes())
@@ -355,16 +386,9 @@ impl Plane {
         if is_known {
             Ok(())
         } else {
-            self.learn(key).await
+            self.learn(key, requester).await
         }
     }
-}
-
-fn new_lease(moment: Moment) -> Owner {
-    Owner::Lease(Box::new(Lease {
-        last_sign: moment.lease,
-        scheduled: u64::MAX,
-    }))
 }
 
 fn no_such_instance(key: &ServiceKey, id: &str) -> Error {

@@ -7,6 +7,7 @@
 mod instances;
 mod subscribers;
 
+use crate::holders::Pools;
 use std::sync::{Arc, OnceLock};
 
 use quorate_types::ServiceKey;
@@ -41,6 +42,7 @@ pub(crate) struct Plane {
     pub(crate) lease: LeaseClock,
     pub(crate) revisions: Revisions,
     pub(crate) slots: Slots,
+    pub(crate) pools: Pools,
     /// Who keeps instances: this node and others.
     pub(crate) runs: Runs,
     /// What other nodes have yet to be told.
@@ -75,6 +77,7 @@ impl Plane {
         let floor = lease.moment().unix.as_micros() as u64;
         Self {
             slots: Slots::new(floor, warm_up.is_some(), options.limits.clone()),
+            pools: Pools::new(&options.limits),
             // This node is never silent to itself.
             runs: Runs::new(Run::new(options.member_id, options.epoch, i64::MAX)),
             relay: Relay::default(),

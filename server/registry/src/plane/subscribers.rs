@@ -1,9 +1,10 @@
 //! Who wants to know of services, and what they are told.
 
+use crate::holders::{Charge, Holder};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::Plane;
 use crate::overrides::Rules;
@@ -18,6 +19,32 @@ const PUSHES_KEPT: u64 = 1_000;
 // === impl Plane ===
 
 impl Plane {
+    /// Admits the filtered view of a new subscriber, before it is made.
+    pub(crate) fn admit_reading(
+        &self,
+        key: &ServiceKey,
+        reading: &mut Reading,
+        holder: Holder,
+    ) -> Result<(), Error> {
+        reading.charge_to(&self.pools.filtered_instances, holder);
+        if self
+            .slots
+            .lock(key)
+            .get_mut(key)
+            .is_none_or(|service| service.reserve_cut(reading))
+        {
+            return Ok(());
+        }
+        let limit = self.options.limits.filtered_instances;
+        Err(Error::new(
+            ErrorCode::ResourceExhausted,
+            format!(
+                "selector limit reached (different selectors times their services' instances: {limit} per server); \
+                 use fewer different selectors, or another member"
+            ),
+        ))
+    }
+
     /// Lets a mailbox be woken by a service's changes; it is marked at once, so that it learns
     /// what is new to it.
     pub(crate) fn subscribe(
@@ -25,10 +52,12 @@ impl Plane {
         key: ServiceKey,
         mailbox: &Arc<Mailbox>,
         reading: Reading,
+        (holder, charge): (Holder, Charge),
     ) -> Result<Arc<Subscription>, Error> {
         let mut slot = self.slots.lock(&key);
-        let service = self.open_to_read(&mut slot, key)?;
-        let subscription = Subscription::new(service.key().clone(), mailbox.clone(), reading);
+        let service = self.open_to_read(&mut slot, key, holder)?;
+        let subscription =
+            Subscription::new(service.key().clone(), mailbox.clone(), reading, charge);
         service.subscribe(subscription.clone());
         drop(slot);
 
@@ -55,7 +84,7 @@ impl Plane {
         match slot.get_mut(key) {
             Some(service) => read(service, &conditions),
             None => read(
-                &mut Service::new(key.clone().into(), slot.floor()),
+                &mut Service::new(key.clone().into(), slot.floor(), Arc::default()),
                 &conditions,
             ),
         }

@@ -87,9 +87,7 @@ impl Plane {
             };
             facts.retain(|fact| service.get(fact.id()).is_some());
         }
-        let Ok((service, made)) = self.slots.open_for_others(&mut slot, key) else {
-            return;
-        };
+        let (service, made) = self.slots.open(&mut slot, key);
         let key = service.key().clone();
         let before = service.len();
         let (mut bereft, mut left, mut changes) = (Vec::new(), Vec::new(), 0);
@@ -170,6 +168,7 @@ impl Plane {
         }
         let subscribers = (changes > 0).then(|| self.changed(service)).flatten();
         self.schedule_trim(service, context.moment);
+        self.slots.count_replicated(service);
         let reaped = self.slots.reap(&mut slot, &key);
         drop(slot);
 

@@ -4,6 +4,7 @@
 //! become a replica, and subscribers notice nothing. It removes nothing for anybody's silence; the replicas do. Without
 //! a source it stays as it is, and says that it is not complete.
 
+use crate::holders::{Charge, Holder, Requester};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub(crate) struct Mirror {
     scheduled: u64,
     /// Instances that the source does not have, nor a removal of them, and since when. It may be the one that is behind.
     missing: HashMap<Box<[u8]>, u64>,
+    /// The charge of the reader that has brought the service into memory.
+    first_reader: Option<Charge>,
 }
 
 impl Plane {
@@ -55,6 +58,7 @@ impl Plane {
             wanted_until: now + LINGER,
             scheduled: now + AWAITED,
             missing: HashMap::new(),
+            first_reader: None,
         }));
         self.counters.mirrors.add(1);
         self.deadlines
@@ -73,7 +77,11 @@ impl Plane {
     ///
     /// # Errors
     /// `ResourceExhausted` if too many are followed.
-    pub(crate) async fn learn(&self, key: &ServiceKey) -> Result<(), Error> {
+    pub(crate) async fn learn(
+        &self,
+        key: &ServiceKey,
+        requester: &dyn Requester,
+    ) -> Result<(), Error> {
         loop {
             let learnt = self.learnt.notified();
             {
@@ -81,7 +89,11 @@ impl Plane {
                 if slot.is_whole() || self.nodes.routes().of(key.slot().number()).source.is_none() {
                     return Ok(());
                 }
-                if !self.open_to_read(&mut slot, key.clone())?.is_awaited() {
+                let holder = Holder::of(requester, key.namespace());
+                if !self
+                    .open_to_read(&mut slot, key.clone(), holder)?
+                    .is_awaited()
+                {
                     return Ok(());
                 }
             }
@@ -94,18 +106,36 @@ impl Plane {
         &self,
         slot: &'a mut Slot,
         key: ServiceKey,
+        holder: Holder,
     ) -> Result<&'a mut Service, Error> {
-        let (is_whole, limit) = (slot.is_whole(), self.options.limits.mirrors);
-        if !is_whole && slot.get(&key).is_none() && self.counters.mirrors.get() >= limit as u64 {
-            let why = format!(
-                "mirror limit reached: this server mirrors {limit} services from other nodes"
-            );
-            return Err(Error::new(ErrorCode::ResourceExhausted, why));
+        let (is_whole, limits) = (slot.is_whole(), &self.options.limits);
+        let full = |why: String| Error::new(ErrorCode::ResourceExhausted, why);
+        let (mut of_name, mut of_mirror) = (None, None);
+        if slot.get(&key).is_none() {
+            if !is_whole {
+                of_mirror = Some(self.pools.mirrors.take(holder, 1).ok_or_else(|| {
+                    let limit = limits.mirrors;
+                    full(format!("mirror limit reached: this server mirrors {limit} services from other nodes"))
+                })?);
+            }
+            of_name = Some(self.pools.unregistered_services.take(holder, 1).ok_or_else(|| {
+                let limit = limits.unregistered_services;
+                full(format!(
+                    "limit reached for reads of services that nobody has registered ({limit} per server); \
+                     unsubscribe from some"
+                ))
+            })?);
         }
-        let (service, made) = self.slots.open(slot, key)?;
-        self.counters.services.add(u64::from(made));
+        let (service, made) = self.slots.open(slot, key);
         if !is_whole {
             self.mirror(service, false);
+        }
+        if made {
+            self.counters.services.add(1);
+            service.first_reader = of_name;
+            if let Some(mirror) = &mut service.mirror {
+                mirror.first_reader = of_mirror;
+            }
         }
         Ok(service)
     }

@@ -2,6 +2,7 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
@@ -270,6 +271,8 @@ impl Service {
         entry.claim = claim.unwrap_or(entry.claim);
         self.digest ^= print(entry.claim);
         context.run_of(&owner).gains(self.slot, print(entry.claim));
+        owner.count_instance();
+        entry.owner.uncount_instance();
         Some(mem::replace(&mut entry.owner, owner))
     }
 
@@ -281,6 +284,9 @@ impl Service {
         context: Context<'_>,
     ) {
         let order = self.next_order(context.moment);
+        self.was_registered = true;
+        self.namespace_instances.fetch_add(1, Relaxed);
+        owner.count_instance();
         self.hash += record.hash();
         self.up += usize::from(record.is_up());
         self.bytes += record.size();
@@ -299,6 +305,8 @@ impl Service {
     pub(super) fn take(&mut self, id: &[u8], context: Context<'_>) -> Option<(Arc<Record>, Entry)> {
         let (ById(record), entry) = self.live.remove_entry(id)?;
         self.by_order.remove(&entry.order);
+        self.namespace_instances.fetch_sub(1, Relaxed);
+        entry.owner.uncount_instance();
         self.hash -= record.hash();
         self.up -= usize::from(record.is_up());
         self.bytes -= record.size();
@@ -320,6 +328,7 @@ impl Service {
         address: Option<&[u8]>,
         context: Context<'_>,
     ) {
+        self.was_registered = true;
         let address = record.map(Record::address).or(address);
         if let Some(record) = record.filter(|one| tombstone.reason.is_silence() && one.is_up()) {
             self.losses.lose(record.place().1, context.moment.lease);

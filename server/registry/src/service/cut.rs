@@ -3,8 +3,12 @@
 //! The order of a service's changes does not tell what has changed for such a subscriber. So it holds on to the *cut* it
 //! was sent last, a pointer for each instance, and its delta is the difference to the next. Subscribers with the same
 //! selector share their cuts, and the deltas between them.
+//!
+//! A cut costs time and memory by the size of its service, and counts so toward a shared limit. Beyond its share a new
+//! selector is rejected, and an existing subscriber holds no cut, and gets snapshots.
 
-use std::collections::{BTreeMap, HashSet};
+use crate::holders::{Charge, Holder, Pool};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::Unbounded;
 use std::sync::{Arc, Weak};
@@ -22,13 +26,11 @@ use crate::push::Push;
 use crate::record::{ById, Record};
 use crate::view::{Freshness, Position, Tombstone, View};
 
-/// Most cuts of one service that are shared at a time.
-const SHARED: usize = 16;
-
 /// Some instances of a service at one version.
 #[derive(Debug)]
 pub(crate) struct Cut {
-    selector: Option<Arc<Selector>>,
+    /// Without one, no reader keeps it.
+    charge: Option<Charge>,
     position: Position,
     /// If it is not complete: a hash of the overridden instances. Its readers keep what they knew before, so they need a
     /// snapshot when one turns out to be out of service, though it never was in a cut.
@@ -46,7 +48,7 @@ pub(super) struct Cuts {
     is_overridden: Option<bool>,
     hidden: Option<Hidden>,
     capacity: Counted,
-    shared: Vec<Weak<Cut>>,
+    shared: HashMap<Option<Arc<Selector>>, Weak<Cut>>,
 }
 
 /// The numbers of a service's instances that overrides keep from calls.
@@ -65,6 +67,10 @@ pub(crate) struct Reading {
     /// What it was sent last, or said it has.
     position: Option<Position>,
     cut: Option<Arc<Cut>>,
+    /// Where the cuts that it makes count. A single read has none.
+    account: Option<(Pool, Holder)>,
+    /// The room for its first cut.
+    reserved: Option<Charge>,
     obeys_policy: bool,
     /// The policy by whose subsets, lanes and zones its `subset=` is applied.
     policy: Option<Arc<ServicePolicy>>,
@@ -106,6 +112,11 @@ impl Reading {
         }
     }
 
+    /// Makes it a subscriber's, which keeps its cuts as far as its holder's share of `pool` goes.
+    pub(crate) fn charge_to(&mut self, pool: &Pool, holder: Holder) {
+        self.account = Some((pool.clone(), holder));
+    }
+
     /// Looks the policy up, if it matters to this reading.
     pub(crate) fn update_policy(&mut self, current: impl FnOnce() -> Option<Arc<ServicePolicy>>) {
         if self.obeys_policy && has_subset(self) {
@@ -141,6 +152,19 @@ impl Service {
         &mut self.cuts().capacity
     }
 
+    /// Reserves the room for a new subscriber's cut, unless it needs none of its own. Returns whether there is room.
+    pub(crate) fn reserve_cut(&mut self, reading: &mut Reading) -> bool {
+        let (Some(_), Some((pool, holder))) = (&reading.selector, &reading.account) else {
+            return true;
+        };
+        let shared = self.cuts().shared.get(&reading.selector);
+        if shared.is_some_and(|cut| cut.strong_count() > 0) {
+            return true;
+        }
+        reading.reserved = pool.take(*holder, self.len());
+        reading.reserved.is_some()
+    }
+
     /// The revision at which a reader stands, if there is nothing to tell it.
     pub(crate) fn has_no_news(
         &mut self,
@@ -161,6 +185,7 @@ impl Service {
         reading: &mut Reading,
         conditions: &Conditions<'_>,
     ) -> Option<(Arc<Push>, bool)> {
+        reading.reserved = None;
         let is_plain = self.is_seen_as_it_is(reading, conditions);
         let (from, to, cuts) = if is_plain && reading.cut.is_none() {
             let to =
@@ -180,7 +205,7 @@ impl Service {
                 .take()
                 .filter(|before| before.caveat == cut.caveat)
                 .filter(|before| before.position.epoch == cut.position.epoch);
-            reading.cut = (!is_plain).then(|| cut.clone());
+            reading.cut = (!is_plain && cut.charge.is_some()).then(|| cut.clone());
             let from = reading.position.filter(|_| before.is_some());
             (
                 from.map(|from| from.revision),
@@ -246,14 +271,14 @@ impl Service {
             is_as_complete && (known.epoch, known.hash) == (cut.position.epoch, cut.position.hash)
         });
         if has_seen {
-            reading.cut = Some(cut);
+            reading.cut = cut.charge.is_some().then_some(cut);
         }
         has_seen
     }
 
     fn cut(&mut self, reading: &Reading, conditions: &Conditions<'_>) -> Arc<Cut> {
-        let mut shared = self.cuts().shared.iter().filter_map(Weak::upgrade);
-        if let Some(cut) = shared.find(|cut| cut.selector == reading.selector) {
+        let shared = self.cuts().shared.get(&reading.selector);
+        if let Some(cut) = shared.and_then(Weak::upgrade) {
             return cut;
         }
         let selector = reading.selector.as_deref();
@@ -281,8 +306,9 @@ impl Service {
             let policy = policy.map(|policy| policy.changed_at_ms);
             BuildHasherDefault::<DefaultHasher>::new().hash_one((selector, policy)) >> 16
         });
+        let account = reading.account.as_ref();
         let cut = Arc::new(Cut {
-            selector: reading.selector.clone(),
+            charge: account.and_then(|(pool, holder)| pool.take(*holder, self.len())),
             position: Position::new(conditions.epoch ^ mark, self.order, hash),
             caveat: (!conditions.freshness.complete).then(|| {
                 self.touched_by(&conditions.rules)
@@ -290,9 +316,14 @@ impl Service {
             }),
             records: records.into_iter().map(ById).collect(),
         });
-        self.cuts.shared.retain(|cut| cut.strong_count() > 0);
-        if !has_subset(reading) && self.cuts.shared.len() < SHARED {
-            self.cuts.shared.push(Arc::downgrade(&cut));
+        if cut.charge.is_some() && !has_subset(reading) {
+            let shared = &mut self.cuts.shared;
+            if shared.len() == shared.capacity() {
+                shared.retain(|_, cut| cut.strong_count() > 0);
+                // Room for as many again, so that purging takes amortized constant time.
+                shared.reserve(shared.len());
+            }
+            shared.insert(reading.selector.clone(), Arc::downgrade(&cut));
         }
         cut
     }

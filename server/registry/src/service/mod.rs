@@ -19,6 +19,7 @@ mod merge;
 mod removed;
 mod timeline;
 
+use crate::holders::{Charge, InstanceCount};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -64,6 +65,12 @@ pub(crate) struct Service {
     live: HashMap<ById, Entry>,
     by_order: BTreeMap<u64, Arc<Record>>,
     removed: Removed,
+    namespace_instances: InstanceCount,
+    /// Against whom its name counts, while it [is registered](Self::is_registered).
+    pub(crate) holder: Option<u64>,
+    /// The charge of the reader that has brought it into memory, until it is registered.
+    pub(crate) first_reader: Option<Charge>,
+    was_registered: bool,
     /// If it is followed at another node.
     pub(crate) mirror: Option<Box<Mirror>>,
     /// When subscribers are told.
@@ -93,7 +100,11 @@ struct Entry {
 
 impl Service {
     /// An empty service whose changes come above `order`.
-    pub(crate) fn new(key: Arc<ServiceKey>, order: u64) -> Self {
+    pub(crate) fn new(
+        key: Arc<ServiceKey>,
+        order: u64,
+        namespace_instances: InstanceCount,
+    ) -> Self {
         Self {
             stable_hash: key.stable_hash(),
             slot: key.slot().number(),
@@ -102,6 +113,10 @@ impl Service {
             floor: order,
             hash: ContentHash::default(),
             digest: 0,
+            namespace_instances,
+            holder: None,
+            first_reader: None,
+            was_registered: false,
             mirror: None,
             up: 0,
             bytes: 0,
@@ -140,10 +155,23 @@ impl Service {
         self.removed.len() > 0
     }
 
+    /// Whether it has instances, or remembers the removal of one.
+    pub(crate) fn is_registered(&self) -> bool {
+        !self.live.is_empty() || self.has_tombstones()
+    }
+
+    /// Whether it has been registered since it came into memory. If not, it is only a name that somebody reads.
+    pub(crate) fn was_registered(&self) -> bool {
+        self.was_registered
+    }
+
+    pub(crate) fn set_holder(&mut self, holder: u64) {
+        (self.holder, self.first_reader) = (Some(holder), None);
+    }
+
     /// Whether nothing is lost by forgetting it, but its order.
     pub(crate) fn is_idle(&self) -> bool {
-        self.live.is_empty()
-            && !self.has_tombstones()
+        !self.is_registered()
             && self.subscribers.is_empty()
             && !self.trim_scheduled
             && self.mirror.is_none()

@@ -1,5 +1,6 @@
 //! What a client can say in a session.
 
+use crate::holders::Holder;
 use std::sync::Arc;
 
 use parking_lot::MutexGuard;
@@ -192,9 +193,13 @@ impl Session {
             ));
         }
         self.state.note_resumed(register.resumes);
-        let standing = self
-            .plane
-            .register(key, instance, register.resumes, Some(&self.state))?;
+        let standing = self.plane.register(
+            key,
+            instance,
+            register.resumes,
+            Some(&self.state),
+            self.requester(),
+        )?;
         held.put(standing.key.clone(), standing.record.clone());
         self.update_roles(held, &standing.key);
         self.plane
@@ -247,8 +252,10 @@ impl Session {
     ) -> Result<v1::SessionAck, Error> {
         let key = convert::service_key(subscribe.service.as_ref())?;
         self.require(|rights| rights.check_discover(&key))?;
+        let holder = Holder::of(self.requester(), key.namespace());
         let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?
             .obeying_policy(self.connection.has_governance);
+        self.plane.admit_reading(&key, &mut reading, holder)?;
         // A change right after this is news like any other.
         let ack = v1::SessionAck {
             revision: self.plane.newest(&key, &mut reading).unwrap_or(0),
@@ -259,10 +266,12 @@ impl Session {
             subscription.mark();
             return Ok(ack);
         }
-        self.check_subscription_room()?;
+        let charge = self.admit_subscription(holder)?;
         let shared = Arc::new(key.clone());
         self.expect_calls(held, &shared);
-        let subscribed = self.plane.subscribe(key, &self.mailbox, reading);
+        let subscribed = self
+            .plane
+            .subscribe(key, &self.mailbox, reading, (holder, charge));
         let subscription = subscribed.inspect_err(|_| self.update_roles(held, &shared))?;
         let mut subscriptions = self.subscriptions.lock();
         subscriptions.insert(subscription.key.clone(), subscription);

@@ -14,7 +14,7 @@ use super::SessionEnd;
 use crate::audience::{Connection, Roles};
 use crate::plane::Plane;
 use crate::subscription::{Mailbox, Notice};
-use crate::{PolicyGaps, Registry, ServicePolicy, ServiceWatch};
+use crate::{PolicyGaps, Registry, Requester, ServicePolicy, ServiceWatch};
 
 /// The instances, the policy and the ejections of one service.
 #[derive(Debug)]
@@ -45,11 +45,14 @@ impl Registry {
     ///
     /// # Errors
     /// As [`watch`](Self::watch).
-    pub fn feed(&self, service: &ServiceKey) -> Result<Feed, Error> {
-        let watch = self.watch(&v1::WatchServiceRequest {
-            service: Some(service.into()),
-            ..Default::default()
-        })?;
+    pub fn feed(&self, requester: &dyn Requester, service: &ServiceKey) -> Result<Feed, Error> {
+        let watch = self.watch_as(
+            requester,
+            &v1::WatchServiceRequest {
+                service: Some(service.into()),
+                ..Default::default()
+            },
+        )?;
         let mut consumer = Consumer::new(&self.plane, "", None, watch.mailbox().clone());
         let service = Arc::new(service.clone());
         let roles = Roles {

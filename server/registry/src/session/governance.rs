@@ -1,5 +1,6 @@
 //! A session's part in traffic policies: its identity, the policies that it receives, and its confirmations.
 
+use crate::holders::{Charge, Holder};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ impl Session {
     pub(super) fn roles(&self, held: &Held, key: &ServiceKey) -> Roles {
         Roles {
             calls: self.subscriptions.lock().contains_key(key),
-            provides: held.registers(key) || self.watched.lock().contains(key),
+            provides: held.registers(key) || self.watched.lock().contains_key(key),
             relays: false,
         }
     }
@@ -74,7 +75,7 @@ impl Session {
     pub(super) fn stop_providing(&self) {
         let held = self.lock_held();
         let watched = std::mem::take(&mut *self.watched.lock());
-        for key in held.services().chain(held.vacated()).chain(&watched) {
+        for key in held.services().chain(held.vacated()).chain(watched.keys()) {
             self.plane.audiences.leave(key, &self.connection);
         }
     }
@@ -91,9 +92,9 @@ impl Session {
     ) -> Result<v1::SessionAck, Error> {
         let key = Arc::new(convert::service_key(watch.service.as_ref())?);
         self.require(|rights| check_watch(rights, &key))?;
-        if !self.watched.lock().contains(&key) {
-            self.check_subscription_room()?;
-            self.watched.lock().insert(key.clone());
+        if !self.watched.lock().contains_key(&key) {
+            let charge = self.admit_subscription(Holder::of(self.requester(), key.namespace()))?;
+            self.watched.lock().insert(key.clone(), charge);
         }
         self.update_roles(held, &key);
         Ok(v1::SessionAck::default())
@@ -112,8 +113,8 @@ impl Session {
         Ok(v1::SessionAck::default())
     }
 
-    /// Subscriptions and watched policies share one limit.
-    pub(super) fn check_subscription_room(&self) -> Result<(), Error> {
+    /// Subscriptions and watched policies share their limits.
+    pub(super) fn admit_subscription(&self, holder: Holder) -> Result<Charge, Error> {
         let limit = self.plane.options.limits.subscriptions_per_session;
         let subscriptions = self.subscriptions.lock().len();
         if subscriptions + self.watched.lock().len() >= limit {
@@ -122,7 +123,11 @@ impl Session {
                 format!("subscription limit reached ({limit} per session)"),
             ));
         }
-        Ok(())
+        self.plane.pools.subscriptions.take(holder, 1).ok_or_else(|| {
+            let limit = self.plane.options.limits.subscriptions;
+            let why = format!("subscription limit reached ({limit} per server); end some, or use another member");
+            Error::new(ErrorCode::ResourceExhausted, why)
+        })
     }
 }
 

@@ -22,7 +22,8 @@ mod rights;
 mod spread;
 mod traffic;
 
-use std::collections::{HashMap, HashSet};
+use crate::holders::{Charge, InstanceCount};
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -49,6 +50,8 @@ pub(crate) struct SessionState {
     id: u64,
     token: [u8; 16],
     client_id: Box<str>,
+    /// Of its user, if it has one.
+    pub(crate) user_instances: Option<InstanceCount>,
     /// Its client had a session that this node does not know.
     is_reconnection: bool,
     /// On the lease clock.
@@ -73,7 +76,7 @@ pub struct Session {
     mailbox: Arc<Mailbox>,
     subscriptions: Mutex<HashMap<Arc<ServiceKey>, Arc<Subscription>>>,
     /// The services whose policies it has requested as their provider.
-    watched: Mutex<HashSet<Arc<ServiceKey>>>,
+    watched: Mutex<HashMap<Arc<ServiceKey>, Charge>>,
     connection: Arc<Connection>,
     /// `None`: everything is allowed.
     rights: Option<Arc<dyn Rights>>,

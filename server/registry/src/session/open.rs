@@ -1,5 +1,7 @@
 //! Beginning a session, resuming it by its token, detaching from it, closing it.
 
+use super::rights::requester;
+use crate::holders::{Charge, Holder};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -9,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
-use quorate_types::{Error, ErrorCode, RemovalReason};
+use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
 use super::governance::caller_of;
 use super::held::Held;
@@ -33,6 +35,8 @@ pub(crate) struct Sessions {
 #[derive(Default)]
 struct Known {
     by_token: HashMap<[u8; 16], Arc<SessionState>>,
+    /// By session id.
+    charges: HashMap<u64, Charge>,
     /// Why no session can be opened any more.
     closed: Option<String>,
 }
@@ -77,7 +81,9 @@ impl Sessions {
     }
 
     pub(super) fn remove(&self, state: &SessionState) {
-        self.known.lock().by_token.remove(&state.token);
+        let mut known = self.known.lock();
+        known.by_token.remove(&state.token);
+        known.charges.remove(&state.id);
     }
 }
 
@@ -141,7 +147,9 @@ impl Session {
         check_client_text("client id", &open.client_id, 1)?;
         check_client_text("client name", &open.client_name, 0)?;
         let caller = open.identity.as_ref().map_or(Ok(None), caller_of)?;
-        let session = Self::attach(plane, &open, request_id, rights)?;
+        let namespace = caller.as_ref().map_or("", ServiceKey::namespace);
+        let holder = Holder::of(requester(rights.as_deref()), namespace);
+        let session = Self::attach(plane, &open, request_id, rights, holder)?;
         *session.connection.caller.lock() = caller;
         session.resume_roles();
         let rest = v1::SessionRequest {
@@ -159,6 +167,7 @@ impl Session {
         open: &v1::SessionOpen,
         request_id: u64,
         rights: Option<Arc<dyn Rights>>,
+        holder: Holder,
     ) -> Result<Self, Error> {
         let now = plane.lease.now();
         let mut known = plane.sessions.known.lock();
@@ -197,18 +206,19 @@ impl Session {
             }
         }
         let limit = plane.options.limits.sessions;
-        if known.by_token.len() >= limit {
+        let Some(charge) = plane.pools.sessions.take(holder, 1) else {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
                     "session limit reached ({limit} per server); raise the server's --max-sessions to allow more"
                 ),
             ));
-        }
+        };
         let state = Arc::new(SessionState {
             id: plane.sessions.next_id(),
             token: new_token()?,
             client_id: open.client_id.as_str().into(),
+            user_instances: plane.pools.instances_of(requester(rights.as_deref())),
             is_reconnection: !open.resume_token.is_empty(),
             last_sign: AtomicU64::new(now),
             attached: AtomicBool::new(true),
@@ -217,6 +227,7 @@ impl Session {
             held: Mutex::new(Held::new()),
         });
         known.by_token.insert(state.token, state.clone());
+        known.charges.insert(state.id, charge);
         let mut held = state.held.lock();
         held.mailbox = Some(mailbox.clone());
         held.rights.clone_from(&rights);

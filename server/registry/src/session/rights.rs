@@ -1,5 +1,6 @@
 //! What a session's user may do, and what happens to the session when that changes.
 
+use crate::holders::{Anonymous, Requester};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,10 +12,8 @@ use super::{Session, SessionEnd, SessionState};
 use crate::plane::Plane;
 
 /// The rights of one connection's user. Every method reads the newest rules, and none may block.
-pub trait Rights: Debug + Send + Sync + 'static {
-    /// The user's name. Only the same user can resume a session.
-    fn user(&self) -> Option<&str>;
-
+/// Only the same user can resume a session.
+pub trait Rights: Requester + Debug + Send + 'static {
     /// Changes whenever a result of the methods below may have changed.
     fn revision(&self) -> u64;
 
@@ -66,7 +65,18 @@ impl Plane {
     }
 }
 
+pub(super) fn requester(rights: Option<&dyn Rights>) -> &dyn Requester {
+    match rights {
+        Some(rights) => rights,
+        None => &Anonymous,
+    }
+}
+
 impl Session {
+    pub(super) fn requester(&self) -> &dyn Requester {
+        requester(self.rights.as_deref())
+    }
+
     /// Rejects a command that the user has no right to.
     pub(super) fn require(
         &self,
@@ -106,7 +116,7 @@ impl Session {
             let mut services = subscriptions.keys();
             services.try_for_each(|service| rights.check_discover(service))?;
             let watched = self.watched.lock();
-            let mut services = watched.iter();
+            let mut services = watched.keys();
             services.try_for_each(|service| check_watch(&**rights, service))
         });
         if let Err(error) = checked {

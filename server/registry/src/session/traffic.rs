@@ -58,6 +58,12 @@ impl Reporter<'_> {
         self.0.rights.as_deref()?.user()
     }
 
+    /// Whether the user has the root role.
+    #[must_use]
+    pub fn is_root(&self) -> bool {
+        self.0.requester().is_root()
+    }
+
     /// Whether the user has the right to register a service.
     #[must_use]
     pub fn may_register(&self, service: &ServiceKey) -> bool {

@@ -162,6 +162,7 @@ fn subscriptions_sessions_services_and_watches_are_limited() {
     let error = world.registry.open(request([(1, open)])).unwrap_err();
     assert_eq!(error.code(), ResourceExhausted);
 
+    client.ok(register("web", instance("i", 10)));
     assert_eq!(
         client.fails(register("api", instance("i", 10))),
         ResourceExhausted
@@ -183,7 +184,7 @@ fn subscriptions_sessions_services_and_watches_are_limited() {
         })
     };
     let code = |name| watch(name).map(|_| ()).map_err(|error| error.code());
-    assert_eq!(code("api"), Err(ResourceExhausted));
+    assert_eq!(code("api"), Ok(()));
     let first = watch("web").unwrap();
     assert_eq!(code("web"), Err(ResourceExhausted));
     drop(first);

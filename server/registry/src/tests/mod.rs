@@ -21,6 +21,7 @@ mod push;
 mod replicas;
 mod resume;
 mod selecting;
+mod sharing;
 mod stopping;
 mod unary;
 mod views;

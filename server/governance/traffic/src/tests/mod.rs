@@ -5,6 +5,7 @@ mod ejection;
 mod history;
 mod quota;
 mod refusals;
+mod sharing;
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

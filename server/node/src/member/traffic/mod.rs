@@ -43,6 +43,8 @@ impl Traffic {
     /// Also makes the registry's sessions report here.
     pub fn new(id: u64, interval: Duration, registry: &Registry, peers: Arc<dyn Peers>) -> Self {
         let (timing, now) = (Timing::new(interval), steady_ms());
+        let names = registry.clone();
+        let replica = Replica::new(timing, now).with_registry(move |key| names.was_registered(key));
         let traffic = Self(Arc::new(Inner {
             id,
             timing,
@@ -50,7 +52,7 @@ impl Traffic {
             peers,
             collector: Collector::new(timing, now),
             newcomer: Notify::new(),
-            replica: Mutex::new(Replica::new(timing, now)),
+            replica: Mutex::new(replica),
             queries: Arc::new(Semaphore::new(CONCURRENT_QUERIES)),
         }));
         registry.set_traffic_sink(Arc::new(sink::Sink(Arc::downgrade(&traffic.0))));

@@ -113,5 +113,5 @@ fn is_provider(from: &Reporter<'_>, service: &ServiceKey) -> bool {
 
 fn source(from: &Reporter<'_>) -> Source {
     let user = from.user().unwrap_or_default();
-    Source::new(user, from.client_id(), from.session())
+    Source::new(user, from.client_id(), from.session()).of_root(from.is_root())
 }
