@@ -1,5 +1,6 @@
 //! The encoded records of the services that were queried. Each query compares the service's version, so none is stale.
 
+use quorate_share::{Tally, displaced};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use quorate_dns::Records;
 use quorate_server_service::ServiceVersion;
 use quorate_types::ServiceKey;
 
-/// The cache is emptied when its [`cost`] would exceed this.
+/// Beyond this [`cost`], the entries of the largest [`holder`] go.
 const MAX_COST: usize = 250_000;
 
 #[derive(Default)]
@@ -17,7 +18,7 @@ pub(super) struct Cache(RwLock<Entries>);
 #[derive(Default)]
 struct Entries {
     services: HashMap<ServiceKey, (ServiceVersion, Arc<Records>)>,
-    cost: usize,
+    costs: Tally<String>,
 }
 
 impl Cache {
@@ -38,15 +39,27 @@ impl Cache {
         records: &Arc<Records>,
     ) {
         let mut entries = self.0.write();
-        if let Some((_, replaced)) = entries.services.remove(service) {
-            entries.cost -= cost(&replaced);
-        }
-        if entries.cost + cost(records) > MAX_COST {
-            *entries = Entries::default();
-        }
-        entries.cost += cost(records);
+        let Entries { services, costs } = &mut *entries;
         let entry = (version, Arc::clone(records));
-        entries.services.insert(service.clone(), entry);
+        if let Some((_, replaced)) = services.insert(service.clone(), entry) {
+            costs.remove(holder(service, &replaced), cost(&replaced));
+        }
+        costs.add(holder(service, records).to_owned(), cost(records));
+        while costs.usage("", false).total > MAX_COST
+            && let Some(largest) = displaced(costs.iter(), MAX_COST, |_| false).cloned()
+        {
+            services.retain(|service, (_, records)| holder(service, records) != largest);
+            costs.remove(&largest, usize::MAX);
+        }
+    }
+}
+
+/// The namespace. Anybody can query names without records, so those have one holder of their own.
+fn holder<'a>(service: &'a ServiceKey, records: &Records) -> &'a str {
+    if records.is_empty() {
+        ""
+    } else {
+        service.namespace()
     }
 }
 
