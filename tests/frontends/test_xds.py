@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 import quorate
-from ads_client import CDS, EDS, LDS, LRS, SDS, Ads, Stream, find, node
+from ads_client import CDS, EDS, LDS, LRS, RDS, SDS, Ads, Stream, find, node
 from servers import ROOT, until
 
 PASSWORD = "password"
@@ -419,3 +419,21 @@ def test_every_member_serves_xds_also_without_a_quorum(servers):
     assert Ads(servers, members[0], node("new"), EDS, ["default/stock"]).ports() == {"default/stock": [3]}
     status = members[0].quorate("xds", "status", check=False)
     assert status.returncode == 1 and "new" in status.stdout and members[1].name in status.stderr
+
+
+def test_a_service_that_is_too_costly_for_a_gateway_fails_alone_until_its_policy_shrinks(servers, server):
+    match = {
+        "path": [{"prefix": f"/{number}"} for number in range(200)],
+        "labels": {"tenant": [f"{number:050}" for number in range(200)]},
+    }
+    request(server, "/v1/policies", {"service": "wide", "routes": [{"name": "pilot", "match": match}]})
+    hosts = [{"names": f"h{number}", "routes": {"service": "wide" if number else "slim"}} for number in range(30)]
+    server.quorate("gateway", "apply", "-", stdin=json.dumps({"gateway": "costly", "hosts": hosts}))
+    stream = Ads(servers, server, gateway("costly"), RDS, ["@http"])
+    routes = stream.next()["@http"]
+    assert set(find(routes, 2, 3, 2, 1)) == {b"default/slim"}
+    assert find(routes, 2, 3, 7, 1) == [503] * 29 and b"limit of 32 MiB" in routes
+    assert "default/wide: the routes of this service" in server.quorate("xds", "status", "wide", check=False).stdout
+    request(server, "/v1/policies", {"service": "wide", "routes": [{"name": "all"}]})
+    assert set(find(stream.next()["@http"], 2, 3, 2, 1)) == {b"default/slim", b"default/wide"}
+    assert clients(server, "wide")[0]["omitted"] == []

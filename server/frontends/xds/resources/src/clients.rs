@@ -56,7 +56,7 @@ pub struct XdsClient {
     pub missing_gateway: Option<String>,
     /// Services of which this member has not had a complete view yet.
     pub waiting: Vec<String>,
-    /// Instances and lanes that this kind of client cannot be given.
+    /// Instances, lanes and routes that this client cannot be given.
     pub omitted: Vec<String>,
 }
 

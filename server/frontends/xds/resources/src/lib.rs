@@ -8,6 +8,7 @@
 //! | [`node`], [`name`] | a client's description of itself; the names of resources |
 //! | `translate` | a service's instances and policy as clusters, endpoints and routes |
 //! | [`attribution`], [`responses`] | the route of the calls in a load report; their statuses and refusals |
+//! | `cost` | the bounds on routes and endpoints |
 //! | `gaps` | the parts of a policy that a kind of client cannot express |
 //! | [`clients`] | the listing of connected clients |
 //! | [`stream`] | the state of one ADS stream |
@@ -15,6 +16,7 @@
 
 pub mod attribution;
 pub mod clients;
+mod cost;
 mod gaps;
 pub mod gateway;
 pub mod name;

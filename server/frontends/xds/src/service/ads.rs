@@ -97,15 +97,23 @@ impl Ads {
         let listed = node::services(&node).map_err(from_error)?;
         // Envoy adds `x-forwarded-for` to its own requests, which hides `caller.source`.
         let address = caller.login_source.address;
-        let client =
-            server
-                .shared
-                .clients
-                .add(&node, (&profile, role.as_ref()), protocol, &user, address);
+        let holder = user.holder(
+            caller_of(&profile)
+                .as_ref()
+                .map_or("", ServiceKey::namespace),
+        );
+        let clients = &server.shared.clients;
+        let client = clients.add(
+            &node,
+            (&profile, role.as_ref()),
+            protocol,
+            (&user, holder),
+            address,
+        );
         let client = client.map_err(from_error)?;
         let gaps = crate::gaps::of_client(profile.dialect);
         let consumer = user.consumer(&client.name(), address, caller_of(&profile), gaps);
-        let mut services = Services::new(server.clone(), user.clone(), profile, consumer);
+        let mut services = Services::new(server.clone(), user.clone(), profile, consumer, holder);
 
         let requests = stream::iter([Ok(first)]).chain(requests);
         let requests = requests.map(|request| {
@@ -221,6 +229,8 @@ impl Ads {
             let mut stream = self.client.stream();
             let resources = proxy.resources(&self.server.shared.proxies, &self.services, &stream);
             stream.set_proxy_resources(resources.map_err(from_error)?);
+            drop(stream);
+            self.client.set_omitted(&proxy.omitted);
         }
         Ok(())
     }

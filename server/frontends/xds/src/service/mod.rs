@@ -5,6 +5,7 @@
 //! ```
 //!
 //! - `feed`: follows one service; `state`: its current value and translations; `shared`: values that streams share;
+//!   `memory`: the limit on all translations;
 //! - `ads`: drives a `quorate_xds::stream::Stream`; `services`: its feeds and rights; `proxy`: gateways and sidecars;
 //! - `load_reports`: LRS; `clients`: the connected streams, for operators; `metrics`.
 
@@ -12,6 +13,7 @@ mod ads;
 mod clients;
 mod feed;
 mod load_reports;
+mod memory;
 pub(crate) mod metrics;
 mod proxy;
 mod services;
@@ -25,7 +27,7 @@ use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::Catalog;
-use quorate_server_service::{Caller, RegistryService, Requests, Service, Trusted};
+use quorate_server_service::{Caller, Pool, RegistryService, Requests, Service, Trusted};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::Profile;
 use quorate_xds::proto::core::Node;
@@ -53,6 +55,7 @@ struct Xds {
     catalog: watch::Receiver<Catalog>,
     feeds: Shared<ServiceKey, feed::Feed>,
     proxies: proxy::Cache,
+    memory: Pool,
     clients: Arc<clients::Table>,
 }
 
@@ -74,6 +77,7 @@ impl XdsService {
             catalog: server.catalog_changes(),
             feeds: Shared::default(),
             proxies: proxy::Cache::default(),
+            memory: memory::pool(),
             clients: Arc::default(),
         });
         Self { service, shared }

@@ -1,11 +1,12 @@
 //! The listeners and routes of a gateway or a sidecar, and the state that they are made from.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use quorate_policy::LimitKind;
 use quorate_server_catalog::Catalog;
-use quorate_server_service::ServicePolicy;
+use quorate_server_service::{Charge, ServicePolicy};
 use quorate_types::{Error, ServiceKey};
 use quorate_xds::Profile;
 use quorate_xds::gateway::Gateway;
@@ -17,7 +18,14 @@ use super::shared::Shared;
 use crate::gateways::documents as gateways;
 
 /// The resources of proxies, so that equal proxies share them.
-pub(super) type Cache = Shared<Key, OnceLock<Arc<ProxyResources>>>;
+pub(super) type Cache = Shared<Key, Mutex<Option<Made>>>;
+
+pub(super) struct Made {
+    resources: Arc<ProxyResources>,
+    /// The upstreams that are too costly, each with the cause.
+    omitted: Vec<(ServiceKey, String)>,
+    _charge: Charge,
+}
 
 /// Everything that a proxy's resources depend on.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -40,7 +48,9 @@ pub(super) struct Proxy {
     document: Option<Gateway>,
     upstreams: Vec<ServiceKey>,
     /// Keeps the resources in the cache.
-    shared: Option<Arc<OnceLock<Arc<ProxyResources>>>>,
+    shared: Option<Arc<Mutex<Option<Made>>>>,
+    /// As in the resources that were made last.
+    pub(super) omitted: Vec<(ServiceKey, String)>,
 }
 
 impl Proxy {
@@ -52,6 +62,7 @@ impl Proxy {
             catalog_version: 0,
             document: None,
             shared: None,
+            omitted: Vec::new(),
         }
     }
 
@@ -99,6 +110,7 @@ impl Proxy {
         if let Some(subject) = self.subject()
             && !services.may_discover(subject)?
         {
+            self.omitted.clear();
             return Ok(Some(Arc::default()));
         }
         let (policy, serving) = match self.role.own_service().map(|own| services.state(own)) {
@@ -126,16 +138,27 @@ impl Proxy {
             instances,
             routes: self.upstreams.iter().map(version).collect(),
         });
-        let resources = shared.get_or_init(|| {
-            let resources = self.role.resources(&Inputs {
-                gateway: self.document.as_ref(),
-                policy: &policy.policy,
-                instances,
-                routes: &|service| Some(ready.get(service)?.routes()),
-            });
-            Arc::new(resources.into_iter().collect())
-        });
-        let resources = resources.clone();
+        let mut cached = shared.lock();
+        let made = match &mut *cached {
+            Some(made) => made,
+            empty => {
+                let (resources, omitted) = self.role.resources(&Inputs {
+                    gateway: self.document.as_ref(),
+                    policy: &policy.policy,
+                    instances,
+                    routes: &|service| Some(ready.get(service)?.routes()),
+                });
+                let bytes = resources.iter().map(|one| one.body.len()).sum();
+                empty.insert(Made {
+                    _charge: services.account.charge(bytes)?,
+                    resources: Arc::new(resources.into_iter().collect()),
+                    omitted,
+                })
+            }
+        };
+        let resources = made.resources.clone();
+        self.omitted.clone_from(&made.omitted);
+        drop(cached);
         self.shared = Some(shared);
         Ok(Some(resources))
     }

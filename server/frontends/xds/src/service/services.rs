@@ -1,5 +1,6 @@
 //! The services of one stream: the feeds that it follows as far as its user may, and the policies that it confirms.
 
+use super::memory::Account;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt as _};
 use quorate_auth::ServiceRight::Discover;
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{from_error, server_stopped};
-use quorate_server_service::{Consumer, Permitted};
+use quorate_server_service::{Consumer, Holder, Permitted};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::stream::{Stream, Supply};
 use quorate_xds::{Kind, Profile, name};
@@ -26,6 +27,7 @@ pub(super) struct Services {
     server: XdsService,
     user: Permitted,
     pub(super) profile: Profile,
+    pub(super) account: Account,
     consumer: Consumer,
     followed: HashMap<ServiceKey, Followed>,
     /// Those whose newest policy the client has yet to acknowledge.
@@ -56,8 +58,11 @@ impl Services {
         user: Permitted,
         profile: Profile,
         consumer: Consumer,
+        holder: Holder,
     ) -> Self {
+        let pool = server.shared.memory.clone();
         Self {
+            account: Account { pool, holder },
             server,
             user,
             profile,
@@ -114,7 +119,7 @@ impl Services {
         if !roles.0 {
             return Ok(Supply::Pending);
         }
-        let (shared, translated) = state.translate(&self.profile).await?;
+        let (shared, translated) = state.translate(&self.profile, &self.account).await?;
         followed.translation = Some(shared);
         Ok(Supply::Ready(translated))
     }

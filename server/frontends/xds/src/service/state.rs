@@ -1,13 +1,14 @@
 //! A service at one moment, and its translations.
 
+use super::memory::Account;
 use quorate_xds::sidecar::{MTLS_METADATA, PLAIN_METADATA};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::ServiceError;
-use quorate_server_service::ServicePolicy;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_service::{Charge, ServicePolicy};
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
 use quorate_xds::Profile;
 use quorate_xds::stream::Translated;
@@ -16,11 +17,12 @@ use tokio::sync::OnceCell;
 use super::metrics::METRICS;
 use super::shared::Shared;
 
-/// A service with more instances is translated on a blocking thread.
+/// A service with more instances, or a longer policy, is translated on a blocking thread.
 const MAX_INLINE_INSTANCES: usize = 256;
+const MAX_INLINE_POLICY_BYTES: usize = 2 << 10;
 
 /// A translation that the first stream to need it makes, while the others wait.
-pub(super) type SharedTranslation = Arc<OnceCell<Arc<Translated>>>;
+pub(super) type SharedTranslation = Arc<OnceCell<(Arc<Translated>, Charge)>>;
 
 pub(super) struct State {
     service: ServiceKey,
@@ -30,7 +32,7 @@ pub(super) struct State {
     pub(super) serving: usize,
     /// Whether an instance is behind a sidecar.
     pub(super) has_sidecar: bool,
-    translations: Shared<Profile, OnceCell<Arc<Translated>>>,
+    translations: Shared<Profile, OnceCell<(Arc<Translated>, Charge)>>,
     /// Indices of `instances`, for load reports.
     by_address: OnceLock<HashMap<SocketAddr, usize>>,
 }
@@ -61,17 +63,23 @@ impl State {
     pub(super) async fn translate(
         self: &Arc<Self>,
         profile: &Profile,
+        account: &Account,
     ) -> Result<(SharedTranslation, Arc<Translated>), ServiceError> {
         let profile = profile.reduced(&self.policy.policy);
         let shared = self.translations.get_or_default(profile.clone());
         let making = shared.get_or_try_init(|| async {
-            if self.instances.len() <= MAX_INLINE_INSTANCES {
-                return Ok(self.translate_now(&profile));
-            }
-            let state = Arc::clone(self);
-            away(move || Ok(state.translate_now(&profile))).await
+            let is_small = self.instances.len() <= MAX_INLINE_INSTANCES
+                && self.policy.document.len() <= MAX_INLINE_POLICY_BYTES;
+            let translated = if is_small {
+                self.translate_now(&profile)
+            } else {
+                let state = Arc::clone(self);
+                away(move || Ok::<_, ServiceError>(state.translate_now(&profile))).await?
+            };
+            let charge = account.charge(translated.bytes()).map_err(from_error)?;
+            Ok::<_, ServiceError>((translated, charge))
         });
-        let translated = making.await?.clone();
+        let translated = making.await?.0.clone();
         Ok((shared, translated))
     }
 

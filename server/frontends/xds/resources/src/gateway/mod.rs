@@ -9,7 +9,7 @@ use quorate_policy::parse_service;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
 
 pub use self::document::parse;
-pub(crate) use self::resources::resources;
+pub(crate) use self::resources::{resources, route_bytes};
 pub use crate::proto::quorate::gateway::v1::*;
 
 /// The part of a gateway's configuration that belongs to its machine.

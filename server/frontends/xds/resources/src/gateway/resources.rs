@@ -1,5 +1,8 @@
 //! The listeners, route configurations and secrets of a gateway.
 
+use crate::cost::{self, MAX_PROXY_ROUTE_BYTES};
+use quorate_types::ServiceKey;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::{Gateway, Host, Route, Settings};
@@ -13,20 +16,47 @@ use crate::proto::route::route::Action;
 use crate::proto::route::route_match::PathSpecifier;
 use crate::proto::route::{self, RedirectAction, VirtualHost};
 use crate::proxy::http::{self, catch_all};
-use crate::proxy::{Inputs, tls};
+use crate::proxy::{Inputs, UpstreamRoutes, tls};
 use crate::translate::matching::{literal, regex};
 
 const HTTP: &str = "@http";
 const HTTPS: &str = "@https";
 
-pub(crate) fn resources(settings: &Settings, inputs: &Inputs<'_>) -> Vec<Resource> {
+/// The bytes that [`expand`] would make of each service's routes. Counting a service stops beyond the limit.
+pub(crate) fn route_bytes(inputs: &Inputs<'_>) -> Vec<(ServiceKey, usize)> {
+    let mut by_service = BTreeMap::new();
+    let hosts = inputs.gateway.iter().flat_map(|gateway| &gateway.hosts);
+    for outer in hosts.flat_map(|host| &host.routes) {
+        let Some(service) = outer.target() else {
+            continue;
+        };
+        let routes = (inputs.routes)(&service).unwrap_or_default();
+        let bytes = by_service.entry(service).or_insert(0);
+        for route in routes {
+            if *bytes > MAX_PROXY_ROUTE_BYTES {
+                break;
+            }
+            for _ in narrow(outer, path_of(route)) {
+                // The path is in the match, and escaped in the rewrite.
+                *bytes += cost::route_bytes(route) + 3 * outer.path.len();
+            }
+        }
+    }
+    by_service.into_iter().collect()
+}
+
+pub(crate) fn resources(
+    settings: &Settings,
+    inputs: &Inputs<'_>,
+    upstreams: &UpstreamRoutes<'_>,
+) -> Vec<Resource> {
     let Some(gateway) = inputs.gateway else {
         return Vec::new();
     };
     let (mut resources, mut chains) = (Vec::new(), Vec::new());
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
     for host in &gateway.hosts {
-        let routes = host.routes.iter().flat_map(|one| expand(one, inputs));
+        let routes = host.routes.iter().flat_map(|one| expand(one, upstreams));
         let served = virtual_host(host, routes.collect());
         let Some(files) = &host.tls else {
             plain.push(served);
@@ -93,27 +123,27 @@ fn redirect(gateway: &Gateway, settings: &Settings) -> route::Route {
 }
 
 /// The routes of the service's policy, each narrowed to the paths of the gateway's route.
-fn expand(outer: &Route, inputs: &Inputs<'_>) -> Vec<route::Route> {
-    let service = outer.target();
+fn expand(outer: &Route, upstreams: &UpstreamRoutes<'_>) -> Vec<route::Route> {
+    let rewrite = outer.strip_prefix.then(|| RegexMatchAndSubstitute {
+        pattern: Some(regex(format!("^{}/?", literal(&outer.path)))),
+        substitution: "/".to_owned(),
+    });
     let mut expanded = Vec::new();
-    for mut route in inputs.routes_of(service.as_ref()) {
-        if let Some(Action::Route(action)) = route.action.as_mut().filter(|_| outer.strip_prefix) {
-            action.regex_rewrite = Some(RegexMatchAndSubstitute {
-                pattern: Some(regex(format!("^{}/?", literal(&outer.path)))),
-                substitution: "/".to_owned(),
-            });
-        }
-        let inner = route.r#match.take().unwrap_or_default();
-        for path in narrow(outer, inner.path_specifier.as_ref()) {
-            let mut matching = inner.clone();
-            matching.path_specifier = Some(path);
-            expanded.push(route::Route {
-                r#match: Some(matching),
-                ..route.clone()
-            });
+    for inner in upstreams.routes_of(outer.target().as_ref()).iter() {
+        for path in narrow(outer, path_of(inner)) {
+            let mut route = inner.clone();
+            route.r#match.get_or_insert_default().path_specifier = Some(path);
+            if let Some(Action::Route(action)) = &mut route.action {
+                action.regex_rewrite.clone_from(&rewrite);
+            }
+            expanded.push(route);
         }
     }
     expanded
+}
+
+fn path_of(route: &route::Route) -> Option<&PathSpecifier> {
+    route.r#match.as_ref()?.path_specifier.as_ref()
 }
 
 /// The requests that match `outer`, and then reach the service with a path that matches `inner`.

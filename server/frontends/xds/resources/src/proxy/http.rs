@@ -153,7 +153,7 @@ pub(crate) fn catch_all(action: Action) -> Route {
     }
 }
 
-pub(super) fn unavailable(body: &str) -> Route {
+pub(crate) fn unavailable(body: &str) -> Route {
     catch_all(Action::DirectResponse(DirectResponseAction {
         status: 503,
         body: Some(inline(body)),

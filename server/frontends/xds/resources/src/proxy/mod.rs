@@ -9,8 +9,11 @@ pub(crate) mod http;
 mod metadata;
 pub(crate) mod tls;
 
+use crate::cost::MAX_PROXY_ROUTE_BYTES;
 use quorate_policy::Policy;
 use quorate_types::ServiceKey;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 pub use self::tls::mtls_match;
 use crate::gateway::{self, Gateway};
@@ -59,16 +62,46 @@ pub struct Inputs<'a> {
     pub routes: &'a dyn Fn(&ServiceKey) -> Option<&'a [Route]>,
 }
 
-impl Inputs<'_> {
-    /// A service's routes, or one that responds with 503.
-    pub(crate) fn routes_of(&self, service: Option<&ServiceKey>) -> Vec<Route> {
-        match service.and_then(self.routes) {
-            Some(routes) => routes.to_vec(),
-            None => vec![http::unavailable(
-                "the proxy lacks the right to discover this service\n",
-            )],
+/// The routes of a proxy's upstreams, as far as they fit its limit.
+pub(crate) struct UpstreamRoutes<'a> {
+    routes: &'a dyn Fn(&ServiceKey) -> Option<&'a [Route]>,
+    too_costly: BTreeSet<ServiceKey>,
+}
+
+impl<'a> UpstreamRoutes<'a> {
+    /// Leaves out the services whose routes would take most bytes, so that each fails alone.
+    fn new(inputs: &Inputs<'a>, mut bytes: Vec<(ServiceKey, usize)>) -> Self {
+        bytes.sort_by_key(|(_, bytes)| *bytes);
+        let mut total = 0;
+        bytes.retain(|(_, bytes)| {
+            total += bytes;
+            total > MAX_PROXY_ROUTE_BYTES
+        });
+        let too_costly = bytes.into_iter().map(|(service, _)| service).collect();
+        Self {
+            routes: inputs.routes,
+            too_costly,
         }
     }
+
+    /// A service's routes, or one that responds with 503 and the cause.
+    pub(crate) fn routes_of(&self, service: Option<&ServiceKey>) -> Cow<'a, [Route]> {
+        let cause = match service.and_then(self.routes) {
+            Some(_) if service.is_some_and(|it| self.too_costly.contains(it)) => {
+                too_costly() + "\n"
+            }
+            Some(routes) => return routes.into(),
+            None => "the proxy lacks the right to discover this service\n".to_owned(),
+        };
+        vec![http::unavailable(&cause)].into()
+    }
+}
+
+fn too_costly() -> String {
+    format!(
+        "the routes of this service would take the proxy beyond its limit of {} MiB; shorten the policy's routes, or lead fewer routes to the service",
+        MAX_PROXY_ROUTE_BYTES >> 20
+    )
 }
 
 impl Role {
@@ -99,14 +132,23 @@ impl Role {
         }
     }
 
-    /// Everything but the clusters and endpoints of the upstreams.
+    /// Everything but the clusters and endpoints of the upstreams; and each upstream that is too costly, with the cause.
     #[must_use]
-    pub fn resources(&self, inputs: &Inputs<'_>) -> Vec<Resource> {
+    pub fn resources(&self, inputs: &Inputs<'_>) -> (Vec<Resource>, Vec<(ServiceKey, String)>) {
+        let bytes = match &self.settings {
+            Settings::Gateway(_) => gateway::route_bytes(inputs),
+            Settings::Sidecar(settings) => sidecar::route_bytes(settings, inputs),
+        };
+        let upstreams = UpstreamRoutes::new(inputs, bytes);
         let mut resources = match &self.settings {
-            Settings::Gateway(settings) => gateway::resources(settings, inputs),
-            Settings::Sidecar(settings) => sidecar::resources(settings, inputs),
+            Settings::Gateway(settings) => gateway::resources(settings, inputs, &upstreams),
+            Settings::Sidecar(settings) => sidecar::resources(settings, inputs, &upstreams),
         };
         resources.extend(self.identity.iter().flat_map(tls::identity));
-        resources
+        let omitted = upstreams.too_costly.into_iter();
+        (
+            resources,
+            omitted.map(|service| (service, too_costly())).collect(),
+        )
     }
 }

@@ -26,9 +26,9 @@ use crate::proto::hcm::HttpConnectionManager;
 use crate::proto::route::route::Action;
 use crate::proto::route::route_action::ClusterSpecifier;
 use crate::proto::route::{Route, RouteAction, VirtualHost};
-use crate::proxy::{Inputs, http, tls};
+use crate::proxy::{Inputs, UpstreamRoutes, http, tls};
 use crate::translate::{cluster, endpoints};
-use crate::{Kind, Resource};
+use crate::{Kind, Resource, cost};
 
 /// The metadata key that is `true` on an instance whose sidecar requires mutual TLS.
 pub const MTLS_METADATA: &str = "mtls";
@@ -62,7 +62,20 @@ pub struct Settings {
     pub upstreams: Upstreams,
 }
 
-pub(crate) fn resources(settings: &Settings, inputs: &Inputs<'_>) -> Vec<Resource> {
+/// The bytes of each upstream's routes.
+pub(crate) fn route_bytes(settings: &Settings, inputs: &Inputs<'_>) -> Vec<(ServiceKey, usize)> {
+    let bytes = |service: &ServiceKey| {
+        let routes = (inputs.routes)(service).unwrap_or_default();
+        (service.clone(), routes.iter().map(cost::route_bytes).sum())
+    };
+    settings.upstreams.keys().map(bytes).collect()
+}
+
+pub(crate) fn resources(
+    settings: &Settings,
+    inputs: &Inputs<'_>,
+    upstreams: &UpstreamRoutes<'_>,
+) -> Vec<Resource> {
     let mut resources = vec![
         program(settings, inputs.policy),
         inbound_listener(settings),
@@ -71,7 +84,7 @@ pub(crate) fn resources(settings: &Settings, inputs: &Inputs<'_>) -> Vec<Resourc
     for (service, address) in &settings.upstreams {
         let name = format!("@outbound/{}", qualified_name(service));
         let chain = http::chain(&http::manager(&name, Vec::new()), None);
-        let host = any_host(inputs.routes_of(Some(service)));
+        let host = any_host(upstreams.routes_of(Some(service)).into_owned());
         resources.push(http::listener(&name, *address, vec![chain]));
         resources.push(http::routes(&name, vec![host]));
     }

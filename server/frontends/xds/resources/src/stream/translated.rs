@@ -1,5 +1,7 @@
 //! Encoded resources, made once and shared by the streams that send them.
 
+use crate::cost;
+use crate::proxy::http;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -10,6 +12,9 @@ use super::Versioned;
 use super::message::combined_version;
 use crate::proto::route::Route;
 use crate::{Kind, Resource, Translation, route_configuration};
+
+/// The most bytes of routes that are encoded again for each further spelling of a service's name.
+const MAX_COPIED_ROUTE_BYTES: usize = 4 << 10;
 
 /// The resources of one service, for the clients of one profile.
 #[derive(Debug)]
@@ -49,6 +54,18 @@ impl Translated {
         }
     }
 
+    /// Its memory, about, once the routes are encoded under both names.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let encoded = self.clusters.iter().chain(self.endpoints.values());
+        let encoded = encoded.chain([&self.qualified, &self.qualified]);
+        let routes = self.routes.iter().map(cost::route_bytes);
+        encoded
+            .map(|one| one.resource.body.len())
+            .chain(routes)
+            .sum()
+    }
+
     /// The service's routes, for a proxy to embed.
     #[must_use]
     pub fn routes(&self) -> &[Route] {
@@ -74,8 +91,11 @@ impl Translated {
             self.qualified.clone()
         } else if name == self.service.name() {
             self.short.get_or_init(encode).clone()
-        } else {
+        } else if self.qualified.resource.body.len() <= MAX_COPIED_ROUTE_BYTES {
             encode()
+        } else {
+            let cause = format!("name this route configuration {}\n", self.qualified.name());
+            named_routes(name, &[http::unavailable(&cause)])
         }
     }
 }

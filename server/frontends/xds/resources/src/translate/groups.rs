@@ -1,5 +1,7 @@
 //! The instances of each subset and lane that a caller may use.
 
+use super::routes::Rules;
+use crate::cost::{MAX_ENDPOINTS, MAX_SERVICE_ROUTE_BYTES};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -71,13 +73,22 @@ impl<'a> Member<'a> {
     }
 }
 
-/// The base, all subsets, their copies for single routes, and the first `max_lanes` lanes that have an instance up.
+/// The base, all subsets, their copies for single routes, and the first lanes that have an instance up.
+///
+/// # Errors
+/// The cause, if the service is too costly to translate.
 pub(super) fn groups<'a>(
     context: &Context<'_>,
     instances: &[&'a Instance],
-    max_lanes: usize,
+    rules: &Rules<'_>,
     omitted: &mut Vec<String>,
-) -> Groups<'a> {
+) -> Result<Groups<'a>, String> {
+    if rules.is_too_costly() {
+        return Err(format!(
+            "routes: they would take more than {} MiB, so all calls fail; each path of a route repeats its labels and targets, so use fewer",
+            MAX_SERVICE_ROUTE_BYTES >> 20
+        ));
+    }
     let mut base = Vec::new();
     let mut lanes: BTreeMap<&str, Vec<Member<'a>>> = BTreeMap::new();
     for member in members(context, instances, omitted) {
@@ -88,6 +99,7 @@ pub(super) fn groups<'a>(
         }
     }
     lanes.retain(|_, members| members.iter().any(Member::is_up));
+    let max_lanes = rules.max_lanes(lanes.keys().copied());
     if let Some(first) = lanes.keys().nth(max_lanes) {
         omitted.push(format!(
             "lanes: {} of {} count as missing, from {first:?} on: this policy's routes leave room for {max_lanes}",
@@ -99,22 +111,33 @@ pub(super) fn groups<'a>(
     let mut groups: Groups<'a> = lanes
         .map(|(lane, members)| (Group::Lane(lane.to_owned()), members))
         .collect();
+    let mut endpoints = base.len() + groups.values().map(Vec::len).sum::<usize>();
     for subset in &context.policy.subsets {
-        let members = base.iter().filter(|member| member.is_in(subset)).cloned();
-        groups.insert(Group::Subset(subset.name.to_string()), members.collect());
+        let members = Vec::from_iter(base.iter().filter(|member| member.is_in(subset)));
+        endpoints += members.len();
+        if endpoints > MAX_ENDPOINTS {
+            return Err(format!(
+                "subsets: they would have more than {MAX_ENDPOINTS} endpoints, so all calls fail; use fewer subsets that overlap"
+            ));
+        }
+        groups.insert(
+            Group::Subset(subset.name.to_string()),
+            members.into_iter().cloned().collect(),
+        );
     }
-    let shared = shared_subsets(context.policy);
-    if let Some((first, _)) = shared.get(MAX_ROUTE_CLUSTERS) {
-        omitted.push(format!(
-            "routes: they share subsets in more than {MAX_ROUTE_CLUSTERS} places, so rollouts do not see the calls of some, such as {:?}",
-            first.name
-        ));
-    }
-    for (route, subset) in shared.into_iter().take(MAX_ROUTE_CLUSTERS) {
+    for (count, (route, subset)) in shared_subsets(context.policy).into_iter().enumerate() {
+        let subset = context.policy.subsets[subset].name.to_string();
+        let members = &groups[&Group::Subset(subset.clone())];
+        endpoints += members.len();
+        if count == MAX_ROUTE_CLUSTERS || endpoints > MAX_ENDPOINTS {
+            omitted.push(format!(
+                "routes: they share subsets in more than {count} places, so rollouts do not see the calls of some, such as {:?}",
+                route.name
+            ));
+            break;
+        }
         if (route.condition).matches_caller(context.profile.caller.as_deref()) {
-            let subset = context.policy.subsets[subset].name.to_string();
-            let members = groups[&Group::Subset(subset.clone())].clone();
-            let route = route.name.to_string();
+            let (route, members) = (route.name.to_string(), members.clone());
             groups.insert(Group::RouteSubset { route, subset }, members);
         }
     }
@@ -122,7 +145,7 @@ pub(super) fn groups<'a>(
         groups.insert(NO_LANE, Vec::new());
     }
     groups.insert(Group::Base, base);
-    groups
+    Ok(groups)
 }
 
 pub(super) fn fails_missing_lanes(context: &Context<'_>) -> bool {

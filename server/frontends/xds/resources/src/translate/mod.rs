@@ -73,6 +73,9 @@ impl Context<'_> {
 }
 
 /// Translates a service. `instances` may have any status and order.
+///
+/// The calls of a service that is too costly fail, because without its routes they would reach instances that the policy
+/// keeps them from. [`Translation::omitted`] has the cause.
 #[must_use]
 pub fn translate(
     service: &ServiceKey,
@@ -88,7 +91,17 @@ pub fn translate(
     };
     let rules = routes::Rules::new(&context);
     let mut omitted = Vec::new();
-    let groups = groups::groups(&context, instances, rules.max_lanes(), &mut omitted);
+    let (groups, routes) = match groups::groups(&context, instances, &rules, &mut omitted) {
+        Ok(groups) => {
+            let routes = rules.routes(&groups);
+            (groups, routes)
+        }
+        Err(cause) => {
+            let route = routes::fail_all(&context, &cause);
+            omitted.insert(0, cause);
+            ([(groups::NO_LANE, Vec::new())].into(), vec![route])
+        }
+    };
     let is_http2 = profile.dialect == Dialect::Envoy && cluster::is_http2(instances, &mut omitted);
     let (mut clusters, mut endpoints) = (Vec::new(), Vec::new());
     for (group, members) in &groups {
@@ -104,7 +117,7 @@ pub fn translate(
     Translation {
         clusters,
         endpoints,
-        routes: rules.routes(&groups),
+        routes,
         omitted,
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Both clients fail the share of a cluster that has no endpoints, so a split lists only the subsets that have some.
 
+use crate::cost::MAX_SERVICE_ROUTE_BYTES;
+use prost::Message;
 use std::collections::BTreeMap;
 
 use quorate_balance::Algorithm;
@@ -26,6 +28,10 @@ use crate::{Dialect, Kind, Resource, responses};
 pub const HASH_HEADER: &str = "quorate-hash";
 /// The maximum number of routes that lanes add.
 const MAX_LANE_ROUTES: usize = 4096;
+/// The most bytes that a target adds to a route, beside the name of its service.
+const TARGET_BYTES: usize = 320;
+/// The most bytes that a byte of a lane's name adds to a route, in its pattern and in its cluster's name.
+const LANE_EXPANSION: usize = 20;
 /// The sum of a split's weights. Envoy takes a hash modulo the sum, so with a constant one, raising the first
 /// target's share moves no key away from it.
 const BUCKETS: u64 = 10_000;
@@ -53,6 +59,8 @@ pub fn route_configuration(name: &str, routes: Vec<Route>) -> Resource {
 pub(super) struct Rules<'a> {
     context: &'a Context<'a>,
     rules: Vec<Rule<'a>>,
+    /// An estimate of one route for each rule. Beyond the limit, `rules` is incomplete.
+    bytes: usize,
 }
 
 /// One path of a route, for the calls that have the same retry policy.
@@ -68,6 +76,7 @@ impl<'a> Rules<'a> {
         let mut rules = Self {
             context,
             rules: Vec::new(),
+            bytes: 0,
         };
         let caller = context.profile.caller.as_deref();
         for route in &context.policy.routes {
@@ -100,7 +109,27 @@ impl<'a> Rules<'a> {
             variants.push(([headers.as_slice(), &[method]].concat(), idempotent));
         }
         variants.push((headers, any));
+        let Context {
+            service, profile, ..
+        } = self.context;
+        let target = TARGET_BYTES + service.namespace().len() + service.name().len();
+        let action = size_of::<Route>()
+            + profile.caller.as_ref().map_or(0, String::len)
+            + target * route.map_or(1, |route| route.to.len().max(1));
+        let variant_bytes = variants.iter().map(|(headers, retry_policy)| {
+            let conditions = headers
+                .iter()
+                .map(|one| size_of::<HeaderMatcher>() + one.encoded_len());
+            action
+                + conditions.sum::<usize>()
+                + retry_policy.as_ref().map_or(0, Message::encoded_len)
+        });
+        let variant_bytes: usize = variant_bytes.sum();
         for path in matching::paths(condition, dialect) {
+            self.bytes += variant_bytes + variants.len() * path.encoded_len();
+            if self.is_too_costly() {
+                return;
+            }
             let rules = variants.iter().map(|(headers, retry_policy)| Rule {
                 route,
                 matcher: RouteMatch {
@@ -117,8 +146,19 @@ impl<'a> Rules<'a> {
         route.map_or(&self.context.policy.call, |route| &route.call)
     }
 
-    pub(super) fn max_lanes(&self) -> usize {
-        MAX_LANES.min(MAX_LANE_ROUTES / self.rules.len())
+    pub(super) fn is_too_costly(&self) -> bool {
+        self.bytes > MAX_SERVICE_ROUTE_BYTES
+    }
+
+    /// How many of these lanes, from the first on, have room for their copies of the routes.
+    pub(super) fn max_lanes<'l>(&self, lanes: impl Iterator<Item = &'l str>) -> usize {
+        let mut bytes = self.bytes;
+        let lanes = lanes.take(MAX_LANES.min(MAX_LANE_ROUTES / self.rules.len()));
+        let fitting = lanes.take_while(|lane| {
+            bytes += self.bytes + self.rules.len() * LANE_EXPANSION * lane.len();
+            bytes <= MAX_SERVICE_ROUTE_BYTES
+        });
+        fitting.count()
     }
 
     /// The routes of each lane, and then those of the calls without one.
@@ -274,6 +314,17 @@ impl<'a> Rules<'a> {
             action: Some(action),
             ..Route::default()
         }
+    }
+}
+
+/// Fails every call. Node's client rejects a direct response, so gRPC's calls go to the empty cluster [`NO_LANE`].
+pub(super) fn fail_all(context: &Context<'_>, cause: &str) -> Route {
+    match context.profile.dialect {
+        Dialect::Envoy => http::unavailable(&format!("{cause}\n")),
+        Dialect::Grpc => http::catch_all(Action::Route(RouteAction {
+            cluster_specifier: Some(ClusterSpecifier::Cluster(context.cluster_name(&NO_LANE))),
+            ..RouteAction::default()
+        })),
     }
 }
 

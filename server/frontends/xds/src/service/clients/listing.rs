@@ -86,6 +86,11 @@ impl Entry {
         client
             .denied
             .extend(self.denied_subject.lock().as_ref().map(qualified_name));
+        for (service, cause) in self.omitted.lock().iter().take(MAX_ENTRIES) {
+            client
+                .omitted
+                .push(format!("{}: {cause}", qualified_name(service)));
+        }
         let stream = self.stream.lock();
         let rejected = stream
             .rejected()

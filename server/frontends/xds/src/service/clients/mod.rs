@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_policy::qualified_name;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
-use quorate_server_service::Permitted;
+use quorate_server_service::{Charge, Holder, Permitted, Pool};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::clients::XdsClient;
 use quorate_xds::proto::core::Node;
@@ -31,10 +31,20 @@ const MAX_MESSAGE: usize = 1_024;
 /// One stream logs a line of one sort at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Default)]
 pub(super) struct Table {
+    streams: Pool,
     entries: Mutex<BTreeMap<u64, Arc<Entry>>>,
     last_id: AtomicU64,
+}
+
+impl Default for Table {
+    fn default() -> Self {
+        Self {
+            streams: Pool::new(MAX_STREAMS),
+            entries: Mutex::default(),
+            last_id: AtomicU64::default(),
+        }
+    }
 }
 
 struct Entry {
@@ -45,6 +55,8 @@ struct Entry {
     denied_subject: Mutex<Option<ServiceKey>>,
     /// A gateway's name, while it has no document.
     missing_gateway: Mutex<Option<String>>,
+    /// The upstreams that are too costly for a proxy, each with the cause.
+    omitted: Mutex<Vec<(ServiceKey, String)>>,
     /// The service that a sidecar provides.
     own_service: Option<ServiceKey>,
 }
@@ -58,6 +70,7 @@ pub(super) struct Client {
     /// When a rejection of each type was logged last, and a denial.
     logged_rejections: [Option<Instant>; Kind::ALL.len()],
     logged_denial: Option<Instant>,
+    _charge: Charge,
 }
 
 impl Table {
@@ -66,7 +79,7 @@ impl Table {
         node: &Node,
         (profile, role): (&Profile, Option<&Role>),
         protocol: Protocol,
-        user: &Permitted,
+        (user, holder): (&Permitted, Holder),
         source: Option<IpAddr>,
     ) -> Result<Client, Error> {
         let kind = match (role.map(Role::gateway), profile.dialect) {
@@ -90,17 +103,17 @@ impl Table {
             stream: Mutex::new(Stream::new(protocol, profile.dialect)),
             denied_subject: Mutex::default(),
             missing_gateway: Mutex::default(),
+            omitted: Mutex::default(),
             own_service: role.and_then(Role::own_service).cloned(),
         });
-        let mut entries = self.entries.lock();
-        if entries.len() >= MAX_STREAMS {
+        let Some(charge) = self.streams.take(holder, 1) else {
             let message = format!(
                 "xDS stream limit reached ({MAX_STREAMS} per server); connect to another member"
             );
             return Err(Error::new(ErrorCode::ResourceExhausted, message));
-        }
+        };
         let id = self.last_id.fetch_add(1, Ordering::Relaxed);
-        entries.insert(id, entry.clone());
+        self.entries.lock().insert(id, entry.clone());
         METRICS.streams[protocol as usize].inc();
         Ok(Client {
             table: self.clone(),
@@ -109,6 +122,7 @@ impl Table {
             entry,
             logged_rejections: Default::default(),
             logged_denial: None,
+            _charge: charge,
         })
     }
 }
@@ -158,6 +172,13 @@ impl Client {
                 gateway = ?name,
                 "an Envoy's gateway does not exist, so it gets no listeners; see 'quorate gateway list'"
             );
+        }
+    }
+
+    pub(super) fn set_omitted(&self, omitted: &[(ServiceKey, String)]) {
+        let previous = std::mem::replace(&mut *self.entry.omitted.lock(), omitted.to_vec());
+        if let Some((service, cause)) = omitted.iter().find(|one| !previous.contains(one)) {
+            tracing::warn!(node = ?self.entry.description.node, %service, "an Envoy responds with 503: {cause}");
         }
     }
 
