@@ -151,7 +151,8 @@ def test_a_user_silences_and_sees_only_its_own_and_has_a_share_of_the_silences(s
     for path in ("silences", "silences/clear"):
         for user, namespace in [(reader, "mine"), (team, "other"), (team, "*")]:
             assert user(path, namespace=namespace, duration="1h")[0] == 403
-    for number in range(200):
+    # The limit is 2,000, and the silences so far have no user.
+    for number in range(2000 - len(json.loads(root("silences")[1])["silences"])):
         assert json.loads(team("silences", namespace="mine", service=f"s{number}", duration="1h")[1])["user"] == "team"
     assert "silence limit reached" in team("silences", namespace="mine", duration="1h")[1]
     assert team("silences", namespace="mine", service="s0", duration="2h")[0] == 200

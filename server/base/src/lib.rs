@@ -6,7 +6,7 @@
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go;
 //! - `authority`: the certificate authority of `--secure`;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
-//! - `extensions`: the functions that front ends add to a member; `blocking`, `clock`.
+//! - `extensions`: the functions that front ends add to a member; `turns`: queues by key; `blocking`, `clock`.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
@@ -35,5 +35,6 @@ pub mod role_json;
 pub mod service_error;
 pub mod standby_lag;
 pub mod status;
+pub mod turns;
 pub mod version;
 pub mod voters;

@@ -1,12 +1,12 @@
 //! The resolved alerts in the catalog.
 
-use std::collections::{BTreeMap, VecDeque};
-
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::Alert;
 use quorate_store::Catalog;
 
 use super::catalog::{self, document};
+use super::history::{self, Record};
+use super::holder::{Holder, namespace_in};
 use super::silences;
 
 /// Followed by `NAMESPACE SERVICE NUMBER ALERT`. The number is the catalog's version when the alert resolved.
@@ -37,37 +37,24 @@ pub fn record(catalog: &Catalog, changed: &[Alert], amendment: &mut Amendment) {
     }
     if count > MAX_RECORDS {
         let names = catalog.under(HISTORY).map(|(name, _)| name);
-        amendment.delete.extend(evicted(names, count - MAX_RECORDS));
+        amendment.delete.extend(evicted(names, count, MAX_RECORDS));
     }
 }
 
-/// Each is the oldest record of the largest service in the largest namespace, so an alert that flaps displaces its own
-/// records first. Of equally large ones, that with the oldest record loses it.
-fn evicted<'a>(names: impl Iterator<Item = &'a str>, count: usize) -> Vec<String> {
-    let mut namespaces = BTreeMap::<_, BTreeMap<_, VecDeque<_>>>::new();
-    for name in names {
-        let mut parts = name.splitn(3, ' ');
-        let services = namespaces.entry(parts.next()).or_default();
-        services
-            .entry(parts.next())
-            .or_default()
-            .push_back((parts.next(), name));
-    }
-    let evict = |_| {
-        let services = namespaces.values_mut().flat_map(|services| {
-            let total: usize = services.values().map(VecDeque::len).sum();
-            services.values_mut().map(move |records| (total, records))
-        });
-        let (_, largest) = services.max_by_key(|(total, records)| {
-            (
-                *total,
-                records.len(),
-                std::cmp::Reverse(records.front().copied()),
-            )
-        })?;
-        Some(largest.pop_front()?.1.to_owned())
-    };
-    (0..count).filter_map(evict).collect()
+/// A namespace's records are grouped by service, so an alert that flaps displaces its own records first. The cluster's
+/// alerts have no namespace, and are root's.
+fn evicted<'a>(names: impl Iterator<Item = &'a str>, total: usize, limit: usize) -> Vec<String> {
+    let mut names = Vec::from_iter(names);
+    names.sort_by_key(|name| name.splitn(3, ' ').nth(2));
+    let records = names.into_iter().map(|name| Record {
+        name,
+        holder: Holder::new("", namespace_in(name)),
+        group: name.split(' ').nth(1),
+        size: 1,
+    });
+    history::evicted(records, total, limit, |holder| {
+        *holder == Holder::new("", "")
+    })
 }
 
 #[cfg(test)]
@@ -77,14 +64,19 @@ mod tests {
     #[test]
     fn the_largest_service_of_the_largest_namespace_loses_its_oldest_records() {
         let names = [
-            "a quiet 1 X",
-            "b flaps 3 X",
-            "b flaps 4 X",
-            "b flaps 5 X",
-            "b quiet 2 X",
+            "/  0 X",
+            "/a quiet 1 X",
+            "/b flaps 3 X",
+            "/b flaps 4 X",
+            "/b flaps 5 X",
+            "/b quiet 2 X",
         ];
-        let expected = ["b flaps 3 X", "b flaps 4 X", "b quiet 2 X", "a quiet 1 X"];
-        assert_eq!(evicted(names.into_iter(), 4), expected);
-        assert_eq!(evicted(names.into_iter(), 9).len(), 5);
+        let expected = [
+            "/b flaps 3 X",
+            "/b flaps 4 X",
+            "/b quiet 2 X",
+            "/a quiet 1 X",
+        ];
+        assert_eq!(evicted(names.into_iter(), 12, 8), expected);
     }
 }

@@ -10,8 +10,6 @@ use super::silences;
 const ALERTS: &str = "alert/";
 /// Alerts in one amendment, and in one request to a receiver.
 pub const BATCH: usize = 50;
-/// All alerts must fit in the 64 MiB that the command line accepts as a listing.
-const MAX_BYTES: usize = 32 << 20;
 
 fn name(alert: &Alert) -> String {
     let service = alert.service.clone().unwrap_or_default();
@@ -33,11 +31,6 @@ pub fn with_silences(catalog: &Catalog) -> Vec<Alert> {
         alert.silence = silences::covering(catalog, alert);
     }
     all
-}
-
-/// Whether no further alert may fire.
-pub fn is_full(catalog: &Catalog) -> bool {
-    catalog.usage(ALERTS).1 >= MAX_BYTES
 }
 
 /// The stored alert with the same name and service.

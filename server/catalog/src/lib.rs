@@ -2,13 +2,18 @@
 //!
 //! The crate is pure. A function reads one version of the catalog, or returns the amendment that makes the next.
 //! `catalog` has the slot table, overrides, persistent instances and the audit log.
+//! `holder`, `pool` and `history` apply the rules of `quorate_share` to documents.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
 pub mod alert_history;
 pub mod alerts;
 pub mod catalog;
+pub mod gateways;
+mod history;
+pub mod holder;
 pub mod policies;
+mod pool;
 pub mod rollouts;
 pub mod silences;
 

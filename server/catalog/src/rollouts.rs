@@ -1,17 +1,35 @@
 //! Rollouts in the catalog.
 
+use prost::Message;
 use quorate_proto::convert;
 use quorate_proto::log::Amendment;
-use quorate_proto::v1::Rollout;
+use quorate_proto::v1::{Rollout, Signature};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::catalog::{self, decode, document};
+use super::holder::{Holder, namespace_in};
 use super::policies;
+use super::pool::Pool;
 
 const ROLLOUTS: &str = "rollout/";
 /// Services with a rollout, ended ones included.
-const MAX_ROLLOUTS: usize = 10_000;
+const POOL: Pool = Pool {
+    directory: ROLLOUTS,
+    max_count: 10_000,
+    max_bytes: usize::MAX,
+    holder: |name, content| {
+        let started = Started::decode(content).unwrap_or_default();
+        Holder::signer(started.signature, namespace_in(name))
+    },
+};
+
+/// One field of a `Rollout`, which is cheap to read without its events.
+#[derive(Message)]
+struct Started {
+    #[prost(message, optional, tag = "11")]
+    signature: Option<Signature>,
+}
 
 fn name(service: &ServiceKey) -> String {
     format!("{ROLLOUTS}{} {}", service.namespace(), service.name())
@@ -53,13 +71,6 @@ pub fn released(
 /// # Errors
 /// `FailedPrecondition` if the policy cannot take the split; `ResourceExhausted`.
 pub fn put(catalog: &Catalog, service: &ServiceKey, rollout: &Rollout) -> Result<Amendment, Error> {
-    let name = name(service);
-    if catalog.get(&name).is_none() && catalog.usage(ROLLOUTS).0 >= MAX_ROLLOUTS {
-        let why = format!(
-            "rollout limit reached ({MAX_ROLLOUTS} services); an ended rollout is forgotten a day after its route changes"
-        );
-        return Err(Error::new(ErrorCode::ResourceExhausted, why));
-    }
     let mut amendment = catalog::unchanged(catalog);
     if rollout.percent.is_some() {
         let split = policies::merged(catalog, service).and_then(|effective| {
@@ -74,7 +85,14 @@ pub fn put(catalog: &Catalog, service: &ServiceKey, rollout: &Rollout) -> Result
             amendment = policies::set_split(catalog, service, Some(split))?;
         }
     }
-    amendment.put.push(document(name, rollout));
+    amendment.put.push(document(name(service), rollout));
+    POOL.check(catalog, &amendment).map_err(|_| {
+        let why = format!(
+            "rollout limit reached ({} services); an ended rollout is forgotten a day after its route changes",
+            POOL.max_count
+        );
+        Error::new(ErrorCode::ResourceExhausted, why)
+    })?;
     Ok(amendment)
 }
 

@@ -1,5 +1,6 @@
 //! Silences in the catalog. One is in force for as long as it is stored; the leader deletes it when it is over.
 
+use prost::Message;
 use quorate_alert::silence::{describe, ends_at_ms, targets_of};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{Alert, AlertTarget, Signature, Silence};
@@ -8,11 +9,19 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
 use super::catalog::{self, decode, document};
+use super::holder::{Holder, namespace_in};
+use super::pool::Pool;
 
 const SILENCES: &str = "silence/";
-const MAX_SILENCES: usize = 2_000;
-/// So that one user cannot keep all others from silencing their alerts.
-const MAX_PER_USER: usize = 200;
+const POOL: Pool = Pool {
+    directory: SILENCES,
+    max_count: 2_000,
+    max_bytes: usize::MAX,
+    holder: |name, content| {
+        let silence = Silence::decode(content).unwrap_or_default();
+        Holder::signer(silence.signature, namespace_in(name))
+    },
+};
 
 fn name(target: &AlertTarget) -> String {
     format!(
@@ -47,21 +56,17 @@ pub fn covering(catalog: &Catalog, alert: &Alert) -> Option<Silence> {
 pub fn set(catalog: &Catalog, silence: &Silence) -> Result<Amendment, Error> {
     let target = silence.target.clone().unwrap_or_default();
     let signature = silence.signature.clone().unwrap_or_default();
-    let mut others = all(catalog);
-    others.retain(|one| one.target != silence.target);
-    let is_own = |one: &&Signature| !one.user.is_empty() && one.user == signature.user;
-    let own = others.iter().flat_map(|one| &one.signature).filter(is_own);
-    if others.len() >= MAX_SILENCES || own.count() >= MAX_PER_USER {
-        let why = format!(
-            "silence limit reached ({MAX_PER_USER} per user, {MAX_SILENCES} in all); end some with 'quorate alerts \
-             unsilence', and silence a whole namespace instead"
-        );
-        return Err(Error::new(ErrorCode::ResourceExhausted, why));
-    }
     let amendment = Amendment {
         put: vec![document(name(&target), silence)],
         ..catalog::unchanged(catalog)
     };
+    POOL.check(catalog, &amendment).map_err(|_| {
+        let why = format!(
+            "silence limit reached ({}); end some with 'quorate alerts unsilence', and silence a whole namespace instead",
+            POOL.max_count
+        );
+        Error::new(ErrorCode::ResourceExhausted, why)
+    })?;
     let duration = readable::duration(std::time::Duration::from_millis(silence.duration_ms));
     let action = format!("silence {} for {duration}", describe(&target));
     catalog::audited(catalog, amendment, action, &signature)

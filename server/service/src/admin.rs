@@ -9,12 +9,13 @@ use quorate_proto::v1;
 use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::decision::What;
 use quorate_registry::{Registry, change_slots};
-use quorate_server_base::service_error::{ServiceError, from_error, no_leader};
+use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::catalog;
+use quorate_server_catalog::holder::Holder;
 use quorate_server_diagnosis::ClusterReport;
 use quorate_server_node::member::Member;
 use quorate_store::Catalog;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use super::inventory::Census;
 use super::recent::Recent;
@@ -22,8 +23,6 @@ use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
 use super::top::Ranking;
 use super::{Caller, RegistryChange, Service, audit};
 
-/// How often a change is tried while others come first.
-const ATTEMPTS: usize = 32;
 /// The longest wait for the reports of other members.
 const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -31,8 +30,6 @@ const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Admin {
     pub(super) member: Member,
     pub(super) registry: Registry,
-    /// Changes made here wait for each other, rather than all fail but one.
-    turn: tokio::sync::Mutex<()>,
     pub(super) report: Recent<ClusterReport>,
     pub(super) census: Recent<Census>,
     pub(super) ranking: Recent<Ranking>,
@@ -43,7 +40,7 @@ impl Admin {
         Self {
             member,
             registry,
-            turn: tokio::sync::Mutex::default(),
+
             report: Recent::new(),
             census: Recent::new(),
             ranking: Recent::new(),
@@ -77,13 +74,11 @@ impl Admin {
         scopes: Vec<v1::ServiceScope>,
         change: impl Fn(Catalog) -> F,
     ) -> Result<T, ServiceError> {
-        let _turn = self.turn.lock().await;
-        match self.member.read_barrier().await {
-            // The barrier reports only that it timed out.
-            Err(_) if !self.member.has_leader() => return Err(no_leader()),
-            passed => passed?,
-        }
-        for _ in 0..ATTEMPTS {
+        self.member.require_quorum().await?;
+        let namespace = scopes.first().map_or("", |scope| &scope.namespace);
+        let holder = Holder::new(user.identity().name().unwrap_or_default(), namespace);
+        let mut turn = self.member.catalog_turn(Some(holder)).await;
+        loop {
             let (amendment, result) = change(self.member.catalog()).await?;
             let Some(amendment) = amendment else {
                 return Ok(result);
@@ -93,17 +88,13 @@ impl Admin {
                 .last()
                 .map(|last| v1::AuditRecord::decode(&*last.content));
             let (by, scopes) = (user.identity().actor(), scopes.clone());
-            if self.member.amend_for(by, scopes, amendment).await? {
+            if turn.amend(by, scopes, amendment).await? {
                 if let Some(Ok(record)) = record {
                     audit::log(&record.action, &record.signature.unwrap_or_default());
                 }
                 return Ok(result);
             }
         }
-        Err(from_error(Error::new(
-            ErrorCode::Unavailable,
-            "the change kept conflicting with concurrent changes; try again",
-        )))
     }
 
     pub(super) fn placement(&self) -> v1::SlotsResponse {

@@ -6,14 +6,17 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use prost::Message;
+use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1;
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::catalog;
+use quorate_server_catalog::holder::Holder;
 use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::ErrorCode;
+use tokio::time::timeout;
 
 use super::registry_admission::User;
 use super::{Caller, Service};
@@ -47,17 +50,24 @@ impl Service {
         let (action, signature) = (printable(&action, MAX_TEXT), signed(signature, &user));
         catalog::check_signature(&signature).map_err(from_error)?;
         log(&action, &signature);
-        let name = append(member, &action, &signature).await;
+        let name = timeout(RECORD_TIMEOUT, append(member, &action, &signature)).await;
         let result = change.await;
-        let failure = result.as_ref().err().map(outcome);
+        let (name, failure) = (name.ok().flatten(), result.as_ref().err().map(outcome));
         if let Some(outcome) = failure {
             let action = format!("{action} ({outcome})");
             log(&action, &signature);
             if let Some(name) = name {
-                replace(member, name, action, signature).await;
+                let member = member.clone();
+                finish(async move { replace(&member, name, action, signature).await }).await;
             }
-        } else if name.is_none() && append(member, &action, &signature).await.is_none() {
-            tracing::warn!(action, "cannot write a change to the audit log");
+        } else if name.is_none() {
+            let member = member.clone();
+            finish(async move {
+                if append(&member, &action, &signature).await.is_none() {
+                    tracing::warn!(action, "cannot write a change to the audit log");
+                }
+            })
+            .await;
         }
         result
     }
@@ -99,9 +109,14 @@ fn outcome(status: &ServiceError) -> String {
     format!("{word}: {}", printable(status.message(), MAX_TEXT))
 }
 
+/// Waits briefly for a write, which then goes on waiting for its turn by itself.
+async fn finish(write: impl Future<Output = ()> + Send + 'static) {
+    drop(timeout(RECORD_TIMEOUT, tokio::spawn(write)).await);
+}
+
 /// Returns the name of the new record, if it was written.
 async fn append(member: &Member, action: &str, signature: &v1::Signature) -> Option<String> {
-    let written = amend(member, |catalog| {
+    let written = amend(member, &signature.user, |catalog| {
         let nothing = catalog::unchanged(catalog);
         catalog::audited(catalog, nothing, action.to_owned(), signature).ok()
     });
@@ -110,10 +125,10 @@ async fn append(member: &Member, action: &str, signature: &v1::Signature) -> Opt
 
 /// Replaces a record, unless newer ones have pushed it out.
 async fn replace(member: &Member, name: String, action: String, signature: v1::Signature) {
-    let signature = Some(signature);
+    let (user, signature) = (signature.user.clone(), Some(signature));
     let content = v1::AuditRecord { signature, action }.encode_to_vec();
     let document = Document { name, content };
-    let written = amend(member, |catalog| {
+    let written = amend(member, &user, |catalog| {
         catalog.get(&document.name).map(|_| Amendment {
             version: catalog.version(),
             put: vec![document.clone()],
@@ -126,16 +141,16 @@ async fn replace(member: &Member, name: String, action: String, signature: v1::S
 /// Returns the amendment that took effect.
 async fn amend(
     member: &Member,
+    user: &str,
     change: impl Fn(&Catalog) -> Option<Amendment>,
 ) -> Option<Amendment> {
-    let attempts = async {
-        while member.has_leader() {
-            let amendment = change(&member.catalog())?;
-            if member.amend(amendment.clone()).await.ok()? {
-                return Some(amendment);
-            }
+    let mut turn = member.catalog_turn(Some(Holder::new(user, ""))).await;
+    while member.has_leader() {
+        let amendment = change(&member.catalog())?;
+        let amending = turn.amend(Actor::Server, Vec::new(), amendment.clone());
+        if Box::pin(amending).await.ok()? {
+            return Some(amendment);
         }
-        None
-    };
-    tokio::time::timeout(RECORD_TIMEOUT, attempts).await.ok()?
+    }
+    None
 }

@@ -18,6 +18,7 @@ use quorate_server_base::authority::{
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::catalog;
+use quorate_server_catalog::holder;
 use quorate_server_config::Role;
 use quorate_server_node::auth::Identity;
 use quorate_server_node::member::Member;
@@ -27,8 +28,6 @@ use tokio::time::Instant;
 
 use super::{Caller, Service, audit};
 
-/// How often a change is tried while others come first.
-const ATTEMPTS: usize = 128;
 const MAX_TOKEN_TTL: Duration = DAY.saturating_mul(30);
 /// A joining server needs its first certificate only until it has received the CA with the log.
 const ENROLLED_LIFETIME: Duration = Duration::from_secs(3600);
@@ -383,20 +382,21 @@ async fn amend<T>(
     change: impl Fn(&Catalog) -> Result<(Amendment, T), Error>,
 ) -> Result<T, ServiceError> {
     let signature = signature(by);
-    for _ in 0..ATTEMPTS {
+    let mut turn = member
+        .catalog_turn(Some(holder::Holder::new(&signature.user, "")))
+        .await;
+    loop {
         let current = member.catalog();
         let (amendment, result) = change(&current).map_err(from_error)?;
         let amendment = catalog::audited(&current, amendment, action.clone(), &signature);
-        if member
-            .amend_for(by, Vec::new(), amendment.map_err(from_error)?)
+        if turn
+            .amend(by, Vec::new(), amendment.map_err(from_error)?)
             .await?
         {
             audit::log(&action, &signature);
             return Ok(result);
         }
     }
-    let why = "the change kept conflicting with concurrent changes; try again";
-    Err(from_error(Error::new(ErrorCode::Unavailable, why)))
 }
 
 fn signature(by: Actor<'_>) -> v1::Signature {

@@ -76,7 +76,7 @@ pub use self::inventory::{
     InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
 };
 pub use self::overrides::RegistryChange;
-pub use self::permitted::{Permitted, Trusted};
+pub use self::permitted::{Permitted, Replacement, Trusted};
 pub use self::policies::MAX_POLICY_FILE_BYTES;
 pub use self::registry::ServiceWatch;
 pub use self::registry_admission::{ALL_NAMESPACES, RegistryService, User};

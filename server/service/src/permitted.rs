@@ -12,14 +12,16 @@ use std::time::Duration;
 use quorate_auth::ServiceRight::{self, Discover, Operate, Register};
 use quorate_auth::{Actor, AuthError};
 use quorate_proto::log::Amendment;
-use quorate_proto::v1::decision::What;
+
 use quorate_proto::{convert, v1};
 use quorate_registry::{
     Consumer, Feed, Holder, PolicyGaps, Requester, ServicePolicy, ServiceWatch,
 };
 use quorate_server_base::address;
-use quorate_server_base::service_error::ServiceError;
-use quorate_server_catalog::catalog;
+use quorate_server_base::clock::now_ms;
+use quorate_server_base::service_error::{ServiceError, to_error};
+use quorate_server_catalog::holder::Owner;
+use quorate_server_catalog::{catalog, gateways};
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_server_node::member::Member;
 use quorate_server_node::peers::PeerLinks;
@@ -47,6 +49,23 @@ pub struct Trusted {
     permitted: Permitted,
     auth: Auth,
     links: Arc<PeerLinks>,
+}
+
+/// Removes one persistent instance and stores another, for a user who may register both.
+pub struct Replacement {
+    /// The version that the change was derived from.
+    pub catalog: Catalog,
+    pub old: Option<v1::DeregisterRequest>,
+    pub new: Option<v1::PersistentInstance>,
+    /// Whether `new` stays with the user of `old`.
+    pub keeps_owner: bool,
+    /// Whether both define the same. Unless its user changes, the change then has no audit record.
+    pub is_repeat: bool,
+    /// Whether even such a change is stored.
+    pub must_write: bool,
+    /// For the audit record.
+    pub author: &'static str,
+    pub why: &'static str,
 }
 
 /// The user and its rights.
@@ -223,31 +242,70 @@ impl Permitted {
 
 /// Changes of the catalog, which need a quorum.
 impl Permitted {
-    /// Removes one persistent instance and stores another; `false` if the catalog is no longer at this version. Like any
-    /// registration, it leaves no audit record: a few deployments would push out the operators' records.
-    pub async fn replace_persistent(
+    /// Makes the change that `plan` derives from this member's newest catalog, if any. All callers share one turn, so they
+    /// must take turns among themselves.
+    pub async fn replace_persistent<T>(
         &self,
-        catalog: &Catalog,
-        old: Option<v1::DeregisterRequest>,
-        new: Option<v1::PersistentInstance>,
-    ) -> Result<bool, ServiceError> {
-        let max_instances = self.admin.member.options().limits.persistent_instances;
-        let decide = |service: Option<v1::ServiceKey>, what| {
-            // The users and roles are in the catalog too, so the amendment fails if a right has changed since.
-            self.require_in(catalog, &convert::service_key(service.as_ref())?, Register)?;
-            catalog::decide(catalog, what, &v1::Signature::default(), max_instances)
+        plan: impl Fn() -> Result<(Option<Replacement>, T), Error>,
+    ) -> Result<T, Error> {
+        let mut turn = self.admin.member.catalog_turn(None).await;
+        loop {
+            let (replacement, result) = plan()?;
+            let planned = replacement.map(|one| self.plan_replacement(one));
+            let Some((amendment, record)) = planned.transpose()?.flatten() else {
+                return Ok(result);
+            };
+            let amended = turn.amend(Actor::Server, Vec::new(), amendment).await;
+            if amended.map_err(|status| to_error(&status))? {
+                if let Some(record) = record {
+                    audit::log(&record.action, &record.signature.unwrap_or_default());
+                }
+                return Ok(result);
+            }
+        }
+    }
+
+    fn plan_replacement(
+        &self,
+        change: Replacement,
+    ) -> Result<Option<(Amendment, Option<v1::AuditRecord>)>, Error> {
+        let (catalog, user) = (&change.catalog, self.name().unwrap_or_default());
+        // The users and roles are in the catalog too, so the amendment fails if a right has changed since.
+        let permit = |service: Option<&v1::ServiceKey>| {
+            let key = convert::service_key(service)?;
+            self.require_in(catalog, &key, Register).map(|()| key)
         };
-        let mut all = catalog::unchanged(catalog);
-        // In each decision, the instance's document comes before those of the audit log.
-        if let Some(old) = old {
-            let removal = decide(old.service.clone(), What::DeleteInstance(old))?;
-            all.delete.extend(removal.delete.into_iter().take(1));
+        let mut old_owner = Owner::default();
+        if let Some(old) = &change.old {
+            old_owner = catalog::instance_owner(catalog, &permit(old.service.as_ref())?, &old.id);
         }
-        if let Some(new) = new {
-            let addition = decide(new.service.clone(), What::PutInstance(new))?;
-            all.put.extend(addition.put.into_iter().take(1));
+        let new = change.new.as_ref().map(|new| permit(new.service.as_ref()));
+        let owner = match new.transpose()?.filter(|_| !change.keeps_owner) {
+            Some(key) => Owner::registering(catalog, user, key.namespace(), key.name()),
+            None => old_owner.clone(),
+        };
+        let is_repeat = change.is_repeat && owner == old_owner;
+        if is_repeat && !change.must_write {
+            return Ok(None);
         }
-        self.admin.member.amend(all).await
+        let max = self.admin.member.options().limits.persistent_instances;
+        let (amendment, action) =
+            catalog::replace_instance(catalog, change.old, change.new, &owner, max)?;
+        if is_repeat {
+            return Ok(Some((amendment, None)));
+        }
+        let signature = v1::Signature {
+            by: change.author.to_owned(),
+            why: change.why.to_owned(),
+            at_ms: now_ms(),
+            user: user.to_owned(),
+        };
+        let amendment = catalog::audited(catalog, amendment, action.clone(), &signature)?;
+        let signature = Some(signature);
+        Ok(Some((
+            amendment,
+            Some(v1::AuditRecord { signature, action }),
+        )))
     }
 
     /// Commits the amendment that `plan` derives from the newest catalog, together with its audit record. The user must
@@ -265,8 +323,10 @@ impl Permitted {
         let signature = audit::signed(Some(signature), user);
         let audited = |catalog: &Catalog| {
             let (amendment, result) = plan(catalog)?;
-            let amendment =
-                amendment.map(|one| catalog::audited(catalog, one, action.to_owned(), &signature));
+            let amendment = amendment.map(|mut one| {
+                gateways::charge(catalog, &mut one, &signature.user)?;
+                catalog::audited(catalog, one, action.to_owned(), &signature)
+            });
             Ok((amendment.transpose()?, result))
         };
         let amend = |catalog: Catalog| std::future::ready(audited(&catalog));
@@ -284,6 +344,12 @@ impl Permitted {
     /// Waits until this member has every change that was acknowledged before this call.
     pub async fn read_barrier(&self) -> Result<(), ServiceError> {
         self.admin.member.read_barrier().await
+    }
+
+    /// Whether every other member responds to this one within `timeout`.
+    pub async fn reaches_all_members(&self, timeout: Duration) -> bool {
+        let all = tokio::time::timeout(timeout, self.admin.member.member_versions()).await;
+        all.is_ok_and(|all| all.iter().all(|member| member.support.is_some()))
     }
 
     pub fn cluster_version(&self) -> u32 {

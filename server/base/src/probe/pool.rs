@@ -3,13 +3,16 @@
 //! A probe starts in the fast lane, which it may occupy only briefly. Then it continues in the slow lane, or, if that is
 //! full, is cancelled without a result and waits there to start again. A target's next probe starts in the lane in which
 //! its last one belonged. Targets that failed slowly may fill only half of the slow lane, which leaves room to notice that
-//! another has begun to hang.
+//! another has begun to hang. Holders take turns at a lane that is full.
 
+use std::hash::Hash;
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
+
+use crate::turns::Turns;
 
 /// How long a probe may occupy the fast lane.
 const FAST: Duration = Duration::from_millis(250);
@@ -38,36 +41,56 @@ pub enum Lane {
 
 /// Permits for the probes of one node.
 pub struct Pool {
-    fast: Semaphore,
-    slow: Semaphore,
+    fast: Permits,
+    slow: Permits,
     /// Taken before a permit of `slow`.
-    hanging: Semaphore,
+    hanging: Permits,
+}
+
+struct Permits {
+    free: Semaphore,
+    holders: Turns,
+}
+
+impl Permits {
+    fn new(count: usize) -> Self {
+        Self {
+            free: Semaphore::new(count),
+            holders: Turns::default(),
+        }
+    }
+
+    async fn acquire(&self, holder: &impl Hash) -> Option<SemaphorePermit<'_>> {
+        let _first = Box::pin(self.holders.first(holder)).await;
+        self.free.acquire().await.ok()
+    }
 }
 
 impl Pool {
     pub fn new(size: usize) -> Self {
         let fast = (size / 2).min(1_024);
         Self {
-            fast: Semaphore::new(fast),
-            slow: Semaphore::new(size - fast),
-            hanging: Semaphore::new((size - fast) / 2),
+            fast: Permits::new(fast),
+            slow: Permits::new(size - fast),
+            hanging: Permits::new((size - fast) / 2),
         }
     }
 
     /// Runs a probe to its end, and updates the target's lane. `start` may be called twice.
     pub async fn run<E, F: Future<Output = Result<(), E>>>(
         &self,
+        holder: &impl Hash,
         lane: &mut Lane,
         start: impl Fn() -> F,
     ) -> Result<(), E> {
         // Probes are boxed so that a target takes little memory between them.
         if *lane == Lane::Fast {
-            let fast = self.fast.acquire().await;
+            let fast = self.fast.acquire(holder).await;
             let mut probe = Box::pin(start());
             if let Ok(result) = timeout(FAST, &mut probe).await {
                 return result;
             }
-            if let Ok(_slow) = self.slow.try_acquire() {
+            if let Ok(_slow) = self.slow.free.try_acquire() {
                 drop(fast);
                 let result = probe.await;
                 *lane = Lane::after_slow(&result);
@@ -75,10 +98,10 @@ impl Pool {
             }
         }
         let _hanging = match *lane {
-            Lane::Hanging => Some(self.hanging.acquire().await),
+            Lane::Hanging => Some(self.hanging.acquire(holder).await),
             Lane::Fast | Lane::Slow => None,
         };
-        let _slow = self.slow.acquire().await;
+        let _slow = self.slow.acquire(holder).await;
         let started = Instant::now();
         let result = Box::pin(start()).await;
         *lane = if started.elapsed() < FAST {
@@ -123,9 +146,30 @@ mod tests {
                 sleep(time).await;
                 if time < TIMEOUT { Ok(()) } else { Err(()) }
             };
-            assert_eq!(self.0.run(lane, probe).await.is_ok(), time < TIMEOUT);
+            assert_eq!(
+                self.0.run(&"one", lane, probe).await.is_ok(),
+                time < TIMEOUT
+            );
             started.elapsed() - time
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_with_many_targets_delays_another_by_one_probe() {
+        let (pool, time) = (Arc::new(Pool::new(SIZE)), FAST / 2);
+        let probe = |holder: &'static str| {
+            let pool = Arc::clone(&pool);
+            let start = move || async move {
+                sleep(time).await;
+                Ok::<_, ()>(())
+            };
+            tokio::spawn(async move { pool.run(&holder, &mut Lane::default(), start).await })
+        };
+        (0..100 * SIZE).for_each(|_| drop(probe("noisy")));
+        sleep(time / 2).await;
+        let started = Instant::now();
+        probe("quiet").await.unwrap().unwrap();
+        assert!(started.elapsed() <= 2 * time);
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,6 +11,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use serde_json::Value;
 
 use super::file::{self, Source};
+use super::store::Origin;
 use super::{Draft, key_of, scope_of, store};
 use crate::{catalog, rollouts};
 
@@ -86,7 +87,7 @@ pub fn plan(
     }
     let action = audit_action(edits, &after, revision);
     // It also bounds the work of the validation.
-    store::check_inherited(catalog, &after.changed)?;
+    store::check_inherited(catalog, &after.changed, Origin::Local)?;
     for scope in validate(&mut after, edits, (revision, changed_at_ms))? {
         let splits = [store::current(catalog, &scope), after.current(&scope)];
         let [before, now] = splits.map(|record| record?.split);
@@ -96,7 +97,7 @@ pub fn plan(
     }
     let mut amendment = None;
     if !after.changed.is_empty() {
-        let written = store::write(catalog, &after.changed)?;
+        let written = store::write(catalog, &after.changed, Origin::Local)?;
         let audited = catalog::audited(catalog, written, action, &signature)?;
         if !options.dry_run {
             check_not_standby(catalog)?;
@@ -151,7 +152,7 @@ pub fn set_split(
     let mut record = store::current(catalog, &scope).unwrap_or_else(|| absent(&scope));
     record.split = split;
     (record.split_revision, record.changed_at_ms) = next_version(catalog);
-    store::write(catalog, &[(scope, record)].into())
+    store::write(catalog, &[(scope, record)].into(), Origin::Local)
 }
 
 /// Adds a mirror's changes of policies to its amendment. They keep the source's revisions and signatures.
@@ -172,7 +173,7 @@ pub fn mirror(
         records.insert(scope_of(record.service.as_ref())?, record.clone());
     }
     if !records.is_empty() {
-        let written = store::write(catalog, &records)?;
+        let written = store::write(catalog, &records, Origin::Mirror)?;
         amendment.put.extend(written.put);
         amendment.delete.extend(written.delete);
     }

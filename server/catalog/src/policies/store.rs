@@ -13,11 +13,15 @@ use prost::Message;
 use quorate_policy::Scope;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, PolicyRevision};
+use quorate_share::{Tally, Usage};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
 use super::{key_of, scope_of};
 use crate::catalog::{decode, document};
+use crate::history::{self, Record};
+use crate::holder::{Holder, namespace_in};
+use crate::pool::{Pool, usage_after};
 
 const CURRENT: &str = "policy/";
 const DELETED: &str = "policy-deleted/";
@@ -28,11 +32,45 @@ const MAX_POLICIES: usize = 10_000;
 const MAX_POLICY_BYTES: usize = 32 << 20;
 /// Of defaults, counted once for each document that inherits them.
 const MAX_INHERITED_BYTES: usize = 32 << 20;
-/// Beyond these, the oldest records go.
+/// Beyond these, the oldest records of the largest holder go.
 const MAX_DELETED: usize = 10_000;
 const MAX_HISTORY_PER_POLICY: usize = 20;
 const MAX_HISTORY: usize = 20_000;
 const MAX_HISTORY_BYTES: usize = 32 << 20;
+
+const POOL: Pool = Pool {
+    directory: CURRENT,
+    max_count: MAX_POLICIES,
+    max_bytes: MAX_POLICY_BYTES,
+    holder: |name, content| Summary::of(content).holder(namespace_in(name)),
+};
+
+/// Where new revisions come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Local,
+    /// A standby must hold all that its source can.
+    Mirror,
+}
+
+/// Two fields of a `PolicyRevision`, which are cheap to read without its texts.
+#[derive(Message)]
+struct Summary {
+    #[prost(uint64, tag = "3")]
+    changed_at_ms: u64,
+    #[prost(message, optional, tag = "8")]
+    signature: Option<v1::Signature>,
+}
+
+impl Summary {
+    fn of(content: &[u8]) -> Self {
+        Self::decode(content).unwrap_or_default()
+    }
+
+    fn holder(self, namespace: &str) -> Holder {
+        Holder::signer(self.signature, namespace)
+    }
+}
 
 /// A scope's current revision, which may be a deletion.
 pub fn current(catalog: &Catalog, scope: &Scope) -> Option<PolicyRevision> {
@@ -139,6 +177,7 @@ pub(super) fn version(record: &PolicyRevision) -> (u64, u64) {
 pub(super) fn write(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
+    origin: Origin,
 ) -> Result<Amendment, Error> {
     let mut amendment = Amendment {
         version: catalog.version(),
@@ -169,8 +208,8 @@ pub(super) fn write(
         revision = revision.max(version(record).0);
         changed_at_ms = changed_at_ms.max(record.changed_at_ms);
     }
-    check_room(catalog, &amendment)?;
-    check_inherited(catalog, records)?;
+    check_room(catalog, &amendment, origin)?;
+    check_inherited(catalog, records, origin)?;
     trim_history(catalog, &touched, &mut amendment);
     trim_deleted(catalog, &mut amendment);
     let clock = PolicyRevision {
@@ -182,40 +221,21 @@ pub(super) fn write(
     Ok(amendment)
 }
 
-/// The number and the bytes of a directory's documents after an amendment.
-fn usage_after(catalog: &Catalog, amendment: &Amendment, directory: &str) -> (usize, usize) {
-    let (mut count, mut bytes) = catalog.usage(directory);
-    let put = amendment
-        .put
-        .iter()
-        .filter(|one| one.name.starts_with(directory));
-    let deleted = amendment
-        .delete
-        .iter()
-        .filter(|name| name.starts_with(directory));
-    let replaced: BTreeSet<_> = put.clone().map(|one| &one.name).chain(deleted).collect();
-    for old in replaced.into_iter().filter_map(|name| catalog.get(name)) {
-        (count, bytes) = (count - 1, bytes - old.len());
-    }
-    put.fold((count, bytes), |(count, bytes), one| {
-        (count + 1, bytes + one.content.len())
-    })
-}
-
 /// A change that adds no document and no text is always accepted, so a full catalog can still stop a canary.
-fn check_room(catalog: &Catalog, amendment: &Amendment) -> Result<(), Error> {
+fn check_room(catalog: &Catalog, amendment: &Amendment, origin: Origin) -> Result<(), Error> {
     /// More than a split and a signature take.
     const SLACK: usize = 4 << 10;
     let (before, after) = (
         catalog.usage(CURRENT),
         usage_after(catalog, amendment, CURRENT),
     );
-    let max_bytes = if after.1 <= before.1 + SLACK && after.0 <= before.0 {
-        2 * MAX_POLICY_BYTES
-    } else {
-        MAX_POLICY_BYTES
+    let is_small = after.0 <= before.0 && after.1 <= (before.1 + SLACK).min(2 * MAX_POLICY_BYTES);
+    let checked = match origin {
+        _ if is_small => Ok(()),
+        Origin::Local => POOL.check(catalog, amendment),
+        Origin::Mirror => POOL.check_copy(catalog, amendment),
     };
-    if after.0 > before.0.max(MAX_POLICIES) || after.1 > before.1.max(max_bytes) {
+    if checked.is_err() {
         let why = format!(
             "policy limit reached ({MAX_POLICIES} documents or {} MiB); remove some with 'quorate policy delete'",
             MAX_POLICY_BYTES >> 20
@@ -225,12 +245,13 @@ fn check_room(catalog: &Catalog, amendment: &Amendment) -> Result<(), Error> {
     Ok(())
 }
 
-/// Every member holds a merged copy of a namespace's defaults for each of its documents.
+/// Every member holds a merged copy of a namespace's defaults for each of its documents. Namespaces share the limit.
 pub(super) fn check_inherited(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
+    origin: Origin,
 ) -> Result<(), Error> {
-    let inherited = |changed: &BTreeMap<Scope, PolicyRevision>| -> usize {
+    let inherited = |changed: &BTreeMap<Scope, PolicyRevision>| -> Tally<String> {
         let mut all: BTreeSet<Scope> = scopes(catalog)
             .into_iter()
             .chain(changed.keys().cloned())
@@ -250,12 +271,30 @@ pub(super) fn check_inherited(
                 .get(&scope)
                 .cloned()
                 .or_else(|| current(catalog, &scope))?;
-            Some(count * defaults.json.len())
+            Some((namespace.to_owned(), count * defaults.json.len()))
         });
-        bytes.sum()
+        bytes.collect()
     };
     let after = inherited(records);
-    if after > MAX_INHERITED_BYTES && after > inherited(&BTreeMap::new()) {
+    let total = |of: &Tally<String>| of.usage("", false).total;
+    if total(&after) <= MAX_INHERITED_BYTES {
+        return Ok(());
+    }
+
+    let namespaces: BTreeSet<_> = records.keys().map(Scope::namespace).collect();
+    let newest = records.values().max_by_key(|record| record.revision);
+    let author = Holder::signer(newest.and_then(|record| record.signature.clone()), "");
+    let held = namespaces
+        .into_iter()
+        .map(|namespace| after.usage(namespace, false).held);
+    // One change can multiply the bytes. Its last byte is judged, so that it cannot take all of the headroom at once.
+    let usage = Usage {
+        total: total(&after) - 1,
+        held: held.sum::<usize>().saturating_sub(1),
+        is_root: origin == Origin::Mirror || author.is_root(catalog.auth()),
+    };
+    if !usage.admits(1, MAX_INHERITED_BYTES) && total(&after) > total(&inherited(&BTreeMap::new()))
+    {
         let why = format!(
             "policy limit reached ({} MiB of namespace defaults, counted once for each document that inherits \
              them); shorten the defaults, or remove documents with 'quorate policy delete'",
@@ -290,34 +329,44 @@ fn trim_history(
     amendment
         .delete
         .extend(dropped.iter().map(|name| (*name).to_owned()));
-    let (mut count, mut bytes) = usage_after(catalog, amendment, HISTORY);
-    for (name, content) in catalog
-        .under(HISTORY)
-        .filter(|(name, _)| !dropped.contains(name))
-    {
-        if count <= MAX_HISTORY && bytes <= MAX_HISTORY_BYTES {
-            break;
-        }
-        (count, bytes) = (count.saturating_sub(1), bytes.saturating_sub(content.len()));
-        amendment.delete.push(name.to_owned());
+    for (is_in_bytes, limit) in [(false, MAX_HISTORY), (true, MAX_HISTORY_BYTES)] {
+        let (count, bytes) = usage_after(catalog, amendment, HISTORY);
+        let dropped: BTreeSet<&str> = amendment.delete.iter().map(String::as_str).collect();
+        let kept = catalog
+            .under(HISTORY)
+            .filter(|(name, _)| !dropped.contains(name));
+        let records = kept.map(|(name, content)| Record {
+            name,
+            holder: Summary::of(content).holder(name.split(' ').nth(1).unwrap_or_default()),
+            group: (),
+            size: if is_in_bytes { content.len() } else { 1 },
+        });
+        let total = if is_in_bytes { bytes } else { count };
+        let evicted = history::evicted(records, total, limit, |holder| {
+            holder.is_root(catalog.auth())
+        });
+        amendment.delete.extend(evicted);
     }
 }
 
 fn trim_deleted(catalog: &Catalog, amendment: &mut Amendment) {
-    let excess = usage_after(catalog, amendment, DELETED)
-        .0
-        .saturating_sub(MAX_DELETED);
-    if excess == 0 {
+    let total = usage_after(catalog, amendment, DELETED).0;
+    if total <= MAX_DELETED {
         return;
     }
-    let mut all: Vec<_> = catalog.under(DELETED).collect();
-    all.sort_by_cached_key(|(_, content)| {
-        PolicyRevision::decode(*content).map_or(0, |one| one.changed_at_ms)
+    let all = catalog.under(DELETED);
+    let mut all = Vec::from_iter(all.map(|(name, content)| (name, Summary::of(content))));
+    all.sort_by_key(|(_, summary)| summary.changed_at_ms);
+    let records = all.into_iter().map(|(name, summary)| Record {
+        name,
+        holder: summary.holder(namespace_in(name)),
+        group: (),
+        size: 1,
     });
-    let oldest = all.into_iter().take(excess);
-    amendment
-        .delete
-        .extend(oldest.map(|(name, _)| name.to_owned()));
+    let evicted = history::evicted(records, total, MAX_DELETED, |holder| {
+        holder.is_root(catalog.auth())
+    });
+    amendment.delete.extend(evicted);
 }
 
 fn read(catalog: &Catalog, name: &str) -> Option<PolicyRevision> {

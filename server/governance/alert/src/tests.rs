@@ -198,13 +198,17 @@ fn missing_data_neither_fires_nor_resolves() {
 }
 
 #[test]
-fn the_number_of_alerts_is_bounded() {
-    let findings = (0..=MAX_ALERTS).filter_map(|number| {
-        let service = ServiceKey::new("default", &number.to_string()).unwrap();
-        instances(&service, &rules(), Some(&callable(0)))
+fn the_number_of_alerts_is_bounded_and_shared() {
+    let findings = ["noisy", "quiet"].into_iter().flat_map(|namespace| {
+        (0..=MAX_ALERTS).filter_map(|number| {
+            let service = ServiceKey::new(namespace, &number.to_string()).unwrap();
+            instances(&service, &rules(), Some(&callable(0)))
+        })
     });
     let fired = Tracker::new(Duration::ZERO).changes(&[], findings.collect(), at(1));
-    assert_eq!(fired.len(), MAX_ALERTS);
+    let namespaces = fired.iter().flat_map(|alert| &alert.service);
+    let quiet = namespaces.filter(|key| key.namespace == "quiet").count();
+    assert_eq!((fired.len() - quiet, quiet), (MAX_ALERTS, MAX_ALERTS / 8));
 }
 
 #[test]

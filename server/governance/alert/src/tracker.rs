@@ -7,13 +7,17 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::Duration;
 
+use prost::Message;
 use quorate_proto::v1;
+use quorate_share::Tally;
 
 use crate::rules::{Condition, Finding};
 use crate::stopwatch::{Now, Stopwatch};
 
-/// Further alerts fire when others have resolved.
+/// Namespaces share both limits. Further alerts fire when others have resolved.
 pub const MAX_ALERTS: usize = 10_000;
+/// With its headroom, it fits in the 64 MiB that older command lines accept as a listing.
+const MAX_BYTES: usize = 32 << 20;
 /// Summaries that are rewritten in one round. Each takes a write to the Raft log.
 const MAX_UPDATES: usize = 500;
 
@@ -21,6 +25,31 @@ pub(crate) type Identity = (String, Option<v1::ServiceKey>);
 
 pub(crate) fn identity(alert: &v1::Alert) -> Identity {
     (alert.name.clone(), alert.service.clone())
+}
+
+/// The alerts of each namespace. Those of the cluster have none, and are root's.
+#[derive(Default)]
+struct Room {
+    count: Tally<String>,
+    bytes: Tally<String>,
+}
+
+impl Room {
+    fn namespace(alert: &v1::Alert) -> &str {
+        alert.service.as_ref().map_or("", |key| &key.namespace)
+    }
+
+    fn admits(&self, alert: &v1::Alert) -> bool {
+        let usage = |of: &Tally<String>| of.usage(Self::namespace(alert), alert.service.is_none());
+        usage(&self.count).admits(1, MAX_ALERTS)
+            && usage(&self.bytes).admits(alert.encoded_len(), MAX_BYTES)
+    }
+
+    fn add(&mut self, alert: &v1::Alert) {
+        let namespace = Self::namespace(alert);
+        self.count.add(namespace.to_owned(), 1);
+        self.bytes.add(namespace.to_owned(), alert.encoded_len());
+    }
 }
 
 /// The conditions that disagree with their stored alert, and since when.
@@ -56,22 +85,27 @@ impl Tracker {
         };
         let firing = stored.iter().filter(|alert| alert.ends_at_ms == 0);
         let mut firing: HashMap<_, _> = firing.map(|alert| (identity(alert), alert)).collect();
-        let room = MAX_ALERTS.saturating_sub(stored.len());
+        let mut room = Room::default();
+        stored.iter().for_each(|alert| room.add(alert));
         let (mut fired, mut updated) = (Vec::new(), Vec::new());
         for finding in findings {
             let identity = (finding.name.to_owned(), finding.service.clone());
             match (firing.remove(&identity), finding.condition) {
                 (None, Condition::Holds(summary))
-                    if has_lasted(identity.clone(), finding.pending) && fired.len() < room =>
+                    if has_lasted(identity.clone(), finding.pending) =>
                 {
-                    fired.push(v1::Alert {
+                    let alert = v1::Alert {
                         name: finding.name.to_owned(),
                         service: finding.service,
                         summary,
                         starts_at_ms: now.unix_ms,
                         labels: finding.labels,
                         ..v1::Alert::default()
-                    });
+                    };
+                    if room.admits(&alert) {
+                        room.add(&alert);
+                        fired.push(alert);
+                    }
                 }
                 (Some(alert), Condition::Holds(summary) | Condition::Lingers(summary))
                     if summary != alert.summary =>

@@ -5,14 +5,13 @@
 //!
 //! - `identity`: what a request presents, and whom that proves;
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
-//! - `passwords`: bcrypt on a small pool; `turns`: the queues that bound login attempts.
+//! - `passwords`: bcrypt on a small pool.
 
 mod identity;
 mod jwt;
 mod passwords;
 mod token_cache;
 mod tokens;
-mod turns;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

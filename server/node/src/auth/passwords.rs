@@ -20,13 +20,12 @@ use parking_lot::Mutex;
 use quorate_auth::{MAX_NAME_BYTES, MAX_USERS};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, server_stopped};
+use quorate_server_base::turns::Turns;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-
-use super::turns::Turns;
 
 /// bcrypt ignores the rest.
 const MAX_PASSWORD_BYTES: usize = 72;

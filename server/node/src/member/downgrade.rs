@@ -38,6 +38,7 @@ impl Member {
 
     /// Starts or cancels the downgrade.
     pub async fn set_downgrade(&self, by: Actor<'_>, enabled: bool) -> Result<(), ServiceError> {
+        let mut turn = self.catalog_turn(None).await;
         loop {
             let mut amendment = Amendment {
                 version: self.catalog().version(),
@@ -50,7 +51,7 @@ impl Member {
             } else {
                 amendment.delete.push(name);
             }
-            if self.amend_for(by, Vec::new(), amendment).await? {
+            if turn.amend(by, Vec::new(), amendment).await? {
                 return Ok(());
             }
         }

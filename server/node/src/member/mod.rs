@@ -1,6 +1,7 @@
 //! What the etcd doors stand on: this member's log, its state, and who it is in every header.
 
 mod auth;
+mod catalog_turn;
 
 pub(crate) mod disk;
 mod downgrade;
@@ -146,6 +147,7 @@ struct Inner {
     peers: Arc<dyn Peers>,
     traffic: Traffic,
     stopwatches: parking_lot::Mutex<Stopwatches>,
+    catalog_writers: catalog_turn::Writers,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
@@ -196,6 +198,7 @@ impl Member {
             peers,
             traffic,
             stopwatches: parking_lot::Mutex::default(),
+            catalog_writers: catalog_turn::Writers::default(),
             options,
             stopping,
             draining: CancellationToken::new(),
@@ -289,7 +292,8 @@ impl Member {
         self.0.store.catalog().borrow().clone()
     }
 
-    /// Changes the catalog for the server itself; `false` if somebody else was first.
+    /// Changes the catalog for the server itself; `false` if somebody else was first. Busy writers can starve a change
+    /// that is made without a [`catalog_turn`](Self::catalog_turn).
     pub async fn amend(&self, amendment: Amendment) -> Result<bool, ServiceError> {
         self.amend_for(Actor::Server, Vec::new(), amendment).await
     }

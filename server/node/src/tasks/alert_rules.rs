@@ -117,8 +117,7 @@ async fn store(
             let merge = |change: &Alert| {
                 let current = alerts::current(catalog, change);
                 let was_firing = current.as_ref().is_some_and(|one| one.ends_at_ms == 0);
-                let alert = Tracker::merge(change, current)?;
-                (was_firing || !alerts::is_full(catalog)).then_some((alert, was_firing))
+                Some((Tracker::merge(change, current)?, was_firing))
             };
             merged = batch.iter().filter_map(merge).collect();
             let put = Vec::from_iter(merged.iter().map(|(alert, _)| alert.clone()));

@@ -1,15 +1,13 @@
 //! What the loops of rollouts and alerts share: they act only on the leader of a primary, and only through the catalog.
 
+use quorate_auth::Actor;
 use quorate_proto::log::Amendment;
 use quorate_server_base::service_error::to_error;
 use quorate_server_base::version;
 use quorate_store::Catalog;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use crate::member::Member;
-
-/// How often a change is tried while others come first.
-const ATTEMPTS: usize = 32;
 
 /// The term in which this member is in charge of rollouts and alerts, if it is.
 pub(super) fn term(member: &Member) -> Option<u64> {
@@ -25,16 +23,15 @@ pub(super) async fn amend(
     member: &Member,
     mut change: impl FnMut(&Catalog) -> Result<Option<Amendment>, Error>,
 ) -> Result<bool, Error> {
-    for _ in 0..ATTEMPTS {
+    let mut turn = member.catalog_turn(None).await;
+    loop {
         let catalog = member.catalog();
         let Some(amendment) = change(&catalog)?.filter(|_| !catalog.is_standby()) else {
             return Ok(false);
         };
-        let amended = member.amend(amendment).await;
+        let amended = turn.amend(Actor::Server, Vec::new(), amendment).await;
         if amended.map_err(|status| to_error(&status))? {
             return Ok(true);
         }
     }
-    let why = "the change kept conflicting with concurrent changes";
-    Err(Error::new(ErrorCode::Unavailable, why))
 }

@@ -13,12 +13,14 @@ use quorate_server_base::extensions::Extensions;
 use quorate_server_base::probe;
 use quorate_server_base::probe::{Lane, Pool, Verdict};
 use quorate_server_catalog::catalog;
+use quorate_server_catalog::holder::Holder;
 use quorate_store::Catalog;
 use quorate_types::ServiceKey;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::orphaned_instances;
 use crate::member::Member;
 
 /// How soon it is noticed that this node leads other slots.
@@ -41,6 +43,7 @@ struct Slot {
 /// What the tasks of all instances share.
 struct Shared {
     registry: Registry,
+    catalog: watch::Receiver<Catalog>,
     probes: Pool,
     connector: quorate_tls::Connector,
     extensions: Extensions,
@@ -71,7 +74,10 @@ impl Definitions for Stored {
 /// Gives the registry the definitions at once. Keeps those of the slots that this node leads, until the future is dropped.
 pub fn keep(member: Member, registry: Registry) -> impl Future<Output = ()> {
     registry.set_definitions(Stored(member.store().catalog()));
-    follow_definitions(member, registry)
+    let removing = Box::pin(orphaned_instances::remove(member.clone()));
+    async move {
+        tokio::join!(removing, Box::pin(follow_definitions(member, registry)));
+    }
 }
 
 async fn follow_definitions(member: Member, registry: Registry) {
@@ -79,6 +85,7 @@ async fn follow_definitions(member: Member, registry: Registry) {
     drop(member.read_barrier().await);
     let shared = Arc::new(Shared {
         registry,
+        catalog: member.store().catalog(),
         probes: Pool::new(member.options().limits.probes),
         connector: member.options().tls.to_probes.clone(),
         extensions: member.options().extensions.clone(),
@@ -182,10 +189,12 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let interval = Duration::from_millis(probe.interval_ms.into());
         let mut verdict = Verdict::new(known.map(|status| status == Up));
         let mut lane = Lane::default();
+        let user = catalog::instance_owner(&shared.catalog.borrow(), &key, &id).user;
+        let holder = Holder::new(&user, key.namespace());
         let mut log = registry.probe_log(&key, &id);
         loop {
             let start = || probe::run(probe, target, &shared.connector);
-            let result = shared.probes.run(&mut lane, start).await;
+            let result = shared.probes.run(&holder, &mut lane, start).await;
             let result = result.map_err(|error| probe::output(&error));
             match &result {
                 Ok(()) => log.passed(),

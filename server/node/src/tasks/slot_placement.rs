@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_auth::Actor;
+use quorate_proto::v1::SlotTable;
 use quorate_registry::{Planner, Registry};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
 use quorate_store::Catalog;
 
@@ -56,7 +59,7 @@ pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
         let Some(next) = planner.next(catalog::slot_table(&catalog).as_ref(), &members) else {
             continue;
         };
-        match member.amend(catalog::set_slot_table(&catalog, &next)).await {
+        match commit(&member, &catalog, &next).await {
             Ok(true) if members.len() > 1 => tracing::info!(
                 epoch = next.epoch,
                 slots_to_move = next.unsettled,
@@ -66,6 +69,25 @@ pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
             Err(status) => {
                 tracing::debug!(%status, "cannot commit the next slot table; will retry")
             }
+        }
+    }
+}
+
+/// `false` if the table is no longer the one in `planned_from`.
+async fn commit(
+    member: &Member,
+    planned_from: &Catalog,
+    next: &SlotTable,
+) -> Result<bool, ServiceError> {
+    let mut turn = member.catalog_turn(None).await;
+    loop {
+        let catalog = member.catalog();
+        if catalog::slot_table(&catalog) != catalog::slot_table(planned_from) {
+            return Ok(false);
+        }
+        let amendment = catalog::set_slot_table(&catalog, next);
+        if turn.amend(Actor::Server, Vec::new(), amendment).await? {
+            return Ok(true);
         }
     }
 }

@@ -50,6 +50,9 @@ impl PartialEq for Catalog {
 impl Eq for Catalog {}
 
 impl Catalog {
+    /// As an amendment's version: it applies to every version. Needs cluster version 5.
+    pub const ANY_VERSION: u64 = u64::MAX;
+
     /// Grows with each amendment.
     #[must_use]
     pub fn version(&self) -> u64 {
@@ -244,7 +247,7 @@ impl Catalog {
 
     /// Whether it was meant for this version, and is made.
     pub(crate) fn amend(&mut self, amendment: Amendment) -> bool {
-        if amendment.version != self.version {
+        if ![self.version, Self::ANY_VERSION].contains(&amendment.version) {
             return false;
         }
         let removed = amendment.delete.into_iter().map(|name| (name, None));

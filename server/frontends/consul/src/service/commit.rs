@@ -1,23 +1,27 @@
 //! Changes one registration: in the catalog, or on this member's disk while there is no quorum.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_auth::ServiceRight::{self, Register};
+use quorate_proto::v1::InstanceStatus;
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::service_error::{ServiceError, to_error};
+use quorate_server_base::service_error::to_error;
 use quorate_server_base::version;
-use quorate_server_catalog::{Catalog, catalog};
-use quorate_server_service::Permitted;
+use quorate_server_catalog::catalog;
+use quorate_server_catalog::holder::Holder;
+use quorate_server_service::{Permitted, Replacement};
+use quorate_share::Tally;
 use quorate_types::{Error, ErrorCode};
 
 use super::directory::{Directory, Held, HeldChange};
 use super::edit::{Edit, Version};
 use super::{Name, Registration, State};
-use crate::record::{CheckStatus, Record};
+use crate::record::{CheckStatus, REPLACES, Record};
 
-/// How often a change is tried while others come first.
-const ATTEMPTS: usize = 32;
-/// The most changes that one member holds without a quorum.
+/// How long a repeated registration waits for the other members, before it is stored to be safe.
+const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
+/// The changes that one member holds without a quorum. Holders share them.
 const MAX_HELD: usize = 10_000;
 
 pub(super) struct Change<'a> {
@@ -40,10 +44,12 @@ struct Plan {
 
 impl State {
     pub(super) async fn change(&self, change: Change<'_>) -> Result<(), Error> {
+        let may_skip = Box::pin(self.may_skip(&change)).await;
+        let _first = self.holders.first(holder(change.user, change.name)).await;
         let _turn = self.turn.lock().await;
         let Plan {
             stored, old, new, ..
-        } = match Box::pin(self.store(&change)).await {
+        } = match Box::pin(self.store(&change, may_skip)).await {
             Err(error) if error.code() == ErrorCode::Unavailable => {
                 self.hold(&change).await?.ok_or(error)?
             }
@@ -60,12 +66,31 @@ impl State {
         Ok(())
     }
 
-    async fn store(&self, change: &Change<'_>) -> Result<Plan, Error> {
-        let unavailable = |why: &str| Error::new(ErrorCode::Unavailable, why);
+    /// Whether a change repeats the stored registration, and its time is of no use. The time must be stored if it
+    /// restarts `DeregisterCriticalServiceAfter`, or has to outrank a change that some member may hold without a quorum.
+    /// Such a member is either unreachable, or has marked the live instance.
+    async fn may_skip(&self, change: &Change<'_>) -> bool {
+        let stored = self.directory().stored(change.name);
+        let Some(stored) = stored.filter(|stored| change.edit.repeats(stored)) else {
+            return false;
+        };
+        let user = change.user;
+        if !user.has_leader() || !user.reaches_all_members(MEMBERS_TIMEOUT).await {
+            return false;
+        }
+        let check = stored.record.check.as_ref();
+        let is_timed = check.is_some_and(|check| check.deregister_after_s.is_some());
+        let live = user.instance(&stored.service, &change.name.id).await;
+        live.is_some_and(|live| {
+            !live.metadata.contains_key(REPLACES)
+                && (!is_timed || live.status() == InstanceStatus::Up)
+        })
+    }
+
+    async fn store(&self, change: &Change<'_>, may_skip: bool) -> Result<Plan, Error> {
         if !change.user.has_leader() {
-            return Err(unavailable(
-                "there is no quorum, which this change needs; try again later",
-            ));
+            let why = "there is no quorum, which this change needs; try again later";
+            return Err(Error::new(ErrorCode::Unavailable, why));
         }
         let failed = |status| to_error(&status);
         let gate = change
@@ -73,25 +98,16 @@ impl State {
             .require_version(version::POLICIES, "Consul registrations");
         gate.await.map_err(failed)?;
         change.user.read_barrier().await.map_err(failed)?;
-        for _ in 0..ATTEMPTS {
-            let (catalog, plan) = {
-                let directory = self.directory();
-                (directory.catalog.clone(), change.plan(&directory)?)
-            };
-            // The users and roles are in the catalog too, so the amendment fails if a right has changed since the plan.
-            let is_done = plan.stored.as_ref().map(Arc::as_ptr)
-                == plan.new.as_ref().map(Arc::as_ptr)
-                || plan.store(change.user, &catalog).await.map_err(failed)?;
-            if is_done {
-                self.directory().release(change.name);
-                // The background loop repeats a removal that fails.
-                drop(self.journal.remove(change.name).await);
-                return Ok(plan);
-            }
-        }
-        Err(unavailable(
-            "the change kept conflicting with concurrent changes; try again",
-        ))
+        let plan = || {
+            let directory = self.directory();
+            let plan = change.plan(&directory)?;
+            Ok((change.replacement(&directory, &plan, may_skip), plan))
+        };
+        let plan = change.user.replace_persistent(plan).await?;
+        self.directory().release(change.name);
+        // The background loop repeats a removal that fails.
+        drop(self.journal.remove(change.name).await);
+        Ok(plan)
     }
 
     /// Makes a change on this member only. `None` if it needs a quorum.
@@ -105,7 +121,7 @@ impl State {
                 Edit::Resume | Edit::Reap(_) => return Ok(None),
             };
             let can_hold = change.user.cluster_version() >= version::POLICIES
-                && (directory.held.len() < MAX_HELD || earlier.is_some());
+                && (earlier.is_some() || change.may_be_held(&directory));
             if !can_hold {
                 return Ok(None);
             }
@@ -144,6 +160,55 @@ impl<'a> Change<'a> {
             status: CheckStatus::Critical,
             edit,
         }
+    }
+
+    fn may_be_held(&self, directory: &Directory) -> bool {
+        if directory.held.len() < MAX_HELD {
+            return true;
+        }
+        let all = directory.held.iter();
+        let all: Tally<_> = all
+            .map(|(name, held)| (holder(&held.user, name), 1))
+            .collect();
+        let own = holder(self.user, self.name);
+        let is_root = own.is_root(directory.catalog.auth());
+        all.usage(&own, is_root).admits(1, MAX_HELD)
+    }
+
+    /// `None` if the catalog stays as it is.
+    fn replacement(
+        &self,
+        directory: &Directory,
+        plan: &Plan,
+        may_skip: bool,
+    ) -> Option<Replacement> {
+        if plan.stored.as_ref().map(Arc::as_ptr) == plan.new.as_ref().map(Arc::as_ptr) {
+            return None;
+        }
+        let (catalog, held) = (directory.catalog.clone(), directory.held.get(self.name));
+        let new = plan.new.as_deref().map(|new| {
+            let mut new = new.clone().replacing(None);
+            new.instance.revision = catalog.version() + 1;
+            new.definition()
+        });
+        // The mode of a held registration is stored together with it.
+        let is_maintenance = matches!(self.edit, Edit::Maintenance(_) | Edit::Resume)
+            && held.is_none_or(|held| held.is_maintenance);
+        let both = plan.new.as_ref().zip(plan.stored.as_ref());
+        Some(Replacement {
+            catalog,
+            old: plan.stored.as_ref().map(|stored| stored.removal()),
+            new,
+            keeps_owner: is_maintenance,
+            is_repeat: both.is_some_and(|(new, stored)| new.repeats(stored)),
+            must_write: !may_skip || held.is_some(),
+            author: catalog::CONSUL_AUTHOR,
+            why: match self.edit {
+                Edit::Reap(_) => "critical for too long",
+                _ if is_maintenance => "change of maintenance mode",
+                _ => "",
+            },
+        })
     }
 
     /// Fails unless the change is allowed.
@@ -192,15 +257,6 @@ impl<'a> Change<'a> {
     }
 }
 
-impl Plan {
-    /// `false` if the catalog has changed meanwhile.
-    async fn store(&self, user: &Permitted, catalog: &Catalog) -> Result<bool, ServiceError> {
-        let new = self.new.as_deref().map(|new| {
-            let mut new = new.clone().replacing(None);
-            new.instance.revision = catalog.version() + 1;
-            new.definition()
-        });
-        let old = self.stored.as_ref().map(|stored| stored.removal());
-        user.replace_persistent(catalog, old, new).await
-    }
+fn holder(user: &Permitted, name: &Name) -> Holder {
+    Holder::new(user.name().unwrap_or_default(), &name.namespace)
 }

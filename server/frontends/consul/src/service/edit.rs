@@ -26,6 +26,16 @@ pub(super) enum Edit {
 }
 
 impl Edit {
+    /// Whether a client's change would leave a stored registration as it is, except for its time.
+    pub(super) fn repeats(&self, stored: &Registration) -> bool {
+        let new = match self {
+            Self::Register(new) => changed(new, stored.record.maintenance.as_ref(), 0),
+            Self::Maintenance(reason) => changed(stored, reason.as_ref(), 0),
+            Self::Deregister | Self::Resume | Self::Reap(_) => return false,
+        };
+        matches!(new, Ok(Some(new)) if new.repeats(stored))
+    }
+
     /// `at_ms` is the time of a client's change.
     pub(super) fn apply(
         &self,

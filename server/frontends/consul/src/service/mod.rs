@@ -28,6 +28,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_server_base::failure::Failure;
 use quorate_server_base::service_error::to_error;
+use quorate_server_base::turns::Turns;
 use quorate_server_service::{Caller, Service, Trusted};
 use quorate_types::{Error, ErrorCode};
 
@@ -53,7 +54,9 @@ struct State {
     directory: Mutex<Directory>,
     journal: Journal,
     overviews: Overviews,
-    /// Changes made here wait for each other, rather than conflict in the catalog.
+    /// Only the first change of each holder waits for `turn`, so that holders alternate.
+    holders: Turns,
+    /// Orders the changes of the catalog, the journal and the live instances that are made here.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -71,6 +74,7 @@ impl ConsulService {
             directory: Mutex::default(),
             journal,
             overviews: Overviews::default(),
+            holders: Turns::default(),
             turn: tokio::sync::Mutex::default(),
         });
         let has_changes = !changes.is_empty();

@@ -11,7 +11,7 @@ use crate::record::{CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS}
 pub(crate) struct Registration {
     pub(crate) service: ServiceKey,
     /// Its TTL is that of a TTL check. Its status and weight follow from `record`. Its revision is the catalog
-    /// version that stored it, so that registering again is a change even if nothing else differs.
+    /// version that stored it, which distinguishes it from an earlier one that is otherwise the same.
     pub(crate) instance: Instance,
     pub(crate) record: Record,
     pub(crate) probe: Option<v1::Probe>,
@@ -43,6 +43,14 @@ impl Registration {
         self.deregistered().validate()?;
         self.probe.iter().try_for_each(probe::check)?;
         Ok(self)
+    }
+
+    /// Whether it differs from a stored one only in its time and its revision.
+    pub(super) fn repeats(&self, stored: &Self) -> bool {
+        let mut same = self.clone().replacing(None);
+        same.record.changed_at_ms = stored.record.changed_at_ms;
+        same.instance.revision = stored.instance.revision;
+        same.settled().is_ok_and(|same| same == *stored)
     }
 
     pub(super) fn name(&self) -> Name {

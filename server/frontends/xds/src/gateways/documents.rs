@@ -1,15 +1,11 @@
 //! Gateway documents in the catalog: `gateway/NAMESPACE NAME` holds a `Gateway`.
 
-use prost::Message;
 use quorate_proto::log::Amendment;
 use quorate_server_catalog::catalog::{decode, document};
+use quorate_server_catalog::gateways::GATEWAYS;
 use quorate_server_catalog::{Catalog, catalog};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::gateway::Gateway;
-
-const GATEWAYS: &str = "gateway/";
-const MAX_GATEWAYS: usize = 1_000;
-const MAX_BYTES: usize = 16 << 20;
 
 fn name(key: &ServiceKey) -> String {
     format!("{GATEWAYS}{} {}", key.namespace(), key.name())
@@ -39,29 +35,14 @@ pub(crate) fn changed(before: &Catalog, now: &Catalog) -> bool {
     names.any(|name| name.starts_with(GATEWAYS))
 }
 
-/// Stores a gateway. One that does not grow is never rejected.
-///
-/// # Errors
-/// `ResourceExhausted`.
+/// Stores a gateway. `Permitted::amend` checks the limits, since it knows the user.
 pub(crate) fn put(
     catalog: &Catalog,
     key: &ServiceKey,
     gateway: &Gateway,
 ) -> Result<Amendment, Error> {
-    let (name, (count, bytes)) = (name(key), catalog.usage(GATEWAYS));
-    let is_full = match catalog.get(&name) {
-        None => count >= MAX_GATEWAYS || bytes >= MAX_BYTES,
-        Some(old) => bytes >= MAX_BYTES && gateway.encoded_len() > old.len(),
-    };
-    if is_full {
-        let why = format!(
-            "gateway limit reached ({MAX_GATEWAYS} gateways or {} MiB); remove some with 'quorate gateway delete'",
-            MAX_BYTES >> 20
-        );
-        return Err(Error::new(ErrorCode::ResourceExhausted, why));
-    }
     Ok(Amendment {
-        put: vec![document(name, gateway)],
+        put: vec![document(name(key), gateway)],
         ..catalog::unchanged(catalog)
     })
 }

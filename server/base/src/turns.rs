@@ -1,4 +1,6 @@
 //! Bounded first-come, first-served queues, one for each key that is in use.
+//!
+//! If only the first of each queue waits for a fair lock or semaphore, the keys take turns at it.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -10,22 +12,34 @@ use tokio::sync::OwnedMutexGuard;
 /// By the hash of their key, each with the number of its places.
 type Queues = Arc<Mutex<HashMap<u64, (Arc<tokio::sync::Mutex<()>>, usize)>>>;
 
-pub(super) struct Turns {
+pub struct Turns {
     queues: Queues,
     hasher: RandomState,
     max_length: usize,
 }
 
 /// A place in a queue, until it is dropped.
-pub(super) struct Place {
+pub struct Place {
     queues: Queues,
     key: u64,
     lock: Arc<tokio::sync::Mutex<()>>,
     turn: Option<OwnedMutexGuard<()>>,
 }
 
+/// Without a bound, for waiters that are bounded elsewhere.
+impl Default for Turns {
+    fn default() -> Self {
+        Self::new(usize::MAX)
+    }
+}
+
 impl Turns {
-    pub(super) fn new(max_length: usize) -> Self {
+    /// Joins the queue of this key, and waits until the place is the first. `None` if the queue is full.
+    pub async fn first(&self, key: impl Hash) -> Option<Place> {
+        Some(self.join(key)?.first().await)
+    }
+
+    pub fn new(max_length: usize) -> Self {
         Self {
             queues: Queues::default(),
             hasher: RandomState::new(),
@@ -34,12 +48,12 @@ impl Turns {
     }
 
     /// `None` if the queue of this key is full.
-    pub(super) fn join(&self, key: impl Hash) -> Option<Place> {
+    pub fn join(&self, key: impl Hash) -> Option<Place> {
         self.join_up_to(key, self.max_length)
     }
 
     /// For a caller with a bound of its own.
-    pub(super) fn join_up_to(&self, key: impl Hash, max_length: usize) -> Option<Place> {
+    pub fn join_up_to(&self, key: impl Hash, max_length: usize) -> Option<Place> {
         let key = self.hasher.hash_one(key);
         let mut queues = self.queues.lock();
         let (lock, length) = queues.entry(key).or_default();
@@ -58,7 +72,7 @@ impl Turns {
 
 impl Place {
     /// Waits until this place is the first. The turn lasts until it is dropped.
-    pub(super) async fn first(mut self) -> Self {
+    pub async fn first(mut self) -> Self {
         if self.turn.is_none() {
             self.turn = Some(Arc::clone(&self.lock).lock_owned().await);
         }

@@ -1,0 +1,221 @@
+//! Overrides in the catalog: `override/NUMBER` holds an `Override`.
+
+use prost::Message;
+use quorate_proto::log::Amendment;
+use quorate_proto::v1;
+use quorate_proto::v1::r#override::Effect;
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode};
+
+use super::{all, audited, check_texts, decode, document, next_name, next_number, unchanged};
+use crate::holder::Holder;
+use crate::pool::{Full, Pool};
+
+pub(super) const OVERRIDES: &str = "override/";
+/// The limits of its texts keep an override below 5 KiB.
+const POOL: Pool = Pool {
+    directory: OVERRIDES,
+    max_count: 1_000,
+    max_bytes: usize::MAX,
+    holder: |_, content| {
+        let one = v1::Override::decode(content).unwrap_or_default();
+        Holder::signer(one.signature, &one.target.unwrap_or_default().namespace)
+    },
+};
+
+/// Sets an override in the place of one of the same kind. Also returns the action, for the audit log.
+pub(super) fn set(
+    catalog: &Catalog,
+    mut new: v1::Override,
+    signature: &v1::Signature,
+) -> Result<(Amendment, String), Error> {
+    let target = new.target.get_or_insert_default().clone();
+    check_override(&target, new.effect)?;
+    new.signature = Some(signature.clone());
+    let amendment = Amendment {
+        version: catalog.version(),
+        put: vec![document(next_name(catalog, OVERRIDES), &new)],
+        delete: override_names(catalog, |old| is_same_kind(&old, &new)),
+    };
+    POOL.check(catalog, &amendment).map_err(limit_reached)?;
+    let action = format!("{}: {}", effect_text(new.effect), target_text(&target));
+    Ok((amendment, action))
+}
+
+/// Clears the overrides with exactly this target. Also returns the action, for the audit log.
+pub(super) fn clear_all(
+    catalog: &Catalog,
+    target: &v1::OverrideTarget,
+) -> Result<(Amendment, String), Error> {
+    let amendment = Amendment {
+        delete: override_names(catalog, |old| old.target.as_ref() == Some(target)),
+        ..unchanged(catalog)
+    };
+    let target = target_text(target);
+    if amendment.delete.is_empty() {
+        let why =
+            format!("no override has exactly this target: {target}; 'quorate override' lists them");
+        return Err(Error::new(ErrorCode::NotFound, why));
+    }
+    Ok((amendment, format!("clear overrides: {target}")))
+}
+
+pub(super) fn mirror(
+    catalog: &Catalog,
+    request: &v1::MirrorRegistryRequest,
+    amendment: &mut Amendment,
+) -> Result<(), Error> {
+    // A repeated request must not add an override twice.
+    amendment.delete.extend(override_names(catalog, |old| {
+        request.remove_overrides.contains(&old) || request.add_overrides.contains(&old)
+    }));
+    for (number, new) in (next_number(catalog, OVERRIDES)..).zip(&request.add_overrides) {
+        check_override(&new.target.clone().unwrap_or_default(), new.effect)?;
+        amendment
+            .put
+            .push(document(format!("{OVERRIDES}{number:020}"), new));
+    }
+    POOL.check_copy(catalog, amendment).map_err(limit_reached)
+}
+
+fn limit_reached(_: Full) -> Error {
+    let why = format!(
+        "override limit reached ({} overrides); remove some with 'quorate override clear'",
+        POOL.max_count
+    );
+    Error::new(ErrorCode::ResourceExhausted, why)
+}
+
+/// The oldest first.
+pub fn overrides(catalog: &Catalog) -> Vec<v1::Override> {
+    all(catalog, OVERRIDES)
+}
+
+/// The overrides with their numbers, which order them; the oldest first.
+pub fn numbered_overrides(catalog: &Catalog) -> Vec<(u64, v1::Override)> {
+    let numbered = |(name, content): (&str, &[u8])| {
+        Some((
+            name[OVERRIDES.len()..].parse().ok()?,
+            decode(name, content)?,
+        ))
+    };
+    catalog.under(OVERRIDES).filter_map(numbered).collect()
+}
+
+/// The overrides that an amendment adds and removes.
+pub fn changed_overrides(catalog: &Catalog, amendment: &Amendment) -> v1::RegistryPreview {
+    let put = amendment
+        .put
+        .iter()
+        .filter(|one| one.name.starts_with(OVERRIDES));
+    let deleted = amendment
+        .delete
+        .iter()
+        .filter(|name| name.starts_with(OVERRIDES));
+    v1::RegistryPreview {
+        add: put
+            .filter_map(|one| decode(&one.name, &one.content))
+            .collect(),
+        remove: deleted
+            .filter_map(|name| decode(name, catalog.get(name)?))
+            .collect(),
+    }
+}
+
+/// Clears the override with the target and the kind of effect of `like`, and leaves a record of it.
+///
+/// # Errors
+/// `InvalidArgument`; `NotFound`.
+pub fn clear_override(
+    catalog: &Catalog,
+    like: &v1::Override,
+    signature: &v1::Signature,
+) -> Result<Amendment, Error> {
+    let target = target_text(&like.target.clone().unwrap_or_default());
+    let found = overrides(catalog)
+        .into_iter()
+        .find(|old| is_same_kind(old, like));
+    let old = found.ok_or_else(|| {
+        let why = format!("no override has this effect and exactly this target: {target}; it may have been cleared already");
+        Error::new(ErrorCode::NotFound, why)
+    })?;
+    let amendment = Amendment {
+        delete: override_names(catalog, |one| one == old),
+        ..unchanged(catalog)
+    };
+    let action = format!("clear {}: {target}", effect_text(old.effect));
+    audited(catalog, amendment, action, signature)
+}
+
+/// Whether two overrides have the same target and kind of effect, so that one replaces the other.
+fn is_same_kind(one: &v1::Override, other: &v1::Override) -> bool {
+    let kind = |one: &v1::Override| one.effect.as_ref().map(std::mem::discriminant);
+    one.target == other.target && kind(one) == kind(other)
+}
+
+fn override_names(catalog: &Catalog, wanted: impl Fn(v1::Override) -> bool) -> Vec<String> {
+    let found = catalog
+        .under(OVERRIDES)
+        .filter(|(_, content)| v1::Override::decode(*content).is_ok_and(&wanted));
+    found.map(|(name, _)| name.to_owned()).collect()
+}
+
+/// For people.
+pub fn effect_text(effect: Option<Effect>) -> String {
+    match effect {
+        Some(Effect::OutOfService(_)) => "out of service".to_owned(),
+        Some(Effect::Weight(weight)) => format!("weight {weight}"),
+        Some(Effect::EvictionPercent(percent)) => format!("eviction budget {percent}%"),
+        None => "unknown".to_owned(),
+    }
+}
+
+/// For people.
+pub fn target_text(target: &v1::OverrideTarget) -> String {
+    let given = parts(target)
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty());
+    let given = given.map(|(name, value)| format!("{name}={value}"));
+    given
+        .reduce(|all, one| format!("{all},{one}"))
+        .unwrap_or_else(|| "all services".to_owned())
+}
+
+fn parts(target: &v1::OverrideTarget) -> [(&str, &String); 5] {
+    let v1::OverrideTarget {
+        namespace,
+        service,
+        id,
+        host,
+        zone,
+    } = target;
+    [
+        ("namespace", namespace),
+        ("service", service),
+        ("instance", id),
+        ("host", host),
+        ("zone", zone),
+    ]
+}
+
+fn check_override(target: &v1::OverrideTarget, effect: Option<Effect>) -> Result<(), Error> {
+    check_texts(parts(target).map(|(_, text)| text))?;
+    let names_instances = [&target.id, &target.host, &target.zone]
+        .iter()
+        .any(|text| !text.is_empty());
+    let why = match effect {
+        None | Some(Effect::OutOfService(false)) => "the override has no effect",
+        Some(Effect::Weight(65_536..)) => "the weight must be at most 65535",
+        Some(Effect::EvictionPercent(101..)) => "the eviction budget must be at most 100%",
+        Some(Effect::EvictionPercent(_)) if names_instances => {
+            "an eviction budget applies to whole services, not to an instance, host or zone"
+        }
+        Some(Effect::EvictionPercent(_)) => return Ok(()),
+        _ if target.host.contains(':') && !target.host.ends_with(']') => {
+            "give the host without a port, and an IPv6 address in brackets"
+        }
+        _ if !names_instances => "the override needs an instance, a host or a zone",
+        _ => return Ok(()),
+    };
+    Err(Error::new(ErrorCode::InvalidArgument, why))
+}
