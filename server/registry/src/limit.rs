@@ -39,12 +39,6 @@ impl Limit {
         }
     }
 
-    /// Whether a holder's share of a full limit has room for one more.
-    #[must_use]
-    pub fn has_share_for(&self, usage: quorate_share::Usage) -> bool {
-        usage.admits(1, self.max)
-    }
-
     /// Whether adding one to `count` exceeds the limit.
     #[must_use]
     pub fn is_reached(&self, count: usize) -> bool {
@@ -52,12 +46,10 @@ impl Limit {
     }
 
     /// As [`check`](Self::check), for a limit that holders share.
-    pub(crate) fn check_share(
-        &self,
-        what: &str,
-        usage: Usage,
-        is_upgraded: bool,
-    ) -> Result<(), Error> {
+    ///
+    /// # Errors
+    /// Those of `check`, if the holder has its share.
+    pub fn check_share(&self, what: &str, usage: Usage, is_upgraded: bool) -> Result<(), Error> {
         if (self.is_explicit || !is_upgraded) && usage.admits(1, self.max) {
             return Ok(());
         }

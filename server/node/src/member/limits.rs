@@ -110,7 +110,9 @@ impl Member {
             };
             // Whose the grants in flight are is not known.
             (usage.total, usage.held) = (usage.total + others, usage.held + others);
-            self.check_share(&limits.leases, "lease", usage)
+            limits
+                .leases
+                .check_share("lease", usage, self.is_upgraded())
                 .map_err(from_error)?;
         }
         self.lease_grant(by, grant).await
@@ -121,14 +123,9 @@ impl Member {
         let limits = &self.options().limits;
         let is_root = self.is_root(by);
         let usage = limits.watches_by_user.lock().usage(user, is_root);
-        self.check_share(&limits.watches, "watch", usage)
-    }
-
-    fn check_share(&self, limit: &Limit, what: &str, usage: Usage) -> Result<(), Error> {
-        if limit.has_share_for(usage) {
-            return Ok(());
-        }
-        limit.check(what, usage.total, self.is_upgraded())
+        limits
+            .watches
+            .check_share("watch", usage, self.is_upgraded())
     }
 
     fn is_root(&self, by: Actor<'_>) -> bool {
