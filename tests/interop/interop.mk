@@ -108,6 +108,15 @@ INTEROP_PARTS += interop-dashboard
 interop-dashboard: debug python $(INTEROP_DIR)/prometheus/bin/prometheus
 	PATH="$$PATH:$(abspath $(INTEROP_DIR))/prometheus/bin" $(INTEROP_PYTEST) tests/interop/test_traffic_dashboard.py
 
+.PHONY: interop-s3
+INTEROP_PARTS += interop-s3
+# Store backups in SeaweedFS, and restore one.
+interop-s3: debug $(VENV)/created $(INTEROP_DIR)/seaweedfs/bin/weed
+	$(INTEROP_PYTEST) tests/interop/test_s3.py
+
+$(INTEROP_DIR)/seaweedfs/bin/weed:
+	$(call conda,$(INTEROP_DIR)/seaweedfs,seaweedfs=4.18)
+
 .PHONY: interop-alertmanager
 INTEROP_PARTS += interop-alertmanager
 # Send alerts to Alertmanager, and compare our webhook with its own.

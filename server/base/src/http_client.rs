@@ -1,4 +1,4 @@
-//! One HTTP/1.1 request over a new connection: for probes, v2 discovery and alerts.
+//! One HTTP/1.1 request over a new connection: for probes, v2 discovery, alerts and backups.
 
 use axum::body::Body;
 use base64::Engine as _;
@@ -52,7 +52,7 @@ pub async fn send(
     socket: TcpStream,
     address: &str,
     tls: Option<&Connector>,
-    request: http::Request<String>,
+    request: http::Request<impl Into<Body>>,
 ) -> anyhow::Result<(http::Response<Body>, AbortOnDropHandle<hyper::Result<()>>)> {
     let host = crate::address::split(address).0;
     let socket = TokioIo::new(match tls {
@@ -61,6 +61,8 @@ pub async fn send(
     });
     let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let response = requests.send_request(request).await?;
+    let response = requests
+        .send_request(request.map(Into::<Body>::into))
+        .await?;
     Ok((response.map(Body::new), connection))
 }

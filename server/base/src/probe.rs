@@ -112,7 +112,7 @@ pub fn output(error: &anyhow::Error) -> String {
     printable(&words.join(" "), MAX_OUTPUT)
 }
 
-pub(crate) async fn connect(address: &str) -> anyhow::Result<TcpStream> {
+pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 

@@ -466,6 +466,20 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_watches: Count,
 
+    /// Directory, or s3://BUCKET/PREFIX, in which the leader stores a verified snapshot at each --backup-interval. S3
+    /// takes its keys, region and endpoint from the AWS_ variables. Use the same value on every voter [default: none]
+    #[arg(long, env = "QUORATE_BACKUP_TO", value_name = "LOCATION", help_heading = "Backups", hide_env_values = true)]
+    backup_to: String,
+
+    /// Time between two backups [default: 1h]
+    #[arg(long, env = "QUORATE_BACKUP_INTERVAL", value_name = "DURATION",
+          help_heading = "Backups", hide_env_values = true)]
+    backup_interval: Period,
+
+    /// Number of backups to keep; older ones are deleted after each new one [default: 48]
+    #[arg(long, env = "QUORATE_BACKUP_KEEP", value_name = "N", help_heading = "Backups", hide_env_values = true)]
+    backup_keep: Count,
+
     /// Comma-separated URLs that alerts are posted to, in the format of Alertmanager's webhooks. Use the same value on
     /// every voter, and put a URL with a secret in the variable or the configuration file [default: none]
     #[arg(long, env = "QUORATE_ALERT_WEBHOOK", value_name = "URL", value_delimiter = ',',

@@ -5,6 +5,7 @@
 mod alerts;
 mod arguments;
 mod auth;
+mod backups;
 mod cluster;
 mod discovery;
 mod etcd;
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 pub use arguments::ServeArguments;
 pub use auth::{AuthOptions, JwtOptions};
+pub use backups::BackupSettings;
 pub use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 pub use discovery::{SrvDiscovery, TokenDiscovery, V2Discovery};
 pub use etcd::{
@@ -127,6 +129,7 @@ pub struct Config {
     pub secure: SecureSettings,
     pub auth: AuthOptions,
     pub receivers: Receivers,
+    pub backups: Option<BackupSettings>,
     /// Empty: none.
     pub trace_url: String,
     pub client_threads: usize,
@@ -151,6 +154,7 @@ impl Config {
         let discovery_access = discovery::DiscoveryAccess::of(&settings);
         let auth = auth::options(&settings);
         let receivers = alerts::receivers(&settings).map_err(usage)?;
+        let backups = BackupSettings::of(&settings).map_err(usage)?;
         let join = settings.join.unwrap_or_default().into_iter();
         let auto_compaction = Retention::parse(
             settings.auto_compaction_mode.unwrap_or_default(),
@@ -282,6 +286,7 @@ impl Config {
             secure,
             auth,
             receivers,
+            backups,
             trace_url: settings.trace_url.map_or_else(String::new, |url| url.0),
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),

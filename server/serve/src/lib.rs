@@ -27,6 +27,7 @@ mod service_manager;
 mod signals;
 mod state;
 
+use quorate_server_backup::Destination;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,6 +77,10 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
         Some(Ok(_)) | None => {}
     }
+    let destination = config.backups.as_ref().map(|it| Destination::new(&it.to));
+    let destination = destination
+        .transpose()
+        .map_err(|why| Failure::new(Exit::Usage, why))?;
     label_requests(&front_ends);
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;
@@ -136,7 +141,15 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         let signals = signals.map_or_else(StopSignals::catch, Ok);
         let signals = signals.map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
-        let server = Server::start(&config, listeners, front_ends, &data_dir, renewal).await?;
+        let server = Server::start(
+            &config,
+            listeners,
+            front_ends,
+            &data_dir,
+            renewal,
+            destination,
+        )
+        .await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
         let end = server.until_end(signals, &data_dir);
         let ended = tokio::select! {

@@ -1,5 +1,6 @@
 //! A running server: starts its parts, reports readiness, and drains.
 
+use quorate_server_backup::Destination;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -75,6 +76,7 @@ impl Server {
         mut front_ends: Vec<Box<dyn FrontEnd>>,
         data_dir: &Arc<DataDir>,
         renewal: Option<credentials::Renewal>,
+        destination: Option<Destination>,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let options = member_options(config, &listeners, &front_ends, data_dir);
@@ -160,9 +162,19 @@ impl Server {
             member.clone(),
             registry.clone(),
         )));
+        let backups = Arc::default();
+        if let Some((to, settings)) = destination.zip(config.backups.clone()) {
+            keepers.spawn(quorate_server_backup::run(
+                member.clone(),
+                to,
+                settings,
+                Arc::clone(&backups),
+            ));
+        }
         keepers.spawn(Box::pin(alert_rules::evaluate(
             member.clone(),
             registry.clone(),
+            backups,
         )));
         keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(Box::pin(silence_expiry::expire(member.clone())));

@@ -1,10 +1,11 @@
 //! Alerts, without I/O or clocks.
 //!
 //! - `rules`: the conditions; `problems`: why a service cannot take calls; `tracker`: when an alert fires or resolves;
-//! - `servers`: the conditions on the servers' own resources;
+//! - `servers`: the conditions on the servers' own resources; `backups`: those on scheduled backups;
 //! - `silence`: which alerts a silence covers, and when it ends; `stopwatch`: durations on a monotonic clock;
 //! - `delivery`: which receiver is owed which alert; `payload`: the JSON of webhooks, Alertmanager and the HTTP API.
 
+mod backups;
 mod delivery;
 mod payload;
 mod problems;
@@ -16,6 +17,7 @@ mod stopwatch;
 mod tests;
 mod tracker;
 
+pub use self::backups::Backups;
 pub use self::delivery::{Notification, Outbox, Retention, mark_delivered};
 pub use self::payload::{AlertDocument, SilenceDocument, Source, test_alert, to_json};
 pub use self::problems::{Problem, problems};

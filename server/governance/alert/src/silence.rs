@@ -6,8 +6,8 @@ use quorate_proto::v1::{Alert, AlertTarget, Silence};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use crate::rules::{EVICTION_BUDGET, NAMES};
-use crate::servers;
 use crate::stopwatch::{Now, Stopwatch};
+use crate::{backups, servers};
 
 /// As a target's namespace.
 pub const ALL_NAMESPACES: &str = "*";
@@ -37,7 +37,12 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
     }
     if !target.alert.is_empty() {
         let given = input::trim(&target.alert).replace(['-', '_'], "");
-        let names = [&NAMES[..], &servers::RULES.map(|(name, ..)| name)].concat();
+        let names = [
+            &NAMES[..],
+            &servers::RULES.map(|(name, ..)| name),
+            &backups::NAMES,
+        ]
+        .concat();
         let known = names.iter().find(|name| name.eq_ignore_ascii_case(&given));
         let unknown = || invalid(format!("unknown alert; use one of {}", names.join(", ")));
         target.alert = (*known.ok_or_else(unknown)?).to_owned();
@@ -51,7 +56,8 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
 /// `InvalidArgument`.
 pub fn check(target: &AlertTarget, duration_ms: u64) -> Result<(), Error> {
     let alert = &target.alert;
-    let is_of_servers = servers::RULES.iter().any(|(name, ..)| name == alert);
+    let is_of_servers =
+        servers::RULES.iter().any(|(name, ..)| name == alert) || backups::NAMES.contains(&&**alert);
     if (alert == EVICTION_BUDGET || is_of_servers) && target.namespace != ALL_NAMESPACES {
         return Err(invalid(format!(
             "{alert} concerns the whole cluster; silence '*/*', or over HTTP the namespace '*'"

@@ -1,10 +1,11 @@
 //! The leader checks the alert rules once per report interval, and stores the alerts that fire, change or resolve.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_alert::{Finding, Now, Retention, Servers, Tracker};
+use quorate_alert::{Backups, Finding, Now, Retention, Servers, Tracker};
 use quorate_policy::{Alerts, Scope};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
@@ -39,11 +40,11 @@ pub(super) fn now(started: Instant) -> Now {
 }
 
 /// Runs until this future is dropped.
-pub async fn evaluate(member: Member, registry: Registry) {
+pub async fn evaluate(member: Member, registry: Registry, backups: Arc<Mutex<Backups>>) {
     let servers = Mutex::default();
     tokio::join!(
         survey(&member, &servers),
-        check(member.clone(), registry, &servers)
+        check(member.clone(), registry, &servers, &backups)
     );
 }
 
@@ -61,7 +62,12 @@ async fn survey(member: &Member, servers: &Mutex<Servers>) {
     }
 }
 
-async fn check(member: Member, registry: Registry, servers: &Mutex<Servers>) {
+async fn check(
+    member: Member,
+    registry: Registry,
+    servers: &Mutex<Servers>,
+    backups: &Mutex<Backups>,
+) {
     let (interval, started) = (member.traffic().interval(), Instant::now());
     let new_tracker = || Tracker::new(interval * DELAY_INTERVALS);
     let (mut last_term, mut tracker, mut retention) = (None, new_tracker(), Retention::default());
@@ -91,6 +97,7 @@ async fn check(member: Member, registry: Registry, servers: &Mutex<Servers>) {
         };
         let mut findings = Box::pin(round.findings()).await;
         findings.extend(servers.lock().findings(2 * DISK_RESERVE));
+        findings.extend(backups.lock().findings(std::time::Instant::now()));
         // The checks take time, in which another member may have become the leader.
         if leading::term(&member) != term {
             continue;

@@ -1,0 +1,38 @@
+//! The settings of scheduled backups.
+
+use std::time::Duration;
+
+use super::ServeArguments;
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(3_600);
+const MAX_INTERVAL: Duration = Duration::from_secs(366 * 86_400);
+const DEFAULT_KEEP: usize = 48;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSettings {
+    /// A directory, or `s3://BUCKET/PREFIX`.
+    pub to: String,
+    pub interval: Duration,
+    /// At least 1.
+    pub keep: usize,
+}
+
+impl BackupSettings {
+    /// `None` without `--backup-to`.
+    pub(super) fn of(settings: &ServeArguments) -> Result<Option<Self>, String> {
+        let Some(to) = settings.backup_to.clone().filter(|to| !to.is_empty()) else {
+            if settings.backup_interval.is_some() || settings.backup_keep.is_some() {
+                return Err("'--backup-interval' and '--backup-keep' have no effect without '--backup-to'; set that too".to_owned());
+            }
+            return Ok(None);
+        };
+        let interval = settings
+            .backup_interval
+            .map_or(DEFAULT_INTERVAL, |period| period.0);
+        if !(Duration::from_secs(1)..=MAX_INTERVAL).contains(&interval) {
+            return Err("'--backup-interval' must be from 1 second to 366 days".to_owned());
+        }
+        let keep = settings.backup_keep.map_or(DEFAULT_KEEP, |count| count.0);
+        Ok(Some(Self { to, interval, keep }))
+    }
+}

@@ -1,0 +1,77 @@
+"""Scheduled backups to a directory. tests/interop/test_s3.py has those to S3."""
+
+import json
+import re
+
+import pytest
+from servers import QUORATE, run, until
+from snapshots import restore_quorate
+
+FAST = ["--traffic-interval", "200ms"]
+
+
+def numbers(directory):
+    return sorted(int(file.name.split("-")[2]) for file in directory.glob("quorate-*-*-*.db"))
+
+
+def firing(server):
+    return {alert["name"]: alert for alert in json.loads(server.http("/v1/alerts")[1])["alerts"]}
+
+
+def test_the_newest_backups_are_kept_and_one_restores(servers, tmp_path):
+    backups = tmp_path / "backups"
+    backups.mkdir()
+    other = backups / "quorate-1-00000000-20260101T000000Z.txt"
+    other.touch()
+    server = servers.start("serve", "--backup-to", backups, "--backup-interval", "1s", "--backup-keep", 2)
+    server.quorate("put", "greeting", "hello")
+    # The next one may have begun before the put.
+    wanted = max(numbers(backups), default=0) + 3
+    until("old backups are deleted", lambda: (found := numbers(backups)) and found[0] >= wanted - 1 and len(found) == 2)
+    server.stop()
+    assert other.exists()
+    newest = max(backups.glob("*.db"))
+    assert newest.stat().st_mode & 0o077 == 0
+    assert restore_quorate(servers, newest).quorate("get", "greeting").stdout.split()[-1] == "hello"
+
+
+def test_a_cluster_takes_one_backup_and_a_new_leader_continues_the_schedule(servers, tmp_path):
+    members = servers.cluster("serve", 3, "--backup-to", tmp_path / "backups", *FAST)
+    until("a backup is stored", lambda: numbers(tmp_path / "backups"))
+    for member in members:
+        member.quorate("member", "lead", member.name)
+        member.until(
+            "it has read the schedule",
+            lambda member=member: re.search("newest backup in|stored the backup", member.output()),
+        )
+    assert numbers(tmp_path / "backups") == [1]
+
+
+def test_alerts_fire_while_backups_fail_and_resolve_with_the_next_one(servers, tmp_path):
+    blocked = tmp_path / "backups"
+    blocked.touch()
+    server = servers.start("serve", "--backup-to", blocked, "--backup-interval", "2s", *FAST)
+    until("both fire", lambda: firing(server).keys() >= {"BackupFailed", "BackupLate"})
+    assert str(blocked) in firing(server)["BackupFailed"]["summary"]
+    server.quorate("alerts", "silence", "*/*", "--alert", "BackupLate", "--for", "1s")
+    blocked.unlink()
+    until("both resolve", lambda: not firing(server).keys() & {"BackupFailed", "BackupLate"})
+    assert numbers(blocked)
+
+
+@pytest.mark.parametrize(
+    ("flags", "words"),
+    [
+        (["--backup-keep", "3"], "--backup-to"),
+        (["--backup-to", "d", "--backup-keep", "0"], "--backup-keep"),
+        (["--backup-to", "d", "--backup-interval", "0"], "--backup-interval"),
+        (["--backup-to", "https://user:hunter2@host/bucket"], "AWS_ENDPOINT_URL"),
+        (["--backup-to", "s3://user:hunter2@bucket"], "s3://BUCKET/PREFIX"),
+        (["--backup-to", "s3://bucket"], "AWS_ACCESS_KEY_ID"),
+    ],
+)
+def test_wrong_settings_stop_the_server_before_it_creates_anything(tmp_path, flags, words):
+    ports = ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
+    ended = run(QUORATE, "serve", *ports, *flags, check=False, cwd=tmp_path, env={})
+    assert (ended.returncode, list(tmp_path.iterdir())) == (2, [])
+    assert words in ended.stderr and "hunter2" not in ended.stderr
