@@ -29,7 +29,8 @@ impl Usage {
             return total <= ceiling(limit);
         }
         let free = limit.saturating_add(limit / HEADROOM_PART);
-        total <= limit || self.held.saturating_add(amount) <= free.saturating_sub(self.total)
+        // The request's last unit is judged, so that one large request cannot take all of the headroom.
+        total <= limit || self.held.saturating_add(amount) <= free.saturating_sub(total - 1)
     }
 }
 
@@ -93,6 +94,16 @@ mod tests {
             total += expected;
         }
         assert_eq!(flood(total, 1_000, true), 140);
+    }
+
+    #[test]
+    fn one_large_request_gets_no_more_than_many_small_ones() {
+        let usage = Usage {
+            total: 1_000,
+            held: 0,
+            is_root: false,
+        };
+        assert!(usage.admits(125, 1_000) && !usage.admits(126, 1_000));
     }
 
     #[test]

@@ -287,7 +287,7 @@ pub(super) fn check_inherited(
     let held = namespaces
         .into_iter()
         .map(|namespace| after.usage(namespace, false).held);
-    // One change can multiply the bytes. Its last byte is judged, so that it cannot take all of the headroom at once.
+    // Only the totals after the change are at hand, so its last byte is judged.
     let usage = Usage {
         total: total(&after) - 1,
         held: held.sum::<usize>().saturating_sub(1),
