@@ -203,3 +203,14 @@ def test_a_team_that_fills_the_policies_leaves_room_for_others(servers):
     assert fill(apply) == 20
     shop.must("POST", "policies", "service: orders\n")
     root.must("POST", "policies", "service: billing\n")
+
+
+def test_persistent_instances_take_names_from_their_own_users_share(servers):
+    rights = {"noisy": "discover,register,operate", "shop": "discover,register,operate"}
+    [agent] = secured(servers, 1, rights, "--max-services-per-namespace", "16")
+    for name, count in [("noisy", 15), ("shop", 1), ("root", 1)]:
+        user = User(agent, name)
+        for number in range(count):
+            user.must("PUT", f"services/{name}{number}/persistent/a", {"instance": {"address": "127.0.0.1:1"}})
+            path = f"services/{name}{number}"
+            until(f"{path} is registered", lambda user=user, path=path: user.must("GET", path)["instances"])

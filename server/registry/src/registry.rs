@@ -113,18 +113,19 @@ impl Registry {
             .await
     }
 
-    /// Registers a persistent instance on behalf of its definition.
+    /// Registers a persistent instance on behalf of its definition, against the shares of that one's `owner`.
     ///
     /// # Errors
     /// As [`register`](Self::register).
     pub async fn register_persistent(
         &self,
+        owner: &dyn Requester,
         service: &ServiceKey,
         instance: v1::Instance,
     ) -> Result<v1::RegisterResponse, Error> {
         let instance = convert::instance(Some(instance))?;
-        drop(self.plane.learn_of(service, &instance.id, &Anonymous).await);
-        self.register_leased(&Anonymous, service.clone(), instance, false)
+        drop(self.plane.learn_of(service, &instance.id, owner).await);
+        self.register_leased(owner, service.clone(), instance, false)
             .await
     }
 

@@ -25,6 +25,7 @@ use quorate_server_catalog::{catalog, gateways};
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_server_node::member::Member;
 use quorate_server_node::peers::PeerLinks;
+use quorate_server_node::tasks::persistent_instances::InstanceOwner;
 use quorate_store::Catalog;
 use quorate_traffic::Source;
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -196,7 +197,11 @@ impl Permitted {
         instance: v1::Instance,
     ) -> Result<(), Error> {
         self.require(service, Register)?;
-        let registered = self.admin.registry.register_persistent(service, instance);
+        let owner = InstanceOwner::of(&self.admin.member.catalog(), service, &instance.id);
+        let registered = self
+            .admin
+            .registry
+            .register_persistent(&owner, service, instance);
         registered.await.map(drop)
     }
 

@@ -50,6 +50,32 @@ struct Shared {
     started: Instant,
 }
 
+/// The user who stored a persistent instance. The live instance counts against that user's shares.
+pub struct InstanceOwner {
+    name: String,
+    is_root: bool,
+}
+
+impl InstanceOwner {
+    pub fn of(catalog: &Catalog, service: &ServiceKey, id: &str) -> Self {
+        let name = catalog::instance_owner(catalog, service, id).user;
+        Self {
+            is_root: Holder::new(&name, "").is_root(catalog.auth()),
+            name,
+        }
+    }
+}
+
+impl quorate_registry::Requester for InstanceOwner {
+    fn user(&self) -> Option<&str> {
+        Some(&*self.name).filter(|name| !name.is_empty())
+    }
+
+    fn is_root(&self) -> bool {
+        self.is_root
+    }
+}
+
 /// The definitions in this member's catalog.
 struct Stored(watch::Receiver<Catalog>);
 
@@ -174,6 +200,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let live = registry.instance(&key, &id).await;
         live.is_some_and(|live| live.metadata.get(marker) == Some(&instance.revision.to_string()))
     };
+    let owner = InstanceOwner::of(&shared.catalog.borrow(), &key, &id);
     let target = upkeep.probe_target.as_ref().unwrap_or(&instance.address);
     let probe = one.probe.filter(|_| !upkeep.is_probe_paused);
     let known = match probe {
@@ -189,8 +216,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let interval = Duration::from_millis(probe.interval_ms.into());
         let mut verdict = Verdict::new(known.map(|status| status == Up));
         let mut lane = Lane::default();
-        let user = catalog::instance_owner(&shared.catalog.borrow(), &key, &id).user;
-        let holder = Holder::new(&user, key.namespace());
+        let holder = Holder::new(&owner.name, key.namespace());
         let mut log = registry.probe_log(&key, &id);
         loop {
             let start = || probe::run(probe, target, &shared.connector);
@@ -224,7 +250,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
                     ttl_ms: TTL_MS,
                     ..instance.clone()
                 };
-                if let Err(error) = registry.register_persistent(&key, instance).await {
+                if let Err(error) = registry.register_persistent(&owner, &key, instance).await {
                     tracing::warn!(service = %key, id, %error, "cannot register a persistent instance");
                 }
             }
