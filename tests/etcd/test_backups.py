@@ -2,8 +2,10 @@
 
 import json
 import re
+import shutil
 
 import pytest
+from gateway import b64, call
 from servers import QUORATE, run, until
 from snapshots import restore_quorate
 
@@ -21,7 +23,7 @@ def firing(server):
 def test_the_newest_backups_are_kept_and_one_restores(servers, tmp_path):
     backups = tmp_path / "backups"
     backups.mkdir()
-    other = backups / "quorate-1-00000000-20260101T000000Z.txt"
+    other = backups / "quorate-1-00000000-20260101T000000Z-1.txt"
     other.touch()
     server = servers.start("serve", "--backup-to", backups, "--backup-interval", "1s", "--backup-keep", 2)
     server.quorate("put", "greeting", "hello")
@@ -59,6 +61,29 @@ def test_alerts_fire_while_backups_fail_and_resolve_with_the_next_one(servers, t
     assert numbers(blocked)
 
 
+def test_an_emptied_cluster_keeps_the_backups_of_its_data(servers, tmp_path):
+    backups, server = (
+        tmp_path / "backups",
+        servers.member("serve", "--backup-interval", "1s", "--backup-keep", 1, *FAST),
+    )
+    server.command += ["--backup-to", backups, "--initial-cluster", f"{server.name}={server.peer_url}"]
+    server.start().wait()
+    for number in range(100):
+        call(server, "kv/put", {"key": b64(f"k{number}")})
+    wanted = max(numbers(backups), default=0) + 2
+    until("a backup has the keys", lambda: min(numbers(backups), default=0) >= wanted)
+    server.stop()
+    last = numbers(backups)[-1]
+    shutil.rmtree(server.data)
+    server.start().wait()
+    until(
+        "it has replaced a backup of its own",
+        lambda: (found := numbers(backups))[-1] > last + 1 and last + 1 not in found,
+    )
+    assert last in numbers(backups)
+    until("it warns", lambda: "more history" in firing(server).get("BackupFailed", {}).get("summary", ""))
+
+
 @pytest.mark.parametrize(
     ("flags", "words"),
     [
@@ -68,6 +93,8 @@ def test_alerts_fire_while_backups_fail_and_resolve_with_the_next_one(servers, t
         (["--backup-to", "https://user:hunter2@host/bucket"], "AWS_ENDPOINT_URL"),
         (["--backup-to", "s3://user:hunter2@bucket"], "s3://BUCKET/PREFIX"),
         (["--backup-to", "s3://bucket"], "AWS_ACCESS_KEY_ID"),
+        (["--backup-to", "s3:/bucket"], "s3://BUCKET/PREFIX"),
+        (["--backup-to", "~/backups"], "whole path"),
     ],
 )
 def test_wrong_settings_stop_the_server_before_it_creates_anything(tmp_path, flags, words):

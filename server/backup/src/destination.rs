@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{self, Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_server_node::member::Member;
@@ -27,16 +27,32 @@ impl Destination {
     /// What is wrong, and the next step.
     pub fn new(text: &str) -> Result<Self, String> {
         let kind = match text.split_once("://") {
-            None => Ok(Kind::Directory(text.into())),
+            None if text.starts_with('~') => Err(anyhow::anyhow!(
+                "only a shell expands ~; write the whole path"
+            )),
+            None if !text.split('/').next().unwrap_or_default().contains(':') => {
+                Ok(Kind::Directory(text.into()))
+            }
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => {
                 S3::new(rest).map(|it| Kind::S3(Box::new(it)))
             }
-            Some(_) => Err(anyhow::anyhow!(
+            _ => Err(anyhow::anyhow!(
                 "give a directory or s3://BUCKET/PREFIX; the address of other storage than AWS's goes in AWS_ENDPOINT_URL"
             )),
         };
         kind.map(Self)
             .map_err(|why| format!("invalid --backup-to: {why:#}"))
+    }
+
+    pub(crate) fn is_inside(&self, other: &Path) -> bool {
+        let is_inside = |own| {
+            Some(
+                path::absolute(own)
+                    .ok()?
+                    .starts_with(path::absolute(other).ok()?),
+            )
+        };
+        matches!(&self.0, Kind::Directory(own) if is_inside(own) == Some(true))
     }
 
     /// A cluster's backups, oldest first.

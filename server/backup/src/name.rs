@@ -1,4 +1,4 @@
-//! The name of a backup: `quorate-CLUSTER-NUMBER-TIME.db`.
+//! The name of a backup: `quorate-CLUSTER-NUMBER-TIME-INDEX.db`.
 
 use std::fmt;
 
@@ -12,6 +12,8 @@ pub(crate) struct Name {
     pub(crate) cluster_id: u64,
     pub(crate) number: u64,
     pub(crate) unix_seconds: i64,
+    /// The log index that the member had applied. It falls only if the cluster has lost its data, or was restored.
+    pub(crate) index: u64,
 }
 
 impl Name {
@@ -23,12 +25,14 @@ impl Name {
     /// `None` for any file but a backup of this cluster.
     pub(crate) fn parse(cluster_id: u64, text: &str) -> Option<Self> {
         let rest = text.strip_prefix(&Self::prefix(cluster_id))?;
-        let (number, time) = rest.strip_suffix(".db")?.split_once('-')?;
+        let (number, rest) = rest.strip_suffix(".db")?.split_once('-')?;
+        let (time, index) = rest.split_once('-')?;
         let time = NaiveDateTime::parse_from_str(time, TIME).ok()?;
         let name = Self {
             cluster_id,
             number: number.parse().ok()?,
             unix_seconds: time.and_utc().timestamp(),
+            index: index.parse().ok()?,
         };
         (name.to_string() == text).then_some(name)
     }
@@ -39,10 +43,11 @@ impl fmt::Display for Name {
         let time = DateTime::from_timestamp(self.unix_seconds, 0).unwrap_or_default();
         write!(
             f,
-            "{}{:08}-{}.db",
+            "{}{:08}-{}-{}.db",
             Self::prefix(self.cluster_id),
             self.number,
-            time.format(TIME)
+            time.format(TIME),
+            self.index
         )
     }
 }
@@ -53,7 +58,7 @@ mod tests {
 
     #[test]
     fn only_the_clusters_own_names_are_read() {
-        let own = "quorate-ab-00000007-20261229T063000Z.db";
+        let own = "quorate-ab-00000007-20261229T063000Z-512.db";
         assert_eq!(Name::parse(0xab, own).map(|name| name.number), Some(7));
         assert_eq!(Name::parse(0xac, own), None);
         for other in [

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_alert::Backups;
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::probe;
+use quorate_server_base::printable::printable;
 use quorate_server_config::BackupSettings;
 use quorate_server_node::member::Member;
 
@@ -17,6 +17,9 @@ use crate::name::Name;
 const TICK: Duration = Duration::from_millis(250);
 /// The pause after a failure, unless the interval is shorter.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
+
+/// Of the cause in an alert, in characters. The storage may have written part of it.
+const MAX_CAUSE: usize = 400;
 
 struct Leader<'a> {
     member: &'a Member,
@@ -34,6 +37,11 @@ pub async fn run(
     settings: BackupSettings,
     state: Arc<Mutex<Backups>>,
 ) {
+    if destination.is_inside(&member.options().data_dir) {
+        tracing::warn!(
+            "--backup-to is inside the data directory, so the backups would be lost with it; choose another disk"
+        );
+    }
     let term = || member.node().leads_in().filter(|_| member.has_leader());
     loop {
         *state.lock() = Backups::unknown();
@@ -65,8 +73,13 @@ impl Leader<'_> {
         let interval = self.settings.interval;
         let mut next = None;
         let failure = Box::pin(self.back_up(&mut next)).await.err();
-        let failure = failure
-            .map(|error| format!("backup to {}: {}", self.destination, probe::output(&error)));
+        let failure = failure.map(|error| {
+            format!(
+                "backup to {}: {}",
+                self.destination,
+                printable(&format!("{error:#}"), MAX_CAUSE)
+            )
+        });
         if let Some(failure) = &failure {
             tracing::warn!("{failure}");
         }
@@ -81,6 +94,9 @@ impl Leader<'_> {
         let (cluster_id, began) = (self.member.options().cluster_id, Instant::now());
         let unix_seconds = i64::try_from(now_ms() / 1_000)?;
         let stored = self.destination.list(cluster_id).await?;
+        // A leader that is cut off would save a stale state.
+        self.member.read_barrier().await?;
+        let index = self.member.store().applied().index;
         let is_first = !std::mem::replace(&mut self.knows_age, true);
         // A time in the future comes from a wrong clock, and postpones nothing.
         let age = stored
@@ -88,14 +104,14 @@ impl Leader<'_> {
             .and_then(|newest| u64::try_from(unix_seconds - newest.unix_seconds).ok());
         if let Some(age) = age.map(Duration::from_secs).filter(|_| is_first) {
             self.state.lock().late_from = Some(began + (2 * interval).saturating_sub(age));
-            if age < interval {
+            let is_ahead = stored.iter().any(|old| old.index > index);
+            if age < interval && !is_ahead {
                 tracing::info!("the newest backup in {} is {age:?} old", self.destination);
                 *next = Some(began + interval.saturating_sub(age));
                 return Ok(());
             }
         }
-        // A leader that is cut off would save a stale state.
-        self.member.read_barrier().await?;
+
         let number = stored
             .last()
             .map_or(1, |newest| newest.number.saturating_add(1));
@@ -103,14 +119,23 @@ impl Leader<'_> {
             cluster_id,
             number,
             unix_seconds,
+            index,
         };
         let revision = self.destination.store(self.member, name).await?;
         tracing::info!(revision, "stored the backup {name} in {}", self.destination);
         *next = Some(began + interval);
         self.state.lock().late_from = Some(began + 2 * interval);
-        for old in stored.iter().rev().skip(keep - 1) {
+        // A cluster that starts again with empty disks can have its old id, and must not displace the backups of its data.
+        let (own, ahead): (Vec<&Name>, Vec<_>) =
+            stored.iter().partition(|old| old.index <= name.index);
+        for old in own.into_iter().rev().skip(keep - 1) {
             self.destination.delete(*old).await?;
         }
-        Ok(())
+        match ahead.last() {
+            Some(old) => anyhow::bail!(
+                "{old} has more history than this cluster, which was emptied or restored; restore that backup, or move the earlier ones away"
+            ),
+            None => Ok(()),
+        }
     }
 }
