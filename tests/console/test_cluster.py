@@ -26,7 +26,7 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
 
     # A member that hangs does not even refuse connections. The slots that it should receive stay in motion.
     until("it does not lead", lambda: hand_over(third, own))
-    third.process.send_signal(signal.SIGSTOP)
+    third.pause()
     own.quorate("slots", "replicas", "3")
     expect(row(page, "Members", third)).to_contain_text("down")
     expect(findings).to_contain_text(f"Member {third.name} is down")

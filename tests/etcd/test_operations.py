@@ -1,9 +1,7 @@
 """etcd's health checks, descriptions, log format, readiness signals and metrics."""
 
 import json
-import os
 import re
-import signal
 import socket
 import time
 import uuid
@@ -205,7 +203,7 @@ def test_the_peer_metrics_follow_the_cluster(servers):
 
     before = failures()
     lost.kill()
-    os.kill(leader.process.pid, signal.SIGSTOP)
+    leader.pause()
     until("sending fails", lambda: failures() > before)
     assert survivor.etcdctl("put", "key", "value", "--command-timeout=2s", check=False).returncode != 0
     until("the write has failed", lambda: total(survivor, "etcd_server_proposals_failed_total") > 0)

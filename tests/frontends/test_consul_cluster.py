@@ -61,7 +61,7 @@ def test_any_member_serves_a_registration_and_a_minority_goes_on(servers):
     assert list(one.get("catalog/services")) == ["web"]
 
     # The majority comes back without this member, and takes an identical registration meanwhile.
-    one.server.process.send_signal(signal.SIGSTOP)
+    one.server.pause()
     two.server.start()
     three.server.start().wait()
     three.register({"Name": "restarting"})

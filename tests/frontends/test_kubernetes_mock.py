@@ -192,7 +192,7 @@ def test_a_lost_quorum_freezes_the_instances_until_it_returns(servers, api, sync
     api.put(endpoint_slice(name, "web", endpoint(1), endpoint(2)))
     running = sync("--request-timeout", "1", ttl=2, server=own).until_synced()
     before = expect(own, name, "web", 1, 2)
-    other.process.send_signal(signal.SIGSTOP)
+    other.pause()
     api.put(endpoint_slice(name, "web", endpoint(2), endpoint(3)))
     running.until_logged("the election: ")
     assert instances(own, name, "web").keys() == before.keys()

@@ -199,7 +199,7 @@ def test_wait_counts_all_members_and_policies_outlast_the_quorum(servers):
         assert revision_at(client, "web") == 1
         rejected(first, 8, "status", "web", "--require-all", "--timeout", "50ms")
 
-        stalled.process.send_signal(signal.SIGSTOP)
+        stalled.pause()
         assert "has revision 1" in rejected(first, 8, "apply", "-", "--timeout", "100ms", stdin=split("web", 20))
         stalled.process.send_signal(signal.SIGCONT)
         assert policy(third, "status", "web", "--wait")["callers"]["in_force"] == 2

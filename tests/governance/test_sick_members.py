@@ -156,7 +156,7 @@ def test_full_disks_stop_writes_only_while_no_majority_has_room(fillable):
 def test_a_join_outlasts_a_frozen_leader_and_a_time_without_any(servers):
     leader, (frozen, contact) = leader_and_others(servers.cluster("serve", 3))
     for member in (leader, frozen):
-        member.process.send_signal(signal.SIGSTOP)
+        member.pause()
     # Its first attempt ends after 5 s and two election timeouts.
     timing = ("--election-timeout", "250ms", "--heartbeat-interval", "50ms")
     new = servers.member("serve", "--join", contact.peer, *timing).start()

@@ -108,7 +108,7 @@ def test_verify_outlasts_a_stalled_mirror_and_a_document_that_keeps_changing(ser
             number += 1
             cli(primary, "persistent", "add", "db", "192.0.2.2:5432", "--id", "i", "--zone", f"z{number}")
 
-    follower.process.send_signal(signal.SIGSTOP)
+    follower.pause()
     cli(primary, "lease", "grant", "600")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         changing, verdict = pool.submit(keep_changing), pool.submit(differences, primary, standby)

@@ -143,6 +143,11 @@ class Program:
         self.process.terminate()
         return self.process.wait(TIMEOUT)
 
+    def pause(self):
+        """Sends SIGSTOP, and waits until all threads have stopped: until then they serve requests."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
     def kill(self):
         if self.process and self.process.returncode is None:
             with contextlib.suppress(ProcessLookupError):

@@ -11,7 +11,7 @@ def test_a_member_that_is_cut_off_does_not_look_live(servers):
     alone.quorate("put", "app/n", "1", "--request-timeout=60")
     with quorate.Client(alone.client) as client, client.config("app", timeout=60) as config:
         for member in others:
-            member.process.send_signal(signal.SIGSTOP)
+            member.pause()
         until("the values are stale", lambda: config.freshness.state == "stale")
         assert config["n"] == b"1"
 

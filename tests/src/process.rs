@@ -4,7 +4,17 @@ use std::io;
 use std::process::{Child, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+/// Sends a signal to a child. After SIGSTOP it waits until all threads have stopped: until then they serve requests.
+pub(crate) fn send(pid: Pid, signal: Signal) -> io::Result<()> {
+    kill_process(pid, signal)?;
+    if signal == Signal::STOP {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options))?;
+    }
+    Ok(())
+}
 
 /// A child that is killed and reaped when it is dropped.
 #[derive(Debug)]
@@ -39,8 +49,7 @@ impl OwnedChild {
     /// # Errors
     /// When the process is gone.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
-        let pid = Pid::from_child(&self.child);
-        Ok(kill_process(pid, signal)?)
+        send(Pid::from_child(&self.child), signal)
     }
 
     /// Ends it with SIGKILL and reaps it.

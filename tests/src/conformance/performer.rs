@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::oneshot;
@@ -167,7 +167,7 @@ impl Performer {
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let id = self.child.id().context("the driver has exited")?;
         let pid = Pid::from_raw(id.try_into()?).context("invalid process id")?;
-        Ok(kill_process(pid, signal)?)
+        Ok(crate::process::send(pid, signal)?)
     }
 
     /// The end of what it wrote to stderr.

@@ -119,6 +119,8 @@ func (s *Server) isSettled() bool {
 // Pause suspends the server, so that requests wait until resume is called.
 func (s *Server) Pause() (resume func()) {
 	s.process.Signal(syscall.SIGSTOP)
+	// Its threads serve requests until each has stopped.
+	syscall.Wait4(s.process.Pid, nil, syscall.WUNTRACED, nil)
 	return func() { s.process.Signal(syscall.SIGCONT) }
 }
 

@@ -114,6 +114,22 @@ impl Etcd {
                 .unwrap()
                 .success()
         );
+        // Its threads serve requests until each has stopped.
+        let runs = |thread: std::fs::DirEntry| {
+            std::fs::read_to_string(thread.path().join("stat"))
+                .is_ok_and(|stat| !stat.contains(") T "))
+        };
+        let threads = || {
+            std::fs::read_dir(format!("/proc/{pid}/task"))
+                .into_iter()
+                .flatten()
+                .flatten()
+        };
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        while signal == "-STOP" && threads().any(runs) {
+            assert!(std::time::Instant::now() < deadline, "etcd does not stop");
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
     }
 
     pub(crate) fn endpoint(&self) -> String {
