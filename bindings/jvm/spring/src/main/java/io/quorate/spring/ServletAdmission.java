@@ -7,6 +7,7 @@ import io.quorate.CallContext;
 import io.quorate.QuorateException;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.Rejection;
+import jakarta.servlet.AsyncContext;
 import jakarta.servlet.AsyncEvent;
 import jakarta.servlet.AsyncListener;
 import jakarta.servlet.DispatcherType;
@@ -75,8 +76,8 @@ final class ServletAdmission extends HttpFilter {
     }
     request.setAttribute(CONTEXT, incoming.context());
     try (var scope = incoming.context().attach()) {
-      next.doFilter(
-          new Rewritten(request, incoming.headers()), new MarkingResponse(response, incoming));
+      var marking = new MarkingResponse(response, incoming);
+      next.doFilter(new Rewritten(request, incoming.headers(), marking), marking);
     } finally {
       if (admission.isPresent() && request.isAsyncStarted()) {
         request.getAsyncContext().addListener(new Release(admission.get()));
@@ -108,10 +109,18 @@ final class ServletAdmission extends HttpFilter {
   /** Shows the application the established caller, and the lane in force. */
   private static final class Rewritten extends HttpServletRequestWrapper {
     private final Map<String, String> replaced;
+    private final MarkingResponse response;
 
-    Rewritten(HttpServletRequest request, Map<String, String> replaced) {
+    Rewritten(HttpServletRequest request, Map<String, String> replaced, MarkingResponse response) {
       super(request);
       this.replaced = replaced;
+      this.response = response;
+    }
+
+    /** The container would continue with its own request and response, without these wrappers. */
+    @Override
+    public AsyncContext startAsync() {
+      return startAsync(this, response);
     }
 
     @Override

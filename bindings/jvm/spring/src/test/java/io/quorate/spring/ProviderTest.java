@@ -12,7 +12,10 @@ import io.quorate.QuorateClient;
 import io.quorate.testing.Policies;
 import io.quorate.testing.TestCertificate;
 import io.quorate.testing.TestServer;
+import jakarta.servlet.AsyncContext;
+import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -29,11 +32,14 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication.Type;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.ssl.SslBundle;
 import org.springframework.boot.ssl.pem.PemSslStoreBundle;
 import org.springframework.boot.ssl.pem.PemSslStoreDetails;
+import org.springframework.boot.web.servlet.ServletRegistrationBean;
 import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
@@ -75,6 +81,22 @@ class ProviderTest {
           .uri(url)
           .exchangeToMono(
               response -> Mono.just(ResponseEntity.status(response.statusCode()).body("relayed")));
+    }
+
+    @Bean
+    @ConditionalOnWebApplication(type = Type.SERVLET)
+    ServletRegistrationBean<HttpServlet> asyncRelay() {
+      HttpServlet servlet =
+          new HttpServlet() {
+            @Override
+            protected void doGet(HttpServletRequest request, HttpServletResponse unused) {
+              AsyncContext async = request.startAsync();
+              int status = relay(request.getHeader("x-call")).block().getStatusCode().value();
+              ((HttpServletResponse) async.getResponse()).setStatus(status);
+              async.complete();
+            }
+          };
+      return new ServletRegistrationBean<>(servlet, "/async");
     }
 
     @Bean
@@ -137,6 +159,10 @@ class ProviderTest {
       var relayed = get(application, "/shop/relay", CALLER, "default/web", "x-call", self).join();
       assertEquals("relayed", relayed.body());
       assertEquals(List.of("denied"), relayed.headers().allValues("quorate-refused"));
+      if (type == WebApplicationType.SERVLET) {
+        relayed = get(application, "/shop/async", CALLER, "default/web", "x-call", self).join();
+        assertEquals(List.of("denied"), relayed.headers().allValues("quorate-refused"));
+      }
 
       Shop shop = application.getBean(Shop.class);
       var inFlight = get(application, "/shop/slow", CALLER, "default/web");
