@@ -75,7 +75,7 @@ func (c *Client) Receive(ctx context.Context, service string, request Incoming) 
 type Rejection struct {
 	// Status is the HTTP status or gRPC code.
 	Status int
-	// Headers are the HTTP headers or gRPC trailers.
+	// Headers are the HTTP headers or gRPC trailers. A trailer whose name ends in -bin has its bytes, before base64.
 	Headers map[string]string
 	// Body is the HTTP body or gRPC message.
 	Body string

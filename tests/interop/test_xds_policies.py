@@ -49,6 +49,10 @@ def tried(service, number):
     return tuple(name for name, it in providers for call in it.calls if call.get("number") == str(number))
 
 
+def rollout(service):
+    return json.loads(service.server.http(f"/v1/rollouts/{service.name}?namespace=shop")[1])
+
+
 def assert_shares(calls, expected):
     shares = {name: 100 * count / calls.total() for name, count in calls.items()}
     assert shares == pytest.approx(expected, abs=3)
@@ -209,18 +213,15 @@ def test_maglev_spreads_keys_by_weight_whatever_the_sizes_of_the_zones(service, 
 
 @pytest.mark.parametrize("limits", [[], [{"name": "fair", "rate": "1000/s", "per": "headers.user"}]])
 def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service, limits):
-    def rollout():
-        return json.loads(service.server.http(f"/v1/rollouts/{service.name}?namespace=shop")[1])
-
     def outcome(main, testers):
         def has_ended():
             service.calls(20, fail=main)
             service.calls(20, fail=testers, group="beta")
-            return rollout()["state"] != "running"
+            return rollout(service)["state"] != "running"
 
         service.server.quorate("rollout", "start", f"shop/{service.name}")
         until("the rollout ends", has_ended)
-        return rollout()["state"]
+        return rollout(service)["state"]
 
     stable_and_canary(service)
     split = [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 100}]
@@ -236,6 +237,38 @@ def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service, limits):
     service.connect(["stable"])
     assert outcome(main="canary", testers="none") == "rolled_back"
     assert outcome(main="none", testers="canary") == "succeeded"
+
+
+@pytest.mark.parametrize("service", ["grpc"], indirect=True)
+def test_grpcs_calls_through_sidecars_count_in_a_rollout_and_their_refusals_do_not(service):
+    def outcome(fail):
+        def has_ended():
+            service.calls(20, fail=fail)
+            seen.update(service.calls(20, user="greedy"))
+            return rollout(service)["state"] != "running"
+
+        service.server.quorate("rollout", "start", f"shop/{service.name}")
+        until("the rollout ends", has_ended)
+        return rollout(service)["state"]
+
+    seen, instances = Counter(), f"/v1/services/{service.name}?namespace=shop"
+    service.add_behind_sidecar("stable", "1.4")
+    service.add_behind_sidecar("canary", "1.5")
+    split = [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 100}]
+    service.apply(
+        subsets=VERSIONS,
+        routes=[{"name": "main", "to": split}],
+        rollout={"route": "main", "subset": "canary", "steps": [50, 100], "hold": "3s", "min_calls": 20},
+        limits=[{"name": "fair", "match": {"headers": {"user": "greedy"}}, "rate": "1/h", "per": "headers.user"}],
+        balance=NO_SLOW_START,
+        outlier={"enabled": False},
+    )
+    service.connect(["stable"])
+    until("both are up", lambda: service.server.http(instances)[1].count('"up"') == 2)
+    until("the limit applies", lambda: service.call(user="greedy") == "RESOURCE_EXHAUSTED")
+    assert outcome(fail="canary") == "rolled_back"
+    assert outcome(fail="none") == "succeeded"
+    assert seen["RESOURCE_EXHAUSTED"] > 50
 
 
 def test_a_failing_instance_is_ejected(service):

@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import quote
 
 import grpc
-from servers import ROOT, TIMEOUT, TOOLS, fetch, until
+from servers import QUORATE, ROOT, TIMEOUT, TOOLS, fetch, until
 
 ENVOY = TOOLS / "envoy/bin/envoy"
 
@@ -96,6 +96,24 @@ class Service:
         protocol = {} if self.client == "envoy-http" else {"protocol": "grpc"}
         fields |= {"address": f"{host}:{self.providers[name].port}", "metadata": protocol | (metadata or {})}
         self.request("PUT", name, json.dumps(fields | {"ttl": "1h"}))
+
+    def add_behind_sidecar(self, name, version):
+        """Starts a gRPC provider, and a sidecar that registers it."""
+        provider = self.providers[name] = Provider(name)
+        provider.serve_grpc(self.servers)
+        line = [QUORATE, "envoy", "sidecar", "-n", "shop", "--service", self.name, "--port", provider.port, "--no-mtls"]
+        line += [
+            "--protocol",
+            "grpc",
+            "--interval",
+            "100ms",
+            "--instance-version",
+            version,
+            "--endpoints",
+            self.server.client,
+        ]
+        line += ["--envoy", ENVOY, "--envoy-threads", 1, "--listen", self.servers.address()]
+        self.servers.spawn(name, *line, "--admin", self.servers.address())
 
     def remove(self, name):
         self.request("DELETE", name)

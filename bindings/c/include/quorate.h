@@ -2163,7 +2163,7 @@ typedef struct quorate_response_t {
    */
   int32_t status;
   /**
-   * The HTTP headers or gRPC trailers.
+   * The HTTP headers or gRPC trailers. One whose name ends in `-bin` has its bytes, before base64.
    */
   const struct quorate_label_t *headers;
   /**

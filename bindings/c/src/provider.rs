@@ -31,7 +31,7 @@ pub struct quorate_received_t {
 pub struct quorate_response_t {
     /// The HTTP status or gRPC code.
     pub status: i32,
-    /// The HTTP headers or gRPC trailers.
+    /// The HTTP headers or gRPC trailers. One whose name ends in `-bin` has its bytes, before base64.
     pub headers: *const quorate_label_t,
     /// How many there are.
     pub header_count: usize,

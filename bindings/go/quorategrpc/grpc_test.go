@@ -313,7 +313,10 @@ func TestARefusalIsPassedOn(t *testing.T) {
 		marks := func(handle handler) string {
 			handlers <- handle
 			var trailer metadata.MD
-			return fmt.Sprint(status.Code(call(t.Context(), client, grpc.Trailer(&trailer))), trailer[quorate.RefusedHeader])
+			code := status.Code(call(t.Context(), client, grpc.Trailer(&trailer)))
+			report := strings.Repeat("\x42\x11\x0a\x0fquorate.refused", len(trailer[quorate.RefusedHeader]))
+			kit.Equal(t, "load report", strings.Join(trailer["endpoint-load-metrics-bin"], ""), report)
+			return fmt.Sprint(code, trailer[quorate.RefusedHeader])
 		}
 		kit.Equal(t, "passed on", marks(func(ctx context.Context) error { return call(ctx, downstream) }), "PermissionDenied [denied]")
 		kit.Equal(t, "the handler's mark", marks(func(ctx context.Context) error {

@@ -4,6 +4,7 @@ package quorategrpc
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -81,18 +82,28 @@ func (a *admitter) stream(server any, stream grpc.ServerStream, info *grpc.Strea
 	return marked(ctx, handle(server, &admittedStream{stream, ctx}))
 }
 
-// marked returns a handler's error, and marks the call if that passes a refusal on.
+// marked returns a handler's error, and marks the call if that passes a refusal on or is the handler's own refusal.
 func marked(ctx context.Context, err error) error {
-	mark := adapter.Mark(ctx, int(status.Code(err)))
+	if err == nil {
+		return nil
+	}
+	// SetTrailer appends, and only grpc-go's own stream shows what the handler has set.
+	var own metadata.MD
+	if stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ Trailer() metadata.MD }); ok {
+		own = stream.Trailer()
+	}
+	code := int(status.Code(err))
+	mark := adapter.Mark(ctx, code)
+	if len(own[quorate.RefusedHeader]) > 0 {
+		mark = quorate.RefusalMark(code)
+	}
 	if mark == "" {
 		return err
 	}
-	// SetTrailer appends, and only grpc-go's own stream shows what the handler has set.
-	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ Trailer() metadata.MD })
-	if !ok || len(stream.Trailer()[quorate.RefusedHeader]) == 0 {
-		// It fails only if the caller has left.
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(quorate.RefusedHeader, mark))
-	}
+	trailers := quorate.GRPCRejection(&quorate.Error{Code: quorate.ErrResourceExhausted, Refused: mark}).Headers
+	maps.DeleteFunc(trailers, func(name, _ string) bool { return len(own[name]) > 0 })
+	// It fails only if the caller has left.
+	_ = grpc.SetTrailer(ctx, metadata.New(trailers))
 	return err
 }
 

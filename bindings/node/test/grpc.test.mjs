@@ -179,6 +179,10 @@ test('a status that passes a refusal on is marked', async () => {
     unary(shop, rpc, { 'x-code': String(code) }).catch(({ metadata }) => metadata.get('quorate-refused'));
   assert.deepEqual(await marks('get', PERMISSION_DENIED), ['denied']);
   assert.deepEqual(await marks('get', INTERNAL), []);
+  for (const service of [downstream, shop]) {
+    const { metadata } = await unary(service, 'get', { 'x-code': String(PERMISSION_DENIED) }).catch((error) => error);
+    assert.deepEqual(metadata.get('endpoint-load-metrics-bin'), [Buffer.from('\x42\x11\x0a\x0fquorate.refused')]);
+  }
   assert.deepEqual(await marks('report', PERMISSION_DENIED), []);
 });
 

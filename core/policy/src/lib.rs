@@ -31,6 +31,7 @@ mod header_text;
 mod level;
 mod model;
 mod name;
+pub mod orca;
 mod overlay;
 mod problem;
 pub mod router;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_policy::REFUSED_HEADER;
+use quorate_policy::{REFUSED_HEADER, orca};
 use quorate_types::ErrorCode;
 
 use super::PUSHBACK_TRAILER;
@@ -37,7 +37,7 @@ impl<'a> From<&'a Refusal> for Rejected<'a> {
 pub struct Rejection {
     /// The HTTP status or gRPC code.
     pub status: u16,
-    /// The HTTP headers or gRPC trailers.
+    /// The HTTP headers or gRPC trailers. A trailer whose name ends in `-bin` has its bytes, before base64.
     pub headers: Vec<(&'static str, String)>,
     /// The HTTP body or gRPC message.
     pub body: String,
@@ -60,6 +60,9 @@ impl Rejected<'_> {
         let mut headers = Vec::from_iter(self.refused.map(|why| (REFUSED_HEADER, why.to_owned())));
         let (status, body) = if is_grpc {
             headers.extend(wait(Duration::from_millis(1)).map(|wait| (PUSHBACK_TRAILER, wait)));
+            if http != 503 {
+                headers.push((orca::TRAILER, orca::report(self.refused.is_some())));
+            }
             (grpc, message.to_owned())
         } else {
             headers.extend(wait(Duration::from_secs(1)).map(|wait| ("retry-after", wait)));
@@ -123,8 +126,8 @@ mod tests {
                 ("retry-after", seconds.to_owned())
             );
             assert_eq!(
-                rejected.response(true).headers,
-                [(PUSHBACK_TRAILER, millis.to_owned())]
+                rejected.response(true).headers[0],
+                (PUSHBACK_TRAILER, millis.to_owned())
             );
         }
     }

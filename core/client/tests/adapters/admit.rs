@@ -47,6 +47,7 @@ fn layer_of(web: &Governed, callers: CallerSource) -> AdmitLayer {
 }
 
 const SHOP: (&str, &str) = ("quorate-caller", "default/shop");
+const LOAD_REPORT: &str = "endpoint-load-metrics-bin";
 const GRPC: (&str, &str) = ("content-type", "application/grpc+proto");
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,6 +124,7 @@ async fn limits_say_when_to_retry_and_count_a_response_until_its_body_is_dropped
     assert!(number(&grpc.headers()["grpc-retry-pushback-ms"]) > 3_000_000);
     assert!(grpc.body().is_end_stream());
     assert_eq!(grpc.headers()["quorate-refused"], "limited");
+    assert_eq!(grpc.headers()[LOAD_REPORT], "QhEKD3F1b3JhdGUucmVmdXNlZA");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -168,9 +170,8 @@ async fn a_grpc_status_that_passes_a_refusal_on_is_marked() {
         let response = soon(relay.clone().oneshot(Request::new(()))).await.unwrap();
         assert_eq!(response.headers().contains_key("quorate-refused"), refuses);
         let body = response.into_body().collect().await.unwrap();
-        assert_eq!(
-            body.trailers().unwrap().contains_key("quorate-refused"),
-            refuses
-        );
+        for name in ["quorate-refused", LOAD_REPORT] {
+            assert_eq!(body.trailers().unwrap().contains_key(name), refuses);
+        }
     }
 }

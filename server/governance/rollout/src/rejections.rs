@@ -1,7 +1,7 @@
 //! The rejections that callers have reported as something else. The providers' own counts reveal them.
 //!
 //! An older SDK reports a refusal as overload, as every caller does the rejection by a fleet limit. gRPC's xDS clients
-//! report both as errors.
+//! report both as errors, unless the provider sends an ORCA metric and the client counts it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +31,17 @@ struct Caller {
     /// By the providers' count.
     rejected: u64,
     reported: TrafficCounts,
+    /// About how many of its rejections fall into one period. Providers may be that far ahead with their reports.
+    lag: u64,
+}
+
+impl Caller {
+    /// Whether it has reported rejections that its providers count under its name.
+    fn tells_rejections(&self) -> bool {
+        let reported = &self.reported;
+        reported.maybe_rejected == 0
+            && reported.refused.saturating_add(reported.overloaded) > reported.unnamed_rejections
+    }
 }
 
 impl Rejections {
@@ -50,23 +61,31 @@ impl Rejections {
         for row in &statistics.rows {
             let caller = callers.entry(name(row.caller.clone())).or_default();
             row.counts.iter().for_each(|it| caller.reported.add(it));
+            let latest = row.series.iter().rev().take(2).map(|point| point.undecided);
+            let unnamed = row.counts.as_ref().map_or(0, |it| it.unnamed_rejections);
+            caller.lag = (caller.lag).saturating_add(latest.max().unwrap_or(0).min(unnamed));
         }
 
-        let (mut as_overload, mut unattributed, mut suspect_errors) = (0_u64, 0_u64, 0_u64);
-        for (name, Caller { rejected, reported }) in &callers {
+        // A provider knows a gRPC client by no name, or by that of a certificate.
+        let is_known = |name: &Name, caller: &Caller| name.is_some() && caller.tells_rejections();
+        let unknown = callers.iter().filter(|(name, it)| !is_known(name, it));
+        let mut unattributed = unknown.fold(0, |sum, (_, it)| it.rejected.saturating_add(sum));
+        let (mut as_overload, mut suspect_errors) = (0_u64, 0_u64);
+        for (name, caller) in &callers {
+            let reported = &caller.reported;
+            let claimed = reported.unnamed_rejections.min(unattributed);
+            unattributed -= claimed;
+            let rejected = match is_known(name, caller) {
+                true => caller.rejected.saturating_add(claimed),
+                false => caller.rejected.max(claimed),
+            };
             let unreported = rejected.saturating_sub(reported.refused);
             as_overload = as_overload.saturating_add(unreported.min(reported.overloaded));
             suspect_errors = suspect_errors.saturating_add(reported.maybe_rejected);
-            // A provider knows a gRPC client by no name, or by that of a certificate.
-            let tells_rejections = name.is_some()
-                && reported.maybe_rejected == 0
-                && (reported.refused > 0 || reported.overloaded > 0);
-            if !tells_rejections {
-                unattributed = unattributed.saturating_add(*rejected);
-            }
         }
         callers.retain(|_, caller| {
-            caller.reported.maybe_rejected > 0 && unattributed > suspect_errors / NEGLIGIBLE_PART
+            caller.reported.maybe_rejected > 0
+                && unattributed.saturating_sub(caller.lag) > suspect_errors / NEGLIGIBLE_PART
         });
         Self {
             is_overload_ambiguous: !limits.is_empty(),

@@ -51,6 +51,7 @@ impl Counts for TrafficCounts {
             (&mut self.refused, other.refused),
             (&mut self.with_status, other.with_status),
             (&mut self.maybe_rejected, other.maybe_rejected),
+            (&mut self.unnamed_rejections, other.unnamed_rejections),
             (&mut self.no_endpoints, other.no_endpoints),
             (&mut self.retries, other.retries),
             (&mut self.fallbacks, other.fallbacks),

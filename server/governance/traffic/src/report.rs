@@ -139,6 +139,7 @@ fn size(counts: &mut Option<TrafficCounts>) -> u64 {
         statuses,
         counts.with_status,
         counts.maybe_rejected,
+        counts.unnamed_rejections,
     ];
     claims.into_iter().fold(0, u64::max)
 }

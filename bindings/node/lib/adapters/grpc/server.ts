@@ -2,6 +2,7 @@
 
 import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
 import type { Client } from '../../client.js';
+import { native } from '../../native.js';
 import { REFUSED_HEADER } from '../attempts.js';
 import { type Admitted, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from '../provider.js';
 import { type Grpc, setText, textOf } from './call.js';
@@ -11,6 +12,14 @@ export interface IncomingCall {
   /** `/package.Service/Method` */
   path: string;
   metadata: Metadata;
+}
+
+/** Adds the trailers that `metadata` does not have. */
+function add(metadata: Metadata, trailers: Record<string, string>): Metadata {
+  for (const [name, value] of Object.entries(trailers)) {
+    if (!metadata.get(name).length) metadata.set(name, name.endsWith('-bin') ? Buffer.from(value) : value);
+  }
+  return metadata;
 }
 
 /**
@@ -42,9 +51,7 @@ export function serverInterceptor(
 
     const reject = (error: unknown): void => {
       const { status, headers, body } = rejection(error, 'grpc');
-      const metadata = new grpc.Metadata();
-      for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
-      call.sendStatus({ code: status, details: body, metadata });
+      call.sendStatus({ code: status, details: body, metadata: add(new grpc.Metadata(), headers) });
     };
 
     const onReceiveMetadata = (metadata: Metadata, next: (metadata: Metadata) => void): void => {
@@ -72,11 +79,11 @@ export function serverInterceptor(
     return new grpc.ServerInterceptingCall(call, {
       sendMessage: respond,
       sendStatus(status, next) {
-        const mark = admitted?.mark(status.code);
-        if (!mark || status.metadata?.get(REFUSED_HEADER).length) return respond(status, next);
-        const metadata = status.metadata?.clone() ?? new grpc.Metadata();
-        metadata.set(REFUSED_HEADER, mark);
-        respond({ ...status, metadata }, next);
+        const isMarked = status.metadata?.get(REFUSED_HEADER).length;
+        const refused = isMarked ? native.refusalMark(status.code) : admitted?.mark(status.code);
+        if (!refused) return respond(status, next);
+        const { headers } = rejection({ code: 'resource_exhausted', refused }, 'grpc');
+        respond({ ...status, metadata: add(status.metadata?.clone() ?? new grpc.Metadata(), headers) }, next);
       },
       start: (listen) =>
         listen({

@@ -15,7 +15,8 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::{Either, Full};
 use hyper::body::{Body, Frame, SizeHint};
-use quorate_policy::{CALLER_HEADER, Call, REFUSED_HEADER, baggage};
+use quorate_policy::{CALLER_HEADER, Call, REFUSED_HEADER, baggage, orca};
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
@@ -244,18 +245,33 @@ where
     }
 }
 
-/// Marks the headers or trailers of a response that passes a refusal on.
+/// Marks the headers or trailers of a response that passes a refusal on, or that the handler has marked as one.
 fn mark(refused: &AtomicBool, http_status: Option<u16>, headers: &mut HeaderMap) {
-    if !refused.load(Ordering::Relaxed) {
+    if !refused.load(Ordering::Relaxed) && !headers.contains_key(REFUSED_HEADER) {
         return;
     }
     let code = headers
         .get("grpc-status")
         .map(|code| Code::from_bytes(code.as_bytes()) as u16);
-    if let Some(mark) = code.or(http_status).and_then(refusal_mark) {
-        headers
-            .entry(REFUSED_HEADER)
-            .or_insert(HeaderValue::from_static(mark));
+    let Some(mark) = code.or(http_status).and_then(refusal_mark) else {
+        return;
+    };
+    headers
+        .entry(REFUSED_HEADER)
+        .or_insert(HeaderValue::from_static(mark));
+    if code.is_some() && !headers.contains_key(orca::TRAILER) {
+        set(headers, orca::TRAILER, &orca::report(true));
+    }
+}
+
+/// Sets a header, or a binary trailer of gRPC.
+fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
+    if name.ends_with("-bin") {
+        let mut metadata = MetadataMap::new();
+        metadata.insert_bin(name, MetadataValue::from_bytes(value.as_bytes()));
+        headers.extend(metadata.into_headers());
+    } else {
+        replace(headers, name, value);
     }
 }
 
@@ -273,7 +289,7 @@ fn refuse(request: &Parts, refusal: &Refusal) -> Response<Full<Bytes>> {
         response
     };
     for (name, value) in &rejection.headers {
-        replace(response.headers_mut(), name, value);
+        set(response.headers_mut(), name, value);
     }
     response
 }

@@ -55,7 +55,7 @@ pub fn route_and_subset<'a>(policy: &'a Policy, group: &'a Group) -> (&'a str, &
 }
 
 /// Whether a client's errors may include refusals of its caller, of one key or by a fleet limit. gRPC reports every status
-/// but `OK` as an error.
+/// but `OK` as an error, and not every provider marks a rejection with a metric.
 #[must_use]
 pub fn hides_refusals(policy: &Policy, dialect: Dialect, caller: Option<&str>) -> bool {
     let is_denied =

@@ -229,7 +229,7 @@ impl List<'_> {
                 (
                     is_grpc && policy.limits.iter().any(|limit| !limit.shows_overload()),
                     "rollout",
-                    "does not see this client's calls in a step in which a fleet limit or a limit per caller or key may have rejected some, because its load reports count those as errors",
+                    "leaves out this client's calls if its load reports count the rejections by a fleet limit or a limit per caller or key as errors, as Node's do",
                 ),
                 (plan.slow.is_some(), "rollout.slow", reason),
                 (plan.max_latency.is_some(), "rollout.max_latency", reason),

@@ -560,6 +560,43 @@ fn envoys_metrics_separate_refusals_and_overload_from_successes() {
 }
 
 #[test]
+fn the_rejections_that_grpc_reports_are_no_errors() {
+    for prefix in ["", "named_metrics."] {
+        let metrics = [
+            ("quorate.refused", 20),
+            ("quorate.overloaded", 3),
+            ("own", 9),
+        ];
+        let metrics = metrics.map(|(name, count)| EndpointLoadMetricStats {
+            metric_name: format!("{prefix}{name}"),
+            num_requests_finished_with_metric: count,
+        });
+        let it = responses::counts(50, 30, &metrics);
+        assert_eq!([it.ok, it.refused, it.overloaded, it.fail], [50, 20, 3, 7]);
+        assert_eq!((it.unnamed_rejections, it.with_status), (23, 0));
+        assert_eq!(responses::counts(0, 1, &metrics).unnamed_rejections, 1);
+    }
+    for (name, version, counts) in [
+        (
+            "gRPC C-core linux Python",
+            "C-core 51.0.0 Python 1.76.0",
+            true,
+        ),
+        ("gRPC C-core linux", "C-core 26.0.0", false),
+        ("gRPC Go", "1.64.0-dev", true),
+        ("gRPC Java", "1.9.1", false),
+        ("gRPC Node Pure JS", "1.14.0", false),
+    ] {
+        let node = quorate_xds::proto::core::Node {
+            user_agent_name: name.to_owned(),
+            user_agent_version: version.to_owned(),
+            ..Default::default()
+        };
+        assert_eq!(responses::counts_metrics(&node), counts, "{name} {version}");
+    }
+}
+
+#[test]
 fn envoy_gets_no_more_attempts_than_it_can_reach_instances() {
     let policy = policy("zones: {prefer: local}");
     let profile = Profile {

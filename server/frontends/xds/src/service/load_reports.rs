@@ -33,6 +33,13 @@ const MAX_FEEDS: usize = 10_000;
 /// The feeds of the services in a stream's last report. The client's ADS stream may be at another member.
 type Feeds = HashMap<ServiceKey, Arc<Feed>>;
 
+/// The client of a stream.
+struct Reporter {
+    profile: Profile,
+    /// As [`responses::counts_metrics`].
+    counts_metrics: bool,
+}
+
 impl XdsService {
     /// Serves `LoadReportingService`.
     pub(crate) fn load_reports(
@@ -44,7 +51,12 @@ impl XdsService {
         let opening = async move {
             let caller = server.open_xds(caller, password).await?;
             let mut first = first_request(&mut requests).await?;
+            let counts_metrics = first.node.as_ref().is_some_and(responses::counts_metrics);
             let (_, profile) = identify(first.node.take()).map_err(from_error)?;
+            let reporter = Reporter {
+                profile,
+                counts_metrics,
+            };
             let user = server.service.permit(&caller).map_err(from_error)?;
             let settings = LoadStatsResponse {
                 send_all_clusters: true,
@@ -53,7 +65,7 @@ impl XdsService {
             };
             let requests = stream::iter([Ok(first)]).chain(requests);
             let receiving = async move {
-                server.receive_reports(&caller, &profile, requests).await?;
+                server.receive_reports(&caller, &reporter, requests).await?;
                 Err(Status::ok(""))
             };
             Ok::<_, Status>(stream::iter([Ok(settings)]).chain(stream::once(receiving)))
@@ -64,7 +76,7 @@ impl XdsService {
     async fn receive_reports(
         &self,
         caller: &Caller,
-        profile: &Profile,
+        reporter: &Reporter,
         mut requests: impl Requests<LoadStatsRequest>,
     ) -> Result<(), Status> {
         self.service.require_leader(caller)?;
@@ -72,7 +84,7 @@ impl XdsService {
         let stopping = permit()?.stopping();
         // Node ids are often not unique, so each stream is a client of its own.
         let client_id = format!("xds {:x}", fastrand::u128(..));
-        let (name, mut feeds) = (caller_of(profile), Feeds::new());
+        let (name, mut feeds) = (caller_of(&reporter.profile), Feeds::new());
         for number in 1.. {
             let next = stopping.run_until_cancelled(requests.try_next()).await;
             let Some(request) = next.ok_or_else(server_stopped)?? else {
@@ -88,7 +100,7 @@ impl XdsService {
                     continue;
                 };
                 let state = self.state_of(&user, &cluster.service, &mut feeds);
-                let Some(edge) = edge(&user, profile, &cluster, stats, state.as_deref()) else {
+                let Some(edge) = edge(&user, reporter, &cluster, stats, state.as_deref()) else {
                     continue;
                 };
                 services.push(ServiceTraffic {
@@ -131,7 +143,7 @@ impl XdsService {
 /// `None` for a cluster that had no calls.
 fn edge(
     user: &Permitted,
-    profile: &Profile,
+    reporter: &Reporter,
     cluster: &ClusterName,
     stats: &ClusterStats,
     state: Option<&State>,
@@ -151,13 +163,15 @@ fn edge(
     }
     let policy = &user.policy(&cluster.service).unwrap_or_default().policy;
     let (route, subset) = attribution::route_and_subset(policy, &cluster.group);
-    let may_be_rejected =
-        attribution::hides_refusals(policy, profile.dialect, profile.caller.as_deref());
+    let Profile {
+        dialect, caller, ..
+    } = &reporter.profile;
+    let may_be_rejected = attribution::hides_refusals(policy, *dialect, caller.as_deref());
     counts.maybe_rejected = if may_be_rejected { counts.fail } else { 0 };
-    // The judge checks such errors against the providers' counts of rejections. A sidecar reports none, and an older
-    // member's judge does not check. Calls without a route count in no rollout.
+    // The judge checks such errors against the providers' counts of rejections, but an older member's judge does not. A
+    // sidecar reports no counts; it marks each rejection with a metric. Calls without a route count in no rollout.
     let is_checked = user.cluster_version() >= version::POLICY_EXTENSIONS
-        && state.is_some_and(|it| !it.has_sidecar);
+        && state.is_some_and(|it| reporter.counts_metrics || !it.has_sidecar);
     let is_unfit = may_be_rejected && !is_checked;
     Some(EdgeTraffic {
         route: if is_unfit { "" } else { route }.to_owned(),

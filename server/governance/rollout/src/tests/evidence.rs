@@ -195,6 +195,32 @@ fn the_errors_of_grpc_count_unless_providers_have_rejected_calls_that_may_be_amo
 }
 
 #[test]
+fn the_errors_of_grpc_count_beside_the_rejections_that_it_has_reported() {
+    let with_rejections = |failed, rejected| {
+        let mut calls = caller((500, failed), (4_500, 5));
+        calls.iter_mut().for_each(|it| it.maybe_rejected = it.fail);
+        (calls[0].refused, calls[0].overloaded) = (300, 200);
+        calls[0].unnamed_rejections = 500;
+        let quiet = vec![Calls::default()];
+        limited(&[vec![calls], quiet.clone(), quiet], "", rejected)
+    };
+    assert_is(&with_rejections(0, 500), Running, 50, "passed");
+    assert_is(
+        &with_rejections(100, 500),
+        RolledBack,
+        0,
+        "canary 100 of 500",
+    );
+    // An older provider has rejected calls without saying so.
+    assert_is(
+        &with_rejections(100, 600),
+        Running,
+        10,
+        "calls do not count",
+    );
+}
+
+#[test]
 fn a_rollback_that_waits_for_a_failing_stable_side_pauses_after_max_wait() {
     let calls = [counts((500, 60), 400), counts((4_500, 540), 1)];
     let (rollout, observation) = (started(DOCUMENT), seen_in(&vec![vec![calls]; 3]));

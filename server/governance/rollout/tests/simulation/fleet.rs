@@ -216,7 +216,7 @@ impl<'a> Fleet<'a> {
         };
         let labels = [("user", &*self.users[user])];
         // A gRPC client's calls name no caller.
-        let name = if caller.kind == Kind::Grpc {
+        let name = if matches!(caller.kind, Kind::Grpc | Kind::GrpcJs) {
             String::new()
         } else {
             quorate_policy::qualified_name(&process.name)
@@ -262,12 +262,11 @@ impl<'a> Fleet<'a> {
                     Outcome::Fail
                 }
                 (Some(Ok(_)), _) => Outcome::Ok,
-                (Some(Err(_)), Kind::Grpc) => Outcome::Fail,
-                (Some(Err(Refusal::Limited { limit, .. })), Kind::Sdk | Kind::Envoy)
-                    if &*limit == "fair" =>
-                {
-                    Outcome::Cancelled
-                }
+                (Some(Err(_)), Kind::GrpcJs) => Outcome::Fail,
+                (
+                    Some(Err(Refusal::Limited { limit, .. })),
+                    Kind::Sdk | Kind::Envoy | Kind::Grpc,
+                ) if &*limit == "fair" => Outcome::Cancelled,
                 (Some(Err(refusal)), _) => Outcome::Overloaded {
                     retry_after: refusal.retry_after(),
                 },
@@ -319,7 +318,8 @@ impl<'a> Fleet<'a> {
             process.balancer.tick(now);
             if self.second % INTERVAL == process.phase {
                 // As the xDS front end does.
-                let is_grpc = self.scenario.callers[process.caller].kind == Kind::Grpc;
+                let kind = self.scenario.callers[process.caller].kind;
+                let is_grpc = matches!(kind, Kind::Grpc | Kind::GrpcJs);
                 let hides_refusals = is_grpc
                     && self
                         .policy
@@ -328,8 +328,9 @@ impl<'a> Fleet<'a> {
                         .any(|limit| !limit.shows_overload());
                 let mut traffic = process.take_report();
                 let counts = traffic.edges.iter_mut().flat_map(|edge| &mut edge.counts);
-                for counts in counts.filter(|_| hides_refusals) {
-                    counts.maybe_rejected = counts.fail;
+                for counts in counts.filter(|_| is_grpc) {
+                    counts.maybe_rejected = if hides_refusals { counts.fail } else { 0 };
+                    counts.unnamed_rejections = counts.refused + counts.overloaded;
                 }
                 self.cluster
                     .report(100 + index, Some(&process.name), traffic);

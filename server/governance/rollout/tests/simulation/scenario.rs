@@ -23,8 +23,10 @@ pub(crate) enum Kind {
     OlderSdk,
     /// Reports no latencies and no fallbacks.
     Envoy,
-    /// Nor refusals, which it takes for failures.
+    /// As Envoy, and providers do not know its name.
     Grpc,
+    /// As gRPC, and takes every rejection for a failure.
+    GrpcJs,
 }
 
 #[derive(Debug)]
@@ -91,6 +93,7 @@ impl Scenario {
                     Kind::OlderSdk,
                     Kind::Envoy,
                     Kind::Grpc,
+                    Kind::GrpcJs,
                 ])
                 .unwrap(),
             processes: random.usize(1..=3),

@@ -56,3 +56,12 @@ function envoy_on_request(request)
   headers:replace("quorate-handler-method", method == "HEAD" and "GET" or method)
   headers:replace("quorate-handler-path", handler_path(headers:get(":path") or ""))
 end
+
+-- Tells gRPC's xDS clients that an error is a rejection. `inbound_listener` defines the two values.
+function envoy_on_response(response)
+  local headers = response:headers()
+  local code, is_refusal = headers:get("grpc-status"), headers:get("quorate-refused")
+  if (code == "8" or code == "7" and is_refusal) and not headers:get("endpoint-load-metrics-bin") then
+    headers:add("endpoint-load-metrics-bin", is_refusal and REFUSED or OVERLOADED)
+  end
+end

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_policy::{Policy, qualified_name};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_policy::{Policy, orca, qualified_name};
 use quorate_types::ServiceKey;
 
 pub use self::limits::unenforced;
@@ -92,8 +93,13 @@ pub(crate) fn resources(
 }
 
 fn inbound_listener(settings: &Settings) -> Resource {
+    let [refused, overloaded] = [true, false].map(|it| BASE64_STANDARD.encode(orca::report(it)));
+    let script = format!(
+        "local REFUSED, OVERLOADED = {refused:?}, {overloaded:?}\n{}",
+        include_str!("inbound.lua")
+    );
     let script = Lua {
-        default_source_code: Some(http::inline(include_str!("inbound.lua"))),
+        default_source_code: Some(http::inline(&script)),
     };
     let mut filters = vec![
         http::filter("envoy.filters.http.lua", &script),

@@ -50,6 +50,7 @@ pub(super) fn cluster(context: &Context<'_>, group: &Group, is_http2: bool) -> C
             config_source_specifier: Some(ConfigSourceSpecifier::Self_(SelfConfigSource {})),
             ..ConfigSource::default()
         }),
+        lrs_report_endpoint_metrics: vec![format!("{}*", responses::METRICS)],
         ..Cluster::default()
     };
     let (lb_policy, lb_config) = algorithm(config, dialect);
@@ -64,7 +65,6 @@ pub(super) fn cluster(context: &Context<'_>, group: &Group, is_http2: bool) -> C
             cluster.transport_socket_matches = vec![mtls_match(context.service)];
         }
         cluster.typed_extension_protocol_options = http_options(is_http2, responses::filters());
-        cluster.lrs_report_endpoint_metrics = vec![format!("{}*", responses::METRICS)];
     }
     cluster
 }

@@ -97,12 +97,12 @@ public final class AdmissionInterceptor implements ServerInterceptor {
             ended.complete(null);
 
             Metadata sent = trailers;
-            Optional<String> mark = incoming.mark(status.getCode().value());
-            if (mark.isPresent() && !trailers.containsKey(REFUSED)) {
+            int code = status.getCode().value();
+            if (trailers.containsKey(REFUSED) || incoming.mark(code).isPresent()) {
               // The handler may use its trailers for other calls.
               sent = new Metadata();
               sent.merge(trailers);
-              sent.put(REFUSED, mark.get());
+              Keys.add(sent, Rejection.refusalTrailers(code));
             }
             super.close(status, sent);
           }
@@ -123,7 +123,7 @@ public final class AdmissionInterceptor implements ServerInterceptor {
   private static void reject(ServerCall<?, ?> call, QuorateException failure) {
     Rejection rejection = Rejection.ofGrpc(failure);
     Metadata trailers = new Metadata();
-    Keys.set(trailers, rejection.headers());
+    Keys.add(trailers, rejection.headers());
     call.close(
         Status.fromCodeValue(rejection.status()).withDescription(rejection.body()), trailers);
   }

@@ -1,5 +1,7 @@
 package io.quorate.grpc;
 
+import static java.nio.charset.StandardCharsets.US_ASCII;
+
 import io.grpc.Context;
 import io.grpc.Metadata;
 import io.quorate.CallContext;
@@ -21,6 +23,22 @@ final class Keys {
   static Headers headers(Metadata metadata) {
     // A policy may name binary metadata, which has no text.
     return name -> name.endsWith(Metadata.BINARY_HEADER_SUFFIX) ? null : metadata.getAll(of(name));
+  }
+
+  /** Adds the trailers that {@code metadata} does not have. */
+  static void add(Metadata metadata, Map<String, String> trailers) {
+    trailers.forEach(
+        (name, value) -> {
+          if (metadata.keys().contains(name)) {
+            return;
+          }
+          if (name.endsWith(Metadata.BINARY_HEADER_SUFFIX)) {
+            metadata.put(
+                Metadata.Key.of(name, Metadata.BINARY_BYTE_MARSHALLER), value.getBytes(US_ASCII));
+          } else {
+            metadata.put(of(name), value);
+          }
+        });
   }
 
   /** Replaces metadata; an empty value removes the key. */

@@ -16,6 +16,7 @@ import io.grpc.Grpc;
 import io.grpc.InsecureChannelCredentials;
 import io.grpc.InsecureServerCredentials;
 import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Server;
 import io.grpc.ServerCredentials;
@@ -331,7 +332,10 @@ class GrpcTest {
     // The first inner call is admitted, and its handler reports overload. The second is refused.
     try (var scope = CallContext.EMPTY.withLane("outer").attach()) {
       assertFalse(failure(self.join()).getTrailers().containsKey(Keys.of("quorate-refused")));
-      assertEquals("limited", failure(self.join()).getTrailers().get(Keys.of("quorate-refused")));
+      Metadata trailers = failure(self.join()).getTrailers();
+      assertEquals("limited", trailers.get(Keys.of("quorate-refused")));
+      var report = Metadata.Key.of("endpoint-load-metrics-bin", Metadata.BINARY_BYTE_MARSHALLER);
+      assertEquals("B\021\n\017quorate.refused", new String(trailers.get(report), UTF_8));
     }
   }
 

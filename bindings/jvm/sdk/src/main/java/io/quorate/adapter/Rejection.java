@@ -12,7 +12,8 @@ import java.util.Map;
  * rejected the request. Any other is logged, because it may name the registry.
  *
  * @param status the HTTP status or gRPC code
- * @param headers the HTTP headers or gRPC trailers
+ * @param headers the HTTP headers or gRPC trailers. A trailer whose name ends in {@code -bin} has
+ *     its bytes as ASCII, before base64.
  * @param body the HTTP body or gRPC message
  */
 public record Rejection(int status, Map<String, String> headers, String body) {
@@ -24,6 +25,17 @@ public record Rejection(int status, Map<String, String> headers, String body) {
   /** The gRPC status and trailers for an admission's failure. */
   public static Rejection ofGrpc(QuorateException failure) {
     return of(failure, true);
+  }
+
+  /**
+   * The trailers of a refusal with this gRPC code, for a handler's response that is one. None
+   * unless the code is that of a rejection.
+   */
+  public static Map<String, String> refusalTrailers(int code) {
+    String mark = QuorateKt.refusalMark(code);
+    return mark == null
+        ? Map.of()
+        : QuorateKt.rejection("resource_exhausted", "", null, mark, true).getHeaders();
   }
 
   private static Rejection of(QuorateException failure, boolean grpc) {
