@@ -1,23 +1,15 @@
 //! Counts what each user or namespace holds of a node's limits. The rules for a full one are in `quorate_share`.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
+
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, LazyLock};
 
 use parking_lot::{Mutex, RwLock};
 use quorate_share::Tally;
+pub use quorate_share::{Holder, Requester};
 
 use crate::options::Limits;
-
-/// The sender of a request. Neither method may block.
-pub trait Requester: Sync {
-    /// `None` while authentication is off.
-    fn user(&self) -> Option<&str>;
-
-    /// Whether it has the root role. Without authentication, nobody has.
-    fn is_root(&self) -> bool;
-}
 
 /// A sender whose user is not known.
 pub(crate) struct Anonymous;
@@ -42,26 +34,6 @@ impl Requester for Server {
 
     fn is_root(&self) -> bool {
         true
-    }
-}
-
-/// A user, or a namespace where no user is known.
-#[derive(Clone, Copy, Debug)]
-pub struct Holder {
-    /// A randomly keyed hash of the name.
-    pub(crate) id: u64,
-    pub(crate) is_root: bool,
-}
-
-impl Holder {
-    /// The holder of what a request in `namespace` creates.
-    #[must_use]
-    pub fn of(requester: &dyn Requester, namespace: &str) -> Self {
-        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-        Self {
-            id: KEY.hash_one(requester.user().ok_or(namespace)),
-            is_root: requester.is_root(),
-        }
     }
 }
 
@@ -108,8 +80,27 @@ impl Drop for Charge {
     }
 }
 
-/// The instances of one user or namespace. Sessions, leases and services point to it, so counting takes no lookup.
+/// The instances of one namespace. Its services point to it, so counting takes no lookup.
 pub(crate) type InstanceCount = Arc<AtomicUsize>;
+
+/// A user that has registered instances, at any node. Their owners point to it.
+#[derive(Debug)]
+pub(crate) struct User {
+    pub(crate) name: Arc<str>,
+    /// Its instances in this node's memory, including replicas and mirrors.
+    pub(crate) instances: AtomicUsize,
+}
+
+/// For what another node has admitted.
+impl Requester for User {
+    fn user(&self) -> Option<&str> {
+        Some(&self.name)
+    }
+
+    fn is_root(&self) -> bool {
+        false
+    }
+}
 
 /// The shared limits of a node, but for those on names, which the directory counts.
 pub(crate) struct Pools {
@@ -119,7 +110,7 @@ pub(crate) struct Pools {
     pub(crate) mirrors: Pool,
     pub(crate) unregistered_services: Pool,
     pub(crate) filtered_instances: Pool,
-    instances: RwLock<HashMap<Box<str>, InstanceCount>>,
+    users: RwLock<HashMap<Arc<str>, Arc<User>>>,
 }
 
 impl Pools {
@@ -131,20 +122,29 @@ impl Pools {
             mirrors: Pool::new(limits.mirrors),
             unregistered_services: Pool::new(limits.unregistered_services),
             filtered_instances: Pool::new(limits.filtered_instances),
-            instances: RwLock::default(),
+            users: RwLock::default(),
         }
     }
 
-    /// The count of the instances that a user keeps alive at this node.
-    pub(crate) fn instances_of(&self, requester: &dyn Requester) -> Option<InstanceCount> {
-        let user = requester.user()?;
-        if let Some(count) = self.instances.read().get(user) {
-            return Some(count.clone());
+    /// The one [`User`] of this name.
+    pub(crate) fn user(&self, name: &str) -> Arc<User> {
+        if let Some(user) = self.users.read().get(name) {
+            return user.clone();
         }
-        let mut users = self.instances.write();
+        let mut users = self.users.write();
         if users.len() == users.capacity() {
-            users.retain(|_, count| Arc::strong_count(count) > 1);
+            users.retain(|_, user| Arc::strong_count(user) > 1);
         }
-        Some(users.entry(user.into()).or_default().clone())
+        let user = users.entry(name.into()).or_insert_with_key(|name| {
+            Arc::new(User {
+                name: name.clone(),
+                instances: AtomicUsize::new(0),
+            })
+        });
+        user.clone()
+    }
+
+    pub(crate) fn user_of(&self, requester: &dyn Requester) -> Option<Arc<User>> {
+        requester.user().map(|name| self.user(name))
     }
 }

@@ -24,6 +24,7 @@
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `polling`: cheap checks for readers without a subscription;
 //! - `limit`: a limit that an upgraded cluster only warns about; `holders`: who has how much of the limits;
+//! - `users`: the instances that go with their user;
 //! - `registry`: the front of it all.
 //!
 //! ```
@@ -78,6 +79,7 @@ mod subscription;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod users;
 mod view;
 mod warm_up;
 mod watch;
@@ -96,4 +98,5 @@ pub use policies::ServicePolicy;
 pub use registry::Registry;
 pub use replication::Replicator;
 pub use session::{Consumer, Feed, FeedEvent, Reporter, Rights, Session, SessionEnd, TrafficSink};
+pub use users::Users;
 pub use watch::ServiceWatch;

@@ -1,11 +1,11 @@
 //! Who keeps an instance alive.
 
-use crate::holders::InstanceCount;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use quorate_proto::v1::InstanceOwner;
 
+use crate::holders::User;
 use crate::replication::Run;
 use crate::session::SessionState;
 
@@ -29,8 +29,10 @@ pub(crate) struct Lease {
     pub(crate) last_sign: u64,
     /// When the sweeper looks at it next.
     pub(crate) scheduled: u64,
-    /// Of its user, if it has one.
-    pub(crate) user_instances: Option<InstanceCount>,
+    /// Who registered it, if authentication was on.
+    pub(crate) user: Option<Arc<User>>,
+    /// See [`Users::bind`](crate::Users::bind).
+    pub(crate) bound_at: u32,
 }
 
 /// The node that keeps an instance, as nodes tell each other.
@@ -39,6 +41,9 @@ pub(crate) struct Keeper {
     pub(crate) run: Arc<Run>,
     /// Whether it lives by heartbeats of its own, which may as well come to another node.
     pub(crate) leased: bool,
+    /// As in [`Lease`]. A node of an earlier release sends neither.
+    pub(crate) user: Option<Arc<User>>,
+    pub(crate) bound_at: u32,
 }
 
 /// See [`Owner::Taken`].
@@ -63,24 +68,38 @@ impl Keeper {
 // === impl Owner ===
 
 impl Owner {
-    /// The count of its user's instances. Nodes do not replicate users.
-    pub(crate) fn user_instances(&self) -> Option<&InstanceCount> {
+    /// Who registered the instance, if that is known.
+    pub(crate) fn user(&self) -> Option<&Arc<User>> {
         match self {
-            Self::Session(session) => session.user_instances.as_ref(),
-            Self::Lease(lease) => lease.user_instances.as_ref(),
-            Self::Elsewhere(_) | Self::Taken(_) => None,
+            Self::Session(session) => session.user.as_ref(),
+            Self::Lease(lease) => lease.user.as_ref(),
+            Self::Elsewhere(_) | Self::Taken(_) => self.elsewhere()?.user.as_ref(),
         }
     }
 
+    /// See [`Users::bind`](crate::Users::bind). A session has rights of its own.
+    pub(crate) fn bound_at(&self) -> u32 {
+        match self {
+            Self::Lease(lease) => lease.bound_at,
+            _ => self.elsewhere().map_or(0, |keeper| keeper.bound_at),
+        }
+    }
+
+    /// Whether other nodes may go on with what they know of the user of `other`.
+    pub(crate) fn has_user_of(&self, other: &Self) -> bool {
+        let user = |owner: &Self| (owner.user().map(Arc::as_ptr), owner.bound_at() > 0);
+        user(self) == user(other)
+    }
+
     pub(crate) fn count_instance(&self) {
-        if let Some(count) = self.user_instances() {
-            count.fetch_add(1, Relaxed);
+        if let Some(user) = self.user() {
+            user.instances.fetch_add(1, Relaxed);
         }
     }
 
     pub(crate) fn uncount_instance(&self) {
-        if let Some(count) = self.user_instances() {
-            count.fetch_sub(1, Relaxed);
+        if let Some(user) = self.user() {
+            user.instances.fetch_sub(1, Relaxed);
         }
     }
 
@@ -171,6 +190,8 @@ impl Owner {
         self.elsewhere().cloned().unwrap_or_else(|| Keeper {
             run: me.clone(),
             leased: matches!(self, Self::Lease(_)),
+            user: self.user().cloned(),
+            bound_at: self.bound_at(),
         })
     }
 }

@@ -19,11 +19,12 @@ use crate::metrics::Metrics;
 use crate::options::RegistryOptions;
 use crate::owner::Owner;
 use crate::persistent::{Definitions, ProbeLog};
-use crate::plane::{Plane, Standing};
+use crate::plane::{Plane, Standing, Tenure};
 use crate::policies::ServicePolicy;
 use crate::replication::Replicator;
 use crate::service::Reading;
 use crate::session::{Rights, Session, SessionEnd, TrafficSink};
+use crate::users::Users;
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
 
@@ -70,11 +71,18 @@ impl Registry {
         Session::open(&self.plane, first, Some(rights))
     }
 
-    /// Applies changed [`Rights`] to every session, connected or not. Looks at every registration of this node.
+    /// Sets the users that instances without a session depend on. Only the first call counts.
+    pub fn set_users(&self, users: impl Users) {
+        drop(self.plane.users.set(Box::new(users)));
+    }
+
+    /// Applies changed [`Rights`] to every session, connected or not, and changed [`Users`] to the other instances. Looks
+    /// at every instance of this node.
     pub fn enforce_rights(&self) {
         for session in self.plane.sessions.all() {
             self.plane.enforce_rights(&session);
         }
+        self.plane.remove_lapsed();
     }
 
     /// Registers an instance that lives by its own heartbeats; returns when a replica has it, or most of them.
@@ -109,8 +117,14 @@ impl Registry {
                 ttl_ms: record.ttl().as_millis(),
             });
         }
-        self.register_leased(requester, key, instance, request.majority)
-            .await
+        self.register_leased(
+            requester,
+            key,
+            instance,
+            Tenure::Heartbeats,
+            request.majority,
+        )
+        .await
     }
 
     /// Registers a persistent instance on behalf of its definition, against the shares of that one's `owner`.
@@ -125,7 +139,7 @@ impl Registry {
     ) -> Result<v1::RegisterResponse, Error> {
         let instance = convert::instance(Some(instance))?;
         drop(self.plane.learn_of(service, &instance.id, owner).await);
-        self.register_leased(owner, service.clone(), instance, false)
+        self.register_leased(owner, service.clone(), instance, Tenure::Persistent, false)
             .await
     }
 
@@ -134,9 +148,10 @@ impl Registry {
         requester: &dyn Requester,
         key: ServiceKey,
         instance: Instance,
+        tenure: Tenure<'_>,
         majority: bool,
     ) -> Result<v1::RegisterResponse, Error> {
-        let standing = self.plane.register(key, instance, 0, None, requester)?;
+        let standing = self.plane.register(key, instance, 0, tenure, requester)?;
         let Standing { key, record, .. } = &standing;
         if let Some(session) = &standing.displaced {
             let replaced = Tombstone::replaced(record, self.plane.lease.moment());
@@ -172,7 +187,7 @@ impl Registry {
         self.heartbeat_as(&Anonymous, request).await
     }
 
-    /// As [`heartbeat`](Self::heartbeat); an instance that comes from another node counts against the requester.
+    /// As [`heartbeat`](Self::heartbeat); an instance keeps its user, and gets the requester if it has none.
     ///
     /// # Errors
     /// As [`heartbeat`](Self::heartbeat).
@@ -421,12 +436,10 @@ impl Registry {
         self.plane.audiences.send_quota(service, session, event)
     }
 
-    /// This node's subscribers, by service and caller; those of registered services first. Looks at every subscription.
+    /// This node's subscribers, by service and caller. Looks at every subscription.
     #[must_use]
     pub fn subscribers(&self) -> Vec<Subscribers> {
-        let mut all = self.plane.audiences.subscribers();
-        all.sort_by_cached_key(|one| !self.was_registered(&one.service));
-        all
+        self.plane.audiences.subscribers()
     }
 
     /// Sets whether an earlier release created the cluster, in which case a default [`Limit`](crate::Limit) only warns.

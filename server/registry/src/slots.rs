@@ -152,7 +152,10 @@ impl Slots {
     /// As [`admit`](Self::admit), after a merge: the other node has checked the limits.
     pub(crate) fn count_replicated(&self, service: &mut Service) {
         if service.holder.is_none() && service.is_registered() {
-            service.set_holder(self.directory.lock().count(service.key(), &Anonymous));
+            let user = service.entries().find_map(|(_, owner)| owner.user());
+            let requester = user.map_or::<&dyn Requester, _>(&Anonymous, |user| &**user);
+            let holder = self.directory.lock().count(service.key(), requester);
+            service.set_holder(holder);
         }
     }
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_proto::v1;
-use quorate_types::ServiceKey;
+use quorate_types::{Error, ServiceKey};
 use tokio::sync::Notify;
 
 use crate::service::Reading;
@@ -132,6 +132,11 @@ impl Subscription {
     pub(crate) fn take_changed_at(&self) -> Option<u64> {
         let micros = self.changed_at.swap(u64::MAX, Ordering::Relaxed);
         (micros != u64::MAX).then_some(micros)
+    }
+
+    /// Ends its receiver's connection.
+    pub(crate) fn refuse(&self, error: Error) {
+        self.mailbox.end(SessionEnd::Refused(error));
     }
 
     pub(crate) fn is_active(&self) -> bool {

@@ -8,8 +8,10 @@
 //! | history, such as audit records | an old item goes | [`displaced`] |
 //! | a rate, such as the eviction budget | some must wait | [`divide`] |
 
+mod holder;
 mod rules;
 mod tally;
 
+pub use holder::{Holder, Requester};
 pub use rules::{Usage, ceiling, displaced, divide};
 pub use tally::Tally;

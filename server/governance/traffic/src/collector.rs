@@ -1,6 +1,6 @@
 //! A session node's part: adds up its clients' reports and demands, and makes a batch for each other node.
 
-use crate::pool::{Holder, Pool, in_fair_order};
+use crate::pool::{Holder, Names, Pool, in_fair_order};
 use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -83,6 +83,7 @@ pub struct NodeState {
 pub struct Collector {
     timing: Timing,
     epoch: u64,
+    names: Names,
     pending: Mutex<Pending>,
     demands: Mutex<Demands>,
     /// By node.
@@ -119,11 +120,22 @@ impl Collector {
         Self {
             timing,
             epoch: now,
+            names: Names::default(),
             pending: Mutex::default(),
             demands: Mutex::default(),
             links: Mutex::default(),
             totals: Mutex::default(),
         }
+    }
+
+    /// As [`Replica::with_registry`](crate::Replica::with_registry).
+    #[must_use]
+    pub fn with_registry(
+        mut self,
+        was_registered: impl Fn(&ServiceKey) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.names = Names(Box::new(was_registered));
+        self
     }
 
     /// Adds a report, unless it is a repetition or its client reports too often.
@@ -244,8 +256,9 @@ impl Collector {
         }
         let mut bytes = 0;
         let subscribers = in_fair_order(state.subscribers, |one| {
-            let namespace = one.service.as_ref().map_or("", |name| &name.namespace);
-            (Holder::namespace(namespace), one.encoded_len())
+            let key = service_key(one.service.as_ref());
+            let holder = key.map_or(Holder::READERS, |key| self.names.holder(&key));
+            (holder, one.encoded_len())
         });
         for one in subscribers {
             bytes += one.encoded_len();

@@ -70,7 +70,7 @@ impl Graph {
             closed: timing.floor(now),
             services: BTreeMap::new(),
             slots: vec![None; usize::from(SLOTS)],
-            names: Names(Box::new(|_| true)),
+            names: Names::default(),
             service_pool: Pool::default(),
             series_pool: Pool::default(),
             bytes: 0,
@@ -123,7 +123,7 @@ impl Graph {
         if !self.services.contains_key(&key) {
             holder = self.names.holder(&key);
             if !self.service_pool.take(holder, 1) {
-                if holder != Holder::UNREGISTERED {
+                if holder != Holder::READERS {
                     slot.complete_since = slot.complete_since.max(self.timing.next(now));
                 }
                 return None;
@@ -167,7 +167,7 @@ impl Graph {
         self.closed = to;
         let ttl = (2 * timing.interval).max(2_000);
         self.services.retain(|key, service| {
-            if service.holder == Holder::UNREGISTERED {
+            if service.holder == Holder::READERS {
                 service.holder = self.names.holder(key);
             }
             service.history.push(from, to, &service.open.take());
@@ -200,7 +200,7 @@ impl Graph {
         for ((services, sizes), share) in holdings.into_iter().zip(divide(max_bytes, &totals)) {
             for ((key, service), bytes) in services.into_iter().zip(divide(share, &sizes)) {
                 if let Some(end) = service.history.trim(bytes)
-                    && service.holder != Holder::UNREGISTERED
+                    && service.holder != Holder::READERS
                     && let Some(slot) = &mut self.slots[index(key)]
                 {
                     slot.complete_since = slot.complete_since.max(end);

@@ -1,46 +1,24 @@
 //! Who holds how much of a node's tables. The rules for a full one are in `quorate_share`.
 
+pub(crate) use quorate_share::Holder;
 use quorate_share::{Tally, Usage, ceiling};
 use quorate_types::ServiceKey;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A user, or a namespace where no user is known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Holder {
-    id: u64,
-    pub(crate) is_root: bool,
-}
-
-impl Holder {
-    /// At a replica, all names that nobody has registered. Any reader can report those, so they do not count against
-    /// their namespaces.
-    pub(crate) const UNREGISTERED: Self = Self {
-        id: 0,
-        is_root: false,
-    };
-
-    pub(crate) fn user(name: &str) -> Self {
-        Self::named(name, 1)
-    }
-
-    pub(crate) fn namespace(name: &str) -> Self {
-        Self::named(name, 2)
-    }
-
-    fn named(name: &str, kind: u64) -> Self {
-        let id = xxh3_64_with_seed(name.as_bytes(), kind);
-        Self { id, is_root: false }
-    }
-}
-
-/// Finds the holders at a replica, which knows no users.
+/// Finds the holders where no user is known. Any reader can report or subscribe to names that nobody has registered, so
+/// those do not count against their namespaces.
 pub(crate) struct Names(pub(crate) Box<dyn Fn(&ServiceKey) -> bool + Send + Sync>);
+
+impl Default for Names {
+    fn default() -> Self {
+        Self(Box::new(|_| true))
+    }
+}
 
 impl Names {
     pub(crate) fn holder(&self, key: &ServiceKey) -> Holder {
         match self.0(key) {
             true => Holder::namespace(key.namespace()),
-            false => Holder::UNREGISTERED,
+            false => Holder::READERS,
         }
     }
 }

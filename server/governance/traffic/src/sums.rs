@@ -45,15 +45,25 @@ impl<K, V: Default> Default for Table<K, V> {
 impl<K: Eq + Hash, V: Default> Table<K, V> {
     /// A key's series. A new one takes one of `room`; `None`, or no room in a table of `max`, gives the overflow series.
     pub(crate) fn entry(&mut self, key: Option<K>, max: usize, room: &mut usize) -> &mut V {
-        let has_room = self.series.len() < max && *room > 0;
-        match key.map(|key| self.series.entry(key)) {
-            Some(Entry::Occupied(entry)) => entry.into_mut(),
-            Some(Entry::Vacant(entry)) if has_room => {
-                *room -= 1;
-                entry.insert(V::default())
-            }
-            _ => &mut self.overflow,
+        find(&mut self.series, key, max, room).unwrap_or(&mut self.overflow)
+    }
+}
+
+/// As [`Table::entry`], with `None` for the overflow series.
+fn find<'a, K: Eq + Hash, V: Default>(
+    series: &'a mut HashMap<K, V>,
+    key: Option<K>,
+    max: usize,
+    room: &mut usize,
+) -> Option<&'a mut V> {
+    let has_room = series.len() < max && *room > 0;
+    match series.entry(key?) {
+        Entry::Occupied(entry) => Some(entry.into_mut()),
+        Entry::Vacant(entry) if has_room => {
+            *room -= 1;
+            Some(entry.insert(V::default()))
         }
+        Entry::Vacant(_) => None,
     }
 }
 
@@ -76,7 +86,9 @@ type EdgeKey = (Option<TrafficName>, String, String, bool);
 /// The series of one called service.
 #[derive(Default)]
 pub(crate) struct Sums {
+    /// The overflow series is kept twice, trusted and untrusted, so that it makes no call evidence.
     edges: Table<EdgeKey, TrafficCounts>,
+    untrusted_overflow: TrafficCounts,
     instances: Table<String, TrafficCounts>,
     /// By caller and limit: denied, audited and limited calls.
     admissions: Table<(String, String), [u64; 3]>,
@@ -114,7 +126,11 @@ impl Sums {
             let key = (!edge.overflow).then_some(key);
             let mut reserve = usize::from(self.edges.series.len() < RESERVED_EDGES);
             let room = if *room > 0 { &mut *room } else { &mut reserve };
-            let sum = self.edges.entry(key, max, room);
+            let sum = match find(&mut self.edges.series, key, max, room) {
+                Some(sum) => sum,
+                None if edge.untrusted => &mut self.untrusted_overflow,
+                None => &mut self.edges.overflow,
+            };
             sum.add(&edge.counts.unwrap_or_default());
         }
         for instance in traffic.instances {
@@ -147,6 +163,14 @@ impl Sums {
                 untrusted,
             }
         });
+        let untrusted = Some(std::mem::take(&mut self.untrusted_overflow));
+        let untrusted = untrusted.filter(|counts| *counts != TrafficCounts::default());
+        let edges = edges.chain(untrusted.map(|counts| EdgeTraffic {
+            counts: Some(counts),
+            overflow: true,
+            untrusted: true,
+            ..EdgeTraffic::default()
+        }));
         let instances = self.instances.take().map(|(id, counts)| InstanceTraffic {
             id: id.unwrap_or_default(),
             counts: Some(counts),

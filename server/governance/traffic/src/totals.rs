@@ -70,6 +70,12 @@ impl Totals {
                 route: edge.route.clone(),
                 subset: edge.subset.clone(),
             });
+            // `holder` is any one of those who report the service.
+            let holder = if edge.untrusted {
+                Holder::READERS
+            } else {
+                holder
+            };
             let sum = self.calls.entry(now, holder, key);
             edge.counts.iter().for_each(|counts| sum.add(counts));
         }

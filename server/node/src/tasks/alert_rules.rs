@@ -311,7 +311,7 @@ impl Round<'_> {
         is_complete.then_some(capacity)
     }
 
-    /// The calls to each service, by its name, and whether none can be missing.
+    /// The trusted callers' calls to each service, by its name, and whether none can be missing.
     async fn calls(
         &self,
         namespace: &str,
@@ -320,6 +320,7 @@ impl Round<'_> {
         let mut query = v1::TrafficQuery {
             namespace: namespace.to_owned(),
             window_ms: window.as_millis() as u64,
+            trusted_only: true,
             limit: PAGE,
             ..Default::default()
         };

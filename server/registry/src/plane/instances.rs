@@ -1,6 +1,6 @@
 //! How clients of this node change instances, and what others are told of it.
 
-use crate::holders::Requester;
+use crate::holders::{Requester, User};
 use quorate_share::Usage;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, S
 use super::{Plane, publish};
 use crate::fact::Fact;
 use crate::lease_clock::Moment;
-use crate::owner::{Keeper, Lease, Owner};
+use crate::owner::{Lease, Owner};
 use crate::record::{Draft, Record};
 use crate::replication::Telling;
 use crate::service::{Remover, Service};
@@ -24,6 +24,16 @@ pub(crate) struct Changes {
     pub(crate) status: Option<InstanceStatus>,
     pub(crate) weight: Option<u16>,
     pub(crate) metadata: Option<BTreeMap<String, String>>,
+}
+
+/// How a new registration stays.
+#[derive(Clone, Copy)]
+pub(crate) enum Tenure<'a> {
+    Session(&'a Arc<SessionState>),
+    /// By its own heartbeats, and only with its user's right.
+    Heartbeats,
+    /// By the heartbeats of the server, which removes it with its definition.
+    Persistent,
 }
 
 /// A registration that stands here, and is yet to be [announced](Plane::announce).
@@ -50,16 +60,21 @@ impl Plane {
         key: ServiceKey,
         instance: Instance,
         resumes: u64,
-        session: Option<&Arc<SessionState>>,
+        tenure: Tenure<'_>,
         requester: &dyn Requester,
     ) -> Result<Standing, Error> {
         let mut draft = Draft::new(instance);
         let moment = self.lease.moment();
-        let owner = match session {
-            Some(session) => Owner::Session(session.clone()),
-            None => self.new_lease(moment, requester),
-        };
         let mut slot = self.slots.lock(&key);
+        let owner = match tenure {
+            Tenure::Session(session) => Owner::Session(session.clone()),
+            Tenure::Persistent => new_lease(moment, self.pools.user_of(requester), 0),
+            Tenure::Heartbeats => {
+                // Under the slot's lock: a revocation is either seen here, or finds the instance.
+                let bound_at = self.bind(requester, &key)?;
+                new_lease(moment, self.pools.user_of(requester), bound_at)
+            }
+        };
         let limit = &self.options.limits.instances;
         // The gauge is below zero for a moment if a removal is counted before its registration.
         let count = self.counters.instances.get().cast_signed().max(0) as usize;
@@ -67,8 +82,8 @@ impl Plane {
         if limit.is_reached(count) && slot.get(&key).is_none_or(lacks_it) {
             let is_upgraded = self.slots.is_upgraded.load(Ordering::Relaxed);
             let of_user = owner
-                .user_instances()
-                .map(|own| own.load(Ordering::Relaxed));
+                .user()
+                .map(|user| user.instances.load(Ordering::Relaxed));
             let usage = Usage {
                 total: count,
                 held: of_user.unwrap_or_else(|| self.slots.instances(key.namespace())),
@@ -103,8 +118,8 @@ impl Plane {
                 }
             };
         let subscribers = registered.changed.then(|| self.changed(service)).flatten();
+        let fact = registered.fact();
         let record = registered.record;
-        let fact = self.fact(&record, registered.claim, session.is_none());
         let former_keeper = registered.previous.as_ref().and_then(Owner::other_node);
         if let Some(Owner::Lease(previous)) = &registered.previous
             && let Some(lease) = service.lease_mut(record.id())
@@ -125,9 +140,7 @@ impl Plane {
             self.counters.registrations_unchanged.add(1);
         }
         let displaced = match registered.previous {
-            Some(Owner::Session(previous))
-                if !session.is_some_and(|s| Arc::ptr_eq(s, &previous)) =>
-            {
+            Some(Owner::Session(previous)) if !matches!(tenure, Tenure::Session(new) if Arc::ptr_eq(new, &previous)) => {
                 Some(previous)
             }
             _ => None,
@@ -180,8 +193,8 @@ impl Plane {
         drop(slot);
 
         publish(subscribers);
+        let fact = registered.fact();
         let record = registered.record;
-        let fact = self.fact(&record, registered.claim, false);
         self.counters.updates.add(u64::from(registered.changed));
         Ok(Standing {
             key,
@@ -312,22 +325,19 @@ impl Plane {
         };
         let record = record.clone();
         let ttl = record.ttl().as_millis();
-        let is_leased_elsewhere = owner.elsewhere().is_some_and(|keeper| keeper.leased);
+        let leased_elsewhere = owner.elsewhere().filter(|keeper| keeper.leased).cloned();
         if let Some(lease) = service.lease_mut(id.as_bytes()) {
             lease.last_sign = lease.last_sign.max(moment.lease);
-        } else if is_leased_elsewhere {
+        } else if let Some(keeper) = leased_elsewhere {
             let draft = Draft::new(record.to_instance());
-            let owner = self.new_lease(moment, requester);
+            let user = keeper.user.or_else(|| self.pools.user_of(requester));
+            let owner = new_lease(moment, user, keeper.bound_at);
             let registered = service.register(draft, owner, self.context(moment))?;
             self.schedule_new_lease(service, &record, moment);
             let key = service.key().clone();
             drop(slot);
             let former_keeper = registered.previous.as_ref().and_then(Owner::other_node);
-            self.tell(
-                &key,
-                &self.fact(&record, registered.claim, true),
-                Telling::after(former_keeper),
-            );
+            self.tell(&key, &registered.fact(), Telling::after(former_keeper));
         } else {
             return Err(Error::new(
                 ErrorCode::Conflict,
@@ -340,30 +350,11 @@ impl Plane {
         Ok(ttl)
     }
 
-    fn new_lease(&self, moment: Moment, requester: &dyn Requester) -> Owner {
-        Owner::Lease(Box::new(Lease {
-            last_sign: moment.lease,
-            scheduled: u64::MAX,
-            user_instances: self.pools.instances_of(requester),
-        }))
-    }
-
     fn schedule_new_lease(&self, service: &mut Service, record: &Record, moment: Moment) {
         let key = service.key().clone();
         if let Some(lease) = service.lease_mut(record.id()) {
             let deadline = moment.lease + u64::from(record.ttl().as_millis());
             self.schedule_lease(lease, deadline, moment.lease, &key, record);
-        }
-    }
-
-    fn fact(&self, record: &Arc<Record>, claim: u64, leased: bool) -> Fact {
-        Fact::Instance {
-            record: record.clone(),
-            claim,
-            keeper: Keeper {
-                run: self.runs.me.clone(),
-                leased,
-            },
         }
     }
 
@@ -389,6 +380,15 @@ impl Plane {
             self.learn(key, requester).await
         }
     }
+}
+
+fn new_lease(moment: Moment, user: Option<Arc<User>>, bound_at: u32) -> Owner {
+    Owner::Lease(Box::new(Lease {
+        last_sign: moment.lease,
+        scheduled: u64::MAX,
+        user,
+        bound_at,
+    }))
 }
 
 fn no_such_instance(key: &ServiceKey, id: &str) -> Error {

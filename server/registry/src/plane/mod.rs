@@ -31,10 +31,11 @@ use crate::service::{Context, Service};
 use crate::session::{Sessions, Spread, TrafficSink};
 use crate::slots::Slots;
 use crate::sweep::{Deadlines, Due};
+use crate::users::Users;
 use crate::warm_up::WarmUp;
 use crate::watch::Watches;
 
-pub(crate) use self::instances::{Changes, Standing};
+pub(crate) use self::instances::{Changes, Standing, Tenure};
 pub(crate) use self::subscribers::publish;
 
 pub(crate) struct Plane {
@@ -62,6 +63,7 @@ pub(crate) struct Plane {
     pub(crate) ejections: Ejections,
     pub(crate) audiences: Audiences,
     pub(crate) traffic: OnceLock<Arc<dyn TrafficSink>>,
+    pub(crate) users: OnceLock<Box<dyn Users>>,
     pub(crate) preservation: Preservation,
     pub(crate) warm_up: WarmUp,
     pub(crate) counters: Counters,
@@ -96,6 +98,7 @@ impl Plane {
             ejections: Ejections::default(),
             audiences: Audiences::default(),
             traffic: OnceLock::new(),
+            users: OnceLock::new(),
             preservation: Preservation::default(),
             warm_up: WarmUp::new(options.first_run && warm_up.is_some()),
             counters: Counters::default(),

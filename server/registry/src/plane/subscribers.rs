@@ -35,14 +35,18 @@ impl Plane {
         {
             return Ok(());
         }
+        Err(self.selector_limit())
+    }
+
+    fn selector_limit(&self) -> Error {
         let limit = self.options.limits.filtered_instances;
-        Err(Error::new(
+        Error::new(
             ErrorCode::ResourceExhausted,
             format!(
                 "selector limit reached (different selectors times their services' instances: {limit} per server); \
                  use fewer different selectors, or another member"
             ),
-        ))
+        )
     }
 
     /// Lets a mailbox be woken by a service's changes; it is marked at once, so that it learns
@@ -110,14 +114,21 @@ impl Plane {
         self.counters.services.subtract(u64::from(reaped));
     }
 
-    /// What a subscriber has to be told, if anything; it counts as told.
+    /// What a subscriber has to be told, if anything; it counts as told. Ends its connection if its filtered view has
+    /// outgrown its share. A client then subscribes again, and learns which of its selectors are rejected.
     pub(crate) fn news(&self, subscription: &Subscription) -> Option<Arc<Push>> {
         let mut reading = subscription.reading.lock();
         reading.update_policy(|| self.policies.get(&subscription.key));
         let changed_at = subscription.take_changed_at();
         let push = self.read(&subscription.key, |service, conditions| {
-            let is_due = subscription.is_active() && !service.is_awaited();
-            is_due.then(|| self.push(service, &mut reading, conditions))?
+            if !subscription.is_active() || service.is_awaited() {
+                return None;
+            }
+            if !service.reserve_cut(&mut reading) {
+                subscription.refuse(self.selector_limit());
+                return None;
+            }
+            self.push(service, &mut reading, conditions)
         })?;
         if let Some(changed_at) = changed_at {
             let delay = self.lease.elapsed_micros().saturating_sub(changed_at);

@@ -31,12 +31,13 @@ impl Plane {
         let mut objections = v1::RegistryObjections::default();
         let now = self.lease.now();
         let runs = self.read_runs(&facts.runs, now);
+        let users = Vec::from_iter(facts.users.iter().map(|name| self.pools.user(name)));
         let mut newer = Parcel::new(now);
         for service in facts.services {
             let Ok(key) = convert::service_key(service.service.as_ref()) else {
                 continue;
             };
-            let facts = wire::read(service, &runs, self.lease.moment());
+            let facts = wire::read(service, &runs, &users, self.lease.moment());
             // Read before the slot is locked.
             let facts: Vec<_> = facts
                 .filter_map(|fact| {

@@ -9,6 +9,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::{Run, Runs};
 use crate::fact::Fact;
+use crate::holders::User;
 use crate::lease_clock::Moment;
 use crate::owner::Keeper;
 use crate::record::{Record, packed_id};
@@ -23,6 +24,8 @@ pub(super) struct Parcel {
     facts: v1::RegistryFacts,
     /// Numbers of the runs.
     runs: HashMap<(u64, u64), u32>,
+    /// Numbers of the users.
+    users: HashMap<Arc<str>, u32>,
     /// On the lease clock.
     now: u64,
     bytes: usize,
@@ -36,6 +39,7 @@ impl Parcel {
         Self {
             facts: v1::RegistryFacts::default(),
             runs: HashMap::new(),
+            users: HashMap::new(),
             now,
             bytes: 0,
             last_key: None,
@@ -65,6 +69,11 @@ impl Parcel {
                     claim: *claim,
                     run: self.number(&keeper.run),
                     leased: keeper.leased,
+                    user: keeper
+                        .user
+                        .as_ref()
+                        .map_or(0, |user| self.user_number(user)),
+                    bound_at: keeper.bound_at,
                     ..record.to_peer()
                 };
                 self.bytes += instance.encoded_len();
@@ -90,6 +99,14 @@ impl Parcel {
     fn last(&mut self) -> &mut v1::RegistryServiceFacts {
         let services = &mut self.facts.services;
         services.last_mut().expect("the caller has put one there")
+    }
+
+    fn user_number(&mut self, user: &User) -> u32 {
+        *self.users.entry(user.name.clone()).or_insert_with(|| {
+            self.bytes += user.name.len();
+            self.facts.users.push(user.name.to_string());
+            self.facts.users.len() as u32
+        })
     }
 
     fn number(&mut self, run: &Run) -> u32 {
@@ -135,15 +152,20 @@ pub(super) fn names(
 pub(super) fn read(
     service: v1::RegistryServiceFacts,
     runs: &[Arc<Run>],
+    users: &[Arc<User>],
     moment: Moment,
 ) -> impl Iterator<Item = Result<Fact, Error>> {
     let instances = service.instances.into_iter();
-    let instances = instances.map(|wire| instance(wire, runs));
+    let instances = instances.map(|wire| instance(wire, runs, users));
     let removals = service.removals.into_iter();
     instances.chain(removals.map(move |wire| removal(wire, moment)))
 }
 
-fn instance(wire: v1::RegistryInstance, runs: &[Arc<Run>]) -> Result<Fact, Error> {
+fn instance(
+    wire: v1::RegistryInstance,
+    runs: &[Arc<Run>],
+    users: &[Arc<User>],
+) -> Result<Fact, Error> {
     let run = runs.get(wire.run as usize);
     let run = run
         .ok_or_else(|| invalid("has an unknown node incarnation"))?
@@ -154,6 +176,10 @@ fn instance(wire: v1::RegistryInstance, runs: &[Arc<Run>]) -> Result<Fact, Error
         keeper: Keeper {
             run,
             leased: wire.leased,
+            user: (wire.user as usize)
+                .checked_sub(1)
+                .and_then(|index| users.get(index).cloned()),
+            bound_at: wire.bound_at,
         },
         record: Arc::new(Record::from_peer(wire)?),
     })

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
 use super::{Entry, Service, What};
+use crate::fact::Fact;
 use crate::lease_clock::Moment;
 use crate::options::Limits;
 use crate::owner::{Keeper, Owner};
@@ -36,6 +37,7 @@ pub(crate) enum Remover {
 /// What a registration did.
 pub(crate) struct Registered {
     pub(crate) record: Arc<Record>,
+    pub(crate) keeper: Keeper,
     /// Who kept the instance before.
     pub(crate) previous: Option<Owner>,
     /// False: identical to what was there.
@@ -44,6 +46,17 @@ pub(crate) struct Registered {
     pub(crate) claim: u64,
     /// Whether it is news to other nodes.
     pub(crate) is_news: bool,
+}
+
+impl Registered {
+    /// The update for other nodes.
+    pub(crate) fn fact(&self) -> Fact {
+        Fact::Instance {
+            record: self.record.clone(),
+            claim: self.claim,
+            keeper: self.keeper.clone(),
+        }
+    }
 }
 
 // === impl Context ===
@@ -78,6 +91,8 @@ impl Service {
         let newest = self.newest(draft.id());
         let former = self.live.get(id).map(|entry| &entry.owner);
         let is_same_owner = former.is_some_and(|former| former.is_same(&owner));
+        let is_known = is_same_owner && former.is_some_and(|former| former.has_user_of(&owner));
+        let keeper = owner.keeper(context.me);
         let what = match former {
             _ if is_same_owner => None,
             Some(former) if owner.is_another_client(former) => Some(What::Replaced),
@@ -86,10 +101,11 @@ impl Service {
         if let Some(record) = &existing
             && draft.same_content(record)
         {
-            let claim = (!is_same_owner).then(|| context.revision_after(newest));
+            let claim = (!is_known).then(|| context.revision_after(newest));
             self.note(draft.id(), what, context);
             return Ok(Registered {
                 record: record.clone(),
+                keeper,
                 previous: self.hand_over(id, owner, claim, context),
                 changed: false,
                 is_news: claim.is_some(),
@@ -112,6 +128,7 @@ impl Service {
         self.put(record.clone(), owner, claim, context);
         Ok(Registered {
             record,
+            keeper,
             previous,
             changed: true,
             claim,
@@ -178,7 +195,7 @@ impl Service {
         if let Some((_, owner)) = self.get(id) {
             let keeper = Keeper {
                 run: nobody.clone(),
-                leased: owner.keeper(context.me).leased,
+                ..owner.keeper(context.me)
             };
             self.hand_over(id, Owner::Elsewhere(keeper), None, context);
         }

@@ -4,8 +4,9 @@
 //! was sent last, a pointer for each instance, and its delta is the difference to the next. Subscribers with the same
 //! selector share their cuts, and the deltas between them.
 //!
-//! A cut costs time and memory by the size of its service, and counts so toward a shared limit. Beyond its share a new
-//! selector is rejected, and an existing subscriber holds no cut, and gets snapshots.
+//! A cut costs time and memory by the size of its service, and counts so toward a shared limit. The room is reserved
+//! before the work: beyond its share a new selector is rejected, and a subscription whose service has grown is ended. Subscribers
+//! without a selector then share one cut that they do not keep, and get snapshots.
 
 use crate::holders::{Charge, Holder, Pool};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -49,6 +50,8 @@ pub(super) struct Cuts {
     hidden: Option<Hidden>,
     capacity: Counted,
     shared: HashMap<Option<Arc<Selector>>, Weak<Cut>>,
+    /// The cut without a selector, if no reader keeps it.
+    uncharged: Option<Arc<Cut>>,
 }
 
 /// The numbers of a service's instances that overrides keep from calls.
@@ -69,7 +72,7 @@ pub(crate) struct Reading {
     cut: Option<Arc<Cut>>,
     /// Where the cuts that it makes count. A single read has none.
     account: Option<(Pool, Holder)>,
-    /// The room for its first cut.
+    /// The room for its next cut.
     reserved: Option<Charge>,
     obeys_policy: bool,
     /// The policy by whose subsets, lanes and zones its `subset=` is applied.
@@ -152,7 +155,7 @@ impl Service {
         &mut self.cuts().capacity
     }
 
-    /// Reserves the room for a new subscriber's cut, unless it needs none of its own. Returns whether there is room.
+    /// Reserves the room for a subscriber's next cut, unless it needs none of its own. Returns whether there is room.
     pub(crate) fn reserve_cut(&mut self, reading: &mut Reading) -> bool {
         let (Some(_), Some((pool, holder))) = (&reading.selector, &reading.account) else {
             return true;
@@ -160,6 +163,11 @@ impl Service {
         let shared = self.cuts().shared.get(&reading.selector);
         if shared.is_some_and(|cut| cut.strong_count() > 0) {
             return true;
+        }
+        reading.reserved = None;
+        // The next cut replaces one that nobody else has.
+        if let Some(own) = reading.cut.as_mut().and_then(Arc::get_mut) {
+            own.charge = None;
         }
         reading.reserved = pool.take(*holder, self.len());
         reading.reserved.is_some()
@@ -176,7 +184,10 @@ impl Service {
             return (known == self.position(conditions.epoch)).then_some(known.revision);
         }
         let cut = self.cut(reading, conditions);
-        self.has_seen(reading, cut).then_some(known.revision)
+        let has_seen = self.has_seen(reading, cut.clone());
+        // The room stays reserved for the cut that it is about to be sent.
+        reading.reserved = Arc::into_inner(cut).and_then(|cut| cut.charge);
+        has_seen.then_some(known.revision)
     }
 
     /// What a reader has to be told, which it counts as having then; and whether somebody has to forget that in a while.
@@ -185,7 +196,6 @@ impl Service {
         reading: &mut Reading,
         conditions: &Conditions<'_>,
     ) -> Option<(Arc<Push>, bool)> {
-        reading.reserved = None;
         let is_plain = self.is_seen_as_it_is(reading, conditions);
         let (from, to, cuts) = if is_plain && reading.cut.is_none() {
             let to =
@@ -276,7 +286,8 @@ impl Service {
         has_seen
     }
 
-    fn cut(&mut self, reading: &Reading, conditions: &Conditions<'_>) -> Arc<Cut> {
+    fn cut(&mut self, reading: &mut Reading, conditions: &Conditions<'_>) -> Arc<Cut> {
+        let reserved = reading.reserved.take();
         let shared = self.cuts().shared.get(&reading.selector);
         if let Some(cut) = shared.and_then(Weak::upgrade) {
             return cut;
@@ -308,7 +319,8 @@ impl Service {
         });
         let account = reading.account.as_ref();
         let cut = Arc::new(Cut {
-            charge: account.and_then(|(pool, holder)| pool.take(*holder, self.len())),
+            charge: reserved
+                .or_else(|| account.and_then(|(pool, holder)| pool.take(*holder, self.len()))),
             position: Position::new(conditions.epoch ^ mark, self.order, hash),
             caveat: (!conditions.freshness.complete).then(|| {
                 self.touched_by(&conditions.rules)
@@ -316,7 +328,11 @@ impl Service {
             }),
             records: records.into_iter().map(ById).collect(),
         });
-        if cut.charge.is_some() && !has_subset(reading) {
+        let is_left_here = cut.charge.is_none() && account.is_some() && selector.is_none();
+        if is_left_here {
+            self.cuts.uncharged = Some(cut.clone());
+        }
+        if (cut.charge.is_some() || is_left_here) && !has_subset(reading) {
             let shared = &mut self.cuts.shared;
             if shared.len() == shared.capacity() {
                 shared.retain(|_, cut| cut.strong_count() > 0);

@@ -129,10 +129,15 @@ impl Service {
         })
     }
 
-    /// The same is known; but an instance that its owner seemed to have given up may be its again.
+    /// The same is known; but an instance that its owner seemed to have given up may be its again. And an update that
+    /// came through a node of an earlier release has lost its user.
     fn confirm(&mut self, fact: &Fact, here: &Fact, context: Context<'_>) -> Merged {
         if let (Fact::Instance { keeper, .. }, Fact::Instance { keeper: before, .. }) = (fact, here)
-            && keeper.run.epoch > before.run.epoch
+            && (keeper.run.epoch > before.run.epoch
+                || (keeper.run.epoch == before.run.epoch
+                    && !Arc::ptr_eq(&before.run, context.me)
+                    && keeper.user.is_some()
+                    && before.user.is_none()))
         {
             let owner = self.successor(fact.id(), keeper.clone());
             self.hand_over(fact.id(), owner, None, context);

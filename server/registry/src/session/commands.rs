@@ -1,6 +1,7 @@
 //! What a client can say in a session.
 
 use crate::holders::Holder;
+use crate::plane::Tenure;
 use std::sync::Arc;
 
 use parking_lot::MutexGuard;
@@ -197,7 +198,7 @@ impl Session {
             key,
             instance,
             register.resumes,
-            Some(&self.state),
+            Tenure::Session(&self.state),
             self.requester(),
         )?;
         held.put(standing.key.clone(), standing.record.clone());

@@ -22,7 +22,7 @@ mod rights;
 mod spread;
 mod traffic;
 
-use crate::holders::{Charge, InstanceCount};
+use crate::holders::{Charge, User};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -50,8 +50,8 @@ pub(crate) struct SessionState {
     id: u64,
     token: [u8; 16],
     client_id: Box<str>,
-    /// Of its user, if it has one.
-    pub(crate) user_instances: Option<InstanceCount>,
+    /// `None` if it was opened while authentication was off.
+    pub(crate) user: Option<Arc<User>>,
     /// Its client had a session that this node does not know.
     is_reconnection: bool,
     /// On the lease clock.

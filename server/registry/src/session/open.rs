@@ -218,7 +218,7 @@ impl Session {
             id: plane.sessions.next_id(),
             token: new_token()?,
             client_id: open.client_id.as_str().into(),
-            user_instances: plane.pools.instances_of(requester(rights.as_deref())),
+            user: plane.pools.user_of(requester(rights.as_deref())),
             is_reconnection: !open.resume_token.is_empty(),
             last_sign: AtomicU64::new(now),
             attached: AtomicBool::new(true),

@@ -47,6 +47,7 @@ fn message(revision: u64, member_id: u64, id: u8, removed: bool) -> v1::Registry
         body: Some(Body::Changes(v1::RegistryFacts {
             runs,
             services: vec![service],
+            users: Vec::new(),
         })),
     }
 }

@@ -1,6 +1,7 @@
 //! Users and namespaces share the limits of a node.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_proto::v1;
@@ -9,7 +10,8 @@ use quorate_proto::v1::watch_service_response::Body;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::clients::*;
-use crate::holders::Anonymous;
+use super::cluster::Cluster;
+use crate::holders::{Anonymous, Holder};
 use crate::{EvictionBudget, Limit, Limits, Requester, Rights, ServiceWatch, Session};
 
 /// A user who may do everything.
@@ -220,7 +222,7 @@ fn a_name_counts_only_while_it_is_registered() {
 }
 
 #[test]
-fn beyond_its_share_a_new_selector_is_rejected_and_a_subscriber_gets_snapshots() {
+fn beyond_its_share_a_new_selector_is_rejected_and_a_subscriber_is_ended() {
     let world = World::with(|options| options.limits.filtered_instances = 400);
     let add = |id: &str| add(&world, &Anonymous, "shop/web", id).unwrap();
     (0..10).for_each(|n| add(&format!("i{n}")));
@@ -235,11 +237,98 @@ fn beyond_its_share_a_new_selector_is_rejected_and_a_subscriber_gets_snapshots()
     next(&quiet);
     // A view that exists costs nothing more.
     subscribe("flood", 39).unwrap();
-    add("new");
-    next(&flood[0]);
-    add("newer");
-    assert!(matches!(next(&quiet), Body::Delta(delta) if delta.upserted.len() == 2));
-    assert!(matches!(next(&flood[0]), Body::Snapshot(all) if all.instances.len() == 12));
+    (10..20).for_each(|n| add(&format!("i{n}")));
+    assert!(matches!(next(&quiet), Body::Delta(delta) if delta.upserted.len() == 10));
+    let is_served = |watch: &ServiceWatch| match watch
+        .try_next()
+        .and_then(|first| watch.try_next().map(|_| first))
+    {
+        Ok(response) => matches!(response.unwrap().body, Some(Body::Delta(_))),
+        Err(error) => {
+            assert_eq!(error.code(), ErrorCode::ResourceExhausted);
+            false
+        }
+    };
+    // Views of 20 instances each, and the quiet user has one.
+    let flood = Vec::from_iter(flood.into_iter().filter(is_served));
+    assert_eq!(flood.len(), 19);
+
+    let changed = v1::RegisterRequest {
+        service: service("shop/web"),
+        instance: Some(instance("i0", 9)),
+        majority: false,
+    };
+    world.registry.register(changed).at_once().unwrap();
+    assert!(flood.iter().all(is_served));
+}
+
+#[test]
+fn a_client_that_subscribes_again_beyond_its_share_keeps_its_connection() {
+    let world = World::with(|options| options.limits.filtered_instances = 3);
+    let names = ["a", "b", "c", "d", "e"];
+    let commands = (1..).zip(names).map(|(number, name)| {
+        world.register(name, instance("i", 3));
+        let subscribe = v1::SessionSubscribe {
+            service: service(&format!("default/{name}")),
+            selector: "consumer=me".into(),
+            known: Some(Default::default()),
+        };
+        (number, Command::Subscribe(subscribe))
+    });
+    let session = open(&world, "flood").unwrap();
+    session.handle(request(commands)).unwrap();
+    assert_eq!(session.try_next().unwrap().unwrap().encoded.len(), 3);
+    assert!(session.try_next().unwrap().is_none());
+}
+
+#[test]
+fn every_node_counts_instances_and_names_against_their_user() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.talk();
+    let held = |cluster: &Cluster, name| {
+        let user = |n| cluster.world(n).registry.plane.pools.user(name);
+        [0, 1, 2].map(|n| user(n).instances.load(Ordering::Relaxed))
+    };
+    let _session =
+        session_with(cluster.world(0), "first", register("web", instance("a", 3))).unwrap();
+    let put = |cluster: &mut Cluster, user| {
+        add(cluster.world(1), &User(user), "shop/web", "b").unwrap();
+        cluster.talk();
+    };
+    put(&mut cluster, "first");
+    assert_eq!(held(&cluster, "first"), [2; 3]);
+    let key = ServiceKey::new("shop", "web").unwrap();
+    let holder = cluster
+        .world(2)
+        .registry
+        .plane
+        .slots
+        .lock(&key)
+        .get(&key)
+        .unwrap()
+        .holder;
+    assert_eq!(holder, Some(Holder::user("first").id));
+    // The same content, by another user.
+    put(&mut cluster, "second");
+    let heartbeat = v1::HeartbeatRequest {
+        service: service("shop/web"),
+        id: "b".into(),
+    };
+    cluster
+        .call(2, async |registry| {
+            registry.heartbeat_as(&User("first"), &heartbeat).await
+        })
+        .unwrap();
+    cluster.talk();
+    assert_eq!(
+        [held(&cluster, "first"), held(&cluster, "second")],
+        [[1; 3]; 2]
+    );
+    cluster.pass(60_000);
+    assert_eq!(
+        [held(&cluster, "first"), held(&cluster, "second")],
+        [[0; 3]; 2]
+    );
 }
 
 fn world_with_budget() -> World {

@@ -107,7 +107,7 @@ impl Ads {
             &node,
             (&profile, role.as_ref()),
             protocol,
-            (&user, holder),
+            (user.name(), holder),
             address,
         );
         let client = client.map_err(from_error)?;

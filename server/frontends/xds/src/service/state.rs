@@ -101,3 +101,46 @@ impl State {
         Some(&self.instances[*by_address.get(&address)?].id)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use quorate_server_service::{Holder, Pool};
+    use quorate_types::ErrorCode;
+    use quorate_xds::proto::core::Node;
+
+    use super::*;
+
+    #[test]
+    fn a_translation_counts_once_against_a_share_until_its_last_stream_ends() {
+        let profile = Profile::of(&Node::default()).unwrap();
+        let state = |n: usize| {
+            let service = ServiceKey::new("shop", &format!("s{n:03}")).unwrap();
+            let instance = Arc::new(Instance::new("10.0.0.1:80"));
+            Arc::new(State::new(service, Arc::default(), vec![instance]))
+        };
+        let pool = Pool::new(16 * state(0).translate_now(&profile).bytes());
+        let translate = |state: &Arc<State>, user| {
+            let account = Account {
+                pool: pool.clone(),
+                holder: Holder::user(user),
+            };
+            let made = state.translate(&profile, &account).now_or_never().unwrap();
+            made.map(|(shared, _)| shared).map_err(|error| error.code())
+        };
+        let states = Vec::from_iter((0..20).map(state));
+        let mut flood = Vec::from_iter(states.iter().map_while(|one| translate(one, "flood").ok()));
+        assert_eq!(flood.len(), 16);
+        assert_eq!(
+            translate(&states[16], "flood").err(),
+            Some(ErrorCode::ResourceExhausted)
+        );
+        let quiet = translate(&states[16], "quiet").unwrap();
+        assert!(Arc::ptr_eq(
+            &quiet,
+            &translate(&states[16], "flood").unwrap()
+        ));
+        drop((quiet, flood.pop()));
+        assert!(translate(&states[17], "flood").is_ok());
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use quorate_proto::v1::InstanceTraffic;
+use quorate_proto::v1::{EdgeTraffic, InstanceTraffic, TrafficSubscribers};
 
 use super::*;
 use crate::graph::Graph;
@@ -96,4 +96,87 @@ fn reports_about_unregistered_names_cost_their_namespace_nothing() {
             .iter()
             .all(|slot| graph.slot(*slot).unwrap().complete_since == INTERVAL)
     );
+}
+
+#[test]
+fn subscriptions_to_unregistered_names_crowd_no_registered_service_out() {
+    let collector = Collector::new(timing(), 1).with_registry(|key| key.namespace() == "shop");
+    let subscribers = |namespace: &str, name: &str| TrafficSubscribers {
+        service: Some(traffic_name(&ServiceKey::new(namespace, name).unwrap())),
+        caller: None,
+        sessions: 1,
+    };
+    let padding = "x".repeat(240);
+    let registered = (0..100).map(|n| subscribers("shop", &format!("service{n}")));
+    let guesses = (0..10_000).map(|n| subscribers(&format!("{padding}{n}"), &padding));
+    let state = NodeState {
+        subscribers: registered.chain(guesses).collect(),
+        ..NodeState::default()
+    };
+    let batch = &collector.flush(1, state, &[0], |_| vec![0])[&0];
+    let names = batch.subscribers.iter().flat_map(|one| &one.service);
+    assert_eq!(names.filter(|name| name.namespace == "shop").count(), 100);
+}
+
+/// Reports one failed call on each route.
+fn report_routes(
+    collector: &Collector,
+    user: &str,
+    name: &str,
+    routes: impl Iterator<Item = String>,
+) {
+    let edge = |route| EdgeTraffic {
+        route,
+        counts: Some(counts(0, 1, 1)),
+        ..EdgeTraffic::default()
+    };
+    let services = vec![ServiceTraffic {
+        edges: routes.map(edge).collect(),
+        ..call("shop", name, 0)
+    }];
+    let has_role = |_: &ServiceKey, role| user != "reader" || role == Role::Caller;
+    let report = Report::check(
+        TrafficReport {
+            number: 1,
+            services,
+        },
+        None,
+        timing(),
+        has_role,
+    );
+    collector.report(1, Source::new(user, name, 0), report);
+}
+
+#[test]
+fn untrusted_calls_stay_untrusted_in_the_overflow_series() {
+    let collector = Collector::new(timing(), 1);
+    let routes = (0..2_000).map(|n| n.to_string()).chain(["x".repeat(200)]);
+    report_routes(&collector, "reader", "orders", routes);
+    let batch = &collector.flush(1, NodeState::default(), &[0], |_| vec![0])[&0];
+    let edges = &batch.services[0].edges;
+    assert!(edges.iter().all(|edge| edge.untrusted));
+    assert_eq!(
+        edges
+            .iter()
+            .flat_map(|edge| &edge.counts)
+            .map(Counts::calls)
+            .sum::<u64>(),
+        2_001
+    );
+}
+
+#[test]
+fn a_readers_series_on_metrics_do_not_count_against_the_services_own_user() {
+    let collector = Collector::new(timing(), 1);
+    let routes = |count| (0..count).map(|n: usize| n.to_string());
+    for name in ["orders", "carts"] {
+        report_routes(&collector, "shop", name, routes(1));
+        report_routes(&collector, "reader", name, routes(1_400));
+    }
+    collector.flush(1, NodeState::default(), &[0], |_| vec![0]);
+    report_routes(&collector, "shop", "new", routes(1));
+    collector.flush(1, NodeState::default(), &[0], |_| vec![0]);
+    let totals = collector.totals().calls();
+    let mut labels = totals.iter().filter_map(|(labels, _)| labels.as_ref());
+    assert!(labels.any(|one| one.service == key("new")));
 }

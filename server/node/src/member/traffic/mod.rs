@@ -44,13 +44,14 @@ impl Traffic {
     pub fn new(id: u64, interval: Duration, registry: &Registry, peers: Arc<dyn Peers>) -> Self {
         let (timing, now) = (Timing::new(interval), steady_ms());
         let names = registry.clone();
-        let replica = Replica::new(timing, now).with_registry(move |key| names.was_registered(key));
+        let was_registered = move |key: &ServiceKey| names.was_registered(key);
+        let replica = Replica::new(timing, now).with_registry(was_registered.clone());
         let traffic = Self(Arc::new(Inner {
             id,
             timing,
             registry: registry.clone(),
             peers,
-            collector: Collector::new(timing, now),
+            collector: Collector::new(timing, now).with_registry(was_registered),
             newcomer: Notify::new(),
             replica: Mutex::new(replica),
             queries: Arc::new(Semaphore::new(CONCURRENT_QUERIES)),

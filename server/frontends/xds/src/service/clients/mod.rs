@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_policy::qualified_name;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
-use quorate_server_service::{Charge, Holder, Permitted, Pool};
+use quorate_server_service::{Charge, Holder, Pool};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::clients::XdsClient;
 use quorate_xds::proto::core::Node;
@@ -79,7 +79,7 @@ impl Table {
         node: &Node,
         (profile, role): (&Profile, Option<&Role>),
         protocol: Protocol,
-        (user, holder): (&Permitted, Holder),
+        (user, holder): (Option<&str>, Holder),
         source: Option<IpAddr>,
     ) -> Result<Client, Error> {
         let kind = match (role.map(Role::gateway), profile.dialect) {
@@ -93,7 +93,7 @@ impl Table {
             kind: kind.to_owned(),
             protocol: protocol_name(protocol).to_owned(),
             caller: profile.caller.clone(),
-            user: user.name().map(str::to_owned),
+            user: user.map(str::to_owned),
             address: source.map(|address| address.to_string()),
             connected_at_ms: now_ms(),
             ..XdsClient::default()
@@ -203,4 +203,29 @@ fn is_due(last: &mut Option<Instant>) -> bool {
         *last = Some(Instant::now());
     }
     is_due
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_who_fills_the_streams_leaves_a_share_for_others() {
+        let (table, node) = (Arc::<Table>::default(), Node::default());
+        let profile = Profile::of(&node).unwrap();
+        let open = |user| {
+            let user = (Some(user), Holder::user(user));
+            table.add(&node, (&profile, None), Protocol::Delta, user, None)
+        };
+        let mut flood = Vec::from_iter((0..=MAX_STREAMS).map_while(|_| open("flood").ok()));
+        assert_eq!(flood.len(), MAX_STREAMS);
+        assert_eq!(
+            open("flood").err().unwrap().code(),
+            ErrorCode::ResourceExhausted
+        );
+        assert!(open("quiet").is_ok());
+        flood.pop();
+        assert!(open("flood").is_ok());
+        assert_eq!(table.entries.lock().len(), MAX_STREAMS - 1);
+    }
 }
