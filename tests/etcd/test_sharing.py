@@ -22,7 +22,7 @@ def users(servers):
     return server, {name: {"Authorization": token} for name, token in tokens.items()}
 
 
-def test_leases_are_shared_by_user(users):
+def test_leases_are_shared_by_user_across_a_restart(users):
     server, headers = users
 
     def fill(user):
@@ -33,6 +33,9 @@ def test_leases_are_shared_by_user(users):
         return granted
 
     noisy = fill("noisy")
+    server.stop()
+    server.start().wait()
+    assert fill("noisy") == []
     assert [len(noisy), len(fill("quiet")), len(fill("root"))] == [LIMIT, 5, 10]
     for lease in noisy:
         call(server, "lease/revoke", {"ID": lease}, headers["noisy"])

@@ -1,7 +1,7 @@
 //! Snapshots between members: read out of the store as they are sent, taken over through openraft.
 
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use openraft::type_config::alias::SnapshotMetaOf;
 use quorate_store::snapshot::SnapshotSource;
 use quorate_store::{EtcdError, Received, Store};
@@ -11,6 +11,9 @@ use crate::machine::Checkpoint;
 use crate::peers::SnapshotPieces;
 use crate::runtime::blocking;
 use crate::types::TypeConfig;
+
+/// In bytes. A piece is one message to a peer, and the store yields its catalog and its leases all at once.
+const MAX_PIECE: usize = 1 << 20;
 
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
 
@@ -44,7 +47,13 @@ pub(crate) fn pieces(store: Store) -> SnapshotPieces {
             Ok(Ok(None)) | Err(_) => None,
         }
     });
-    pieces.boxed()
+    let slices = |piece: Bytes| {
+        let slices = piece
+            .chunks(MAX_PIECE)
+            .map(|slice| Ok(piece.slice_ref(slice)));
+        stream::iter(Vec::from_iter(slices))
+    };
+    pieces.map_ok(slices).try_flatten().boxed()
 }
 
 /// A received state as openraft knows snapshots.

@@ -1,5 +1,7 @@
 //! What the log does to the state: batches in, outcomes out. No clock, no randomness.
 
+use std::sync::Arc;
+
 use quorate_proto::etcdserverpb::{
     AlarmResponse, CompactionResponse, DeleteRangeResponse, LeaseGrantResponse,
     LeaseRevokeResponse, PutResponse, TxnResponse,
@@ -72,12 +74,12 @@ pub enum Reply {
 pub type Outcome = Result<Reply, EtcdError>;
 
 /// The user of a command that grants a lease.
-fn grantor(op: &Op) -> Option<String> {
+fn grantor(op: &Op) -> Option<Arc<str>> {
     let Op::Attributed(attributed) = op else {
         return None;
     };
     let is_grant = matches!(attributed.command.as_ref()?.op, Some(Op::LeaseGrant(_)));
-    is_grant.then(|| attributed.user.clone())
+    (is_grant && !attributed.user.is_empty()).then(|| attributed.user.as_str().into())
 }
 
 impl Writing<'_> {
@@ -123,11 +125,7 @@ impl Writing<'_> {
             Op::Compact(request) => Reply::Compact(self.compact(request.revision)?),
             Op::LeaseGrant(request) => {
                 self.check_space()?;
-                let granted = self.grant_lease(&request)?;
-                if let Some(user) = grantor {
-                    self.leases.write().attribute(request.id, &user);
-                }
-                Reply::LeaseGrant(granted)
+                Reply::LeaseGrant(self.grant_lease(&request, grantor)?)
             }
             Op::LeaseRevoke(request) => Reply::LeaseRevoke(self.revoke_lease(request.id)?),
             Op::LeaseCheckpoint(request) => {

@@ -246,7 +246,7 @@ impl Catalog {
     }
 
     /// Whether it was meant for this version, and is made.
-    pub(crate) fn amend(&mut self, amendment: Amendment) -> bool {
+    pub fn amend(&mut self, amendment: Amendment) -> bool {
         if ![self.version, Self::ANY_VERSION].contains(&amendment.version) {
             return false;
         }
@@ -258,7 +258,10 @@ impl Catalog {
     }
 
     /// Changes users or roles, and their documents.
-    pub(crate) fn change_auth(&mut self, change: Change) -> Result<(), AuthError> {
+    ///
+    /// # Errors
+    /// The change is invalid.
+    pub fn change_auth(&mut self, change: Change) -> Result<(), AuthError> {
         let (auth, documents) = self.auth.apply(change)?;
         if !documents.is_empty() {
             self.auth = Arc::new(auth);

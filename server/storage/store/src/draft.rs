@@ -10,13 +10,15 @@ use redb::{Durability, WriteTransaction};
 use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk, io_fault};
 use crate::file::{OpenFile, Unfinished};
-use crate::memtable::LeaseTimes;
-use crate::tables::{self, FILE, LEASES, META, PushRow, Standing};
+use crate::lease_rows::{self, LeaseRow};
+use crate::tables::{self, FILE, META, PushRow, Standing};
 
 /// How the names of such files begin.
 const PREFIX: &str = "unfinished-";
 /// How they began before.
 const FORMER_PREFIX: &str = "received-";
+/// Bounds the memory for a copy of the leases.
+const LEASES_AT_A_TIME: usize = 4096;
 /// Tells them apart that are written at a time.
 static NUMBER: AtomicU64 = AtomicU64::new(0);
 
@@ -84,20 +86,17 @@ impl Draft {
         Ok(written)
     }
 
-    /// Adds leases: id, TTL, and seconds left or 0.
+    /// Adds leases.
     pub(crate) fn add_leases(
         &self,
-        leases: impl IntoIterator<Item = Result<(i64, LeaseTimes), StoreFault>>,
+        leases: impl IntoIterator<Item = Result<(i64, LeaseRow), StoreFault>>,
     ) -> Result<(), StoreFault> {
         let txn = self.begin(Durability::None)?;
-        {
-            let mut table = txn.open_table(LEASES).map_err(disk("opening the leases"))?;
-            for lease in leases {
-                let (id, times) = lease?;
-                table
-                    .insert(id, times)
-                    .map_err(disk("writing the leases"))?;
-            }
+        let added = |lease: Result<_, _>| lease.map(|(id, row)| (id, Some(row)));
+        let mut leases = leases.into_iter().map(added).peekable();
+        while leases.peek().is_some() {
+            let some: Result<_, StoreFault> = leases.by_ref().take(LEASES_AT_A_TIME).collect();
+            lease_rows::write(&txn, &some?)?;
         }
         txn.commit().map_err(disk("writing the leases"))
     }

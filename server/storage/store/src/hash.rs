@@ -53,8 +53,8 @@ pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
     hasher.update(&view.standing.revision.to_le_bytes());
     hasher.update(&view.standing.compacted.to_le_bytes());
     for lease in view.leases()? {
-        let (id, (ttl, remaining)) = lease?;
-        for number in [id, ttl, remaining] {
+        let (id, row) = lease?;
+        for number in [id, row.ttl, row.remaining] {
             hasher.update(&number.to_le_bytes());
         }
     }

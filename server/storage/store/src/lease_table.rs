@@ -8,6 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_share::{Tally, Usage};
 
+use crate::lease_rows::LeaseRow;
+
 /// Leases longer than this are refused, as in etcd; in seconds.
 pub const MAXIMUM_LEASE_TTL: i64 = 9_000_000_000;
 
@@ -20,7 +22,7 @@ pub(crate) struct Lease {
     pub(crate) remaining: i64,
     /// Attached keys; ordered, since a revoke deletes in key order.
     pub(crate) keys: BTreeSet<Bytes>,
-    /// The user who granted it. This is not stored, so it is unknown after a restart or a snapshot.
+    /// As [`LeaseRow::holder`].
     holder: Option<Arc<str>>,
 }
 
@@ -48,23 +50,27 @@ impl LeaseTable {
         self.leases.iter().map(|(&id, lease)| (id, lease))
     }
 
-    pub(crate) fn insert(&mut self, id: i64, ttl: i64, remaining: i64) {
-        self.leases.insert(
-            id,
-            Lease {
-                ttl,
-                remaining,
-                ..Lease::default()
-            },
-        );
+    /// What to store of a lease.
+    pub(crate) fn row(&self, id: i64) -> Option<LeaseRow> {
+        self.get(id).map(|lease| LeaseRow {
+            ttl: lease.ttl,
+            remaining: lease.remaining,
+            holder: lease.holder.clone(),
+        })
     }
 
-    /// Counts a new lease as a user's.
-    pub(crate) fn attribute(&mut self, id: i64, user: &str) {
-        if let Some(lease) = self.leases.get_mut(&id) {
-            self.holders
-                .add(Arc::clone(lease.holder.insert(user.into())), 1);
+    /// Adds a lease whose id is new.
+    pub(crate) fn insert(&mut self, id: i64, row: LeaseRow) {
+        if let Some(holder) = &row.holder {
+            self.holders.add(Arc::clone(holder), 1);
         }
+        let lease = Lease {
+            ttl: row.ttl,
+            remaining: row.remaining,
+            keys: BTreeSet::new(),
+            holder: row.holder,
+        };
+        self.leases.insert(id, lease);
     }
 
     pub(crate) fn usage(&self, user: &str, is_root: bool) -> Usage {

@@ -146,7 +146,7 @@ impl Leases<'_> {
         self.shared.leases.read().len()
     }
 
-    /// The number of all leases, and of those that a user has granted since this member loaded its state.
+    /// The number of all leases, and of those that a user has granted.
     #[must_use]
     pub fn usage(&self, user: &str, is_root: bool) -> quorate_share::Usage {
         self.shared.leases.read().usage(user, is_root)

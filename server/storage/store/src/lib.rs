@@ -38,6 +38,7 @@ mod integrity;
 mod key_range;
 pub mod kinds;
 mod lease_clock;
+mod lease_rows;
 mod lease_table;
 mod leases;
 mod lock_keys;

@@ -9,24 +9,22 @@ use std::ops::{Bound, Deref, RangeBounds};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use redb::{AccessGuard, ReadOnlyTable, ReadableDatabase, ReadableTable, WriteTransaction};
+use redb::{AccessGuard, ReadOnlyTable, ReadableDatabase, WriteTransaction};
 
 use crate::error::{StoreFault, disk};
 use crate::file::OpenFile;
+use crate::lease_rows::{self, LeaseRow, LeaseRows};
 use crate::revision::{Revision, RowKey};
-use crate::tables::{LEASES, META, ROWS, Standing, append_rows};
+use crate::tables::{META, ROWS, Standing, append_rows};
 
 /// What an entry counts beside its bytes: a guess, so that many small ones fill a memtable, too.
 const ENTRY_BYTES: usize = 256;
-
-/// A lease's granted TTL, and the seconds left at its last checkpoint or 0.
-pub(crate) type LeaseTimes = (i64, i64);
 
 /// A commit of the database, whose pages it pins, and its memtable.
 pub(crate) struct Layers {
     committed: Standing,
     rows: ReadOnlyTable<&'static RowKey, &'static [u8]>,
-    leases: ReadOnlyTable<i64, LeaseTimes>,
+    leases: LeaseRows,
     memtable: RwLock<Memtable>,
     /// Open for as long as somebody reads from it, also when another took its place.
     pub(crate) file: Arc<OpenFile>,
@@ -38,7 +36,7 @@ pub(crate) struct Memtable {
     /// By revision; all are newer than the commit's.
     rows: Vec<(Revision, Arc<[u8]>)>,
     /// In the order of the log; `None` ends a lease.
-    leases: Vec<(i64, Option<LeaseTimes>)>,
+    leases: Vec<(i64, Option<LeaseRow>)>,
     bytes: usize,
 }
 
@@ -67,7 +65,7 @@ impl Layers {
         Ok(Arc::new(Self {
             committed: standing.clone(),
             rows: commit.open_table(ROWS).map_err(disk(action))?,
-            leases: commit.open_table(LEASES).map_err(disk(action))?,
+            leases: LeaseRows::open(&commit)?,
             memtable: RwLock::default(),
             file: Arc::clone(file),
         }))
@@ -81,11 +79,11 @@ impl Layers {
         memtable.rows.push((revision, row));
     }
 
-    /// Sets a lease's times, or ends it.
-    pub(crate) fn push_lease(&self, id: i64, times: Option<LeaseTimes>) {
+    /// Sets a lease, or ends it.
+    pub(crate) fn push_lease(&self, id: i64, row: Option<LeaseRow>) {
         let mut memtable = self.memtable.write();
         memtable.bytes += ENTRY_BYTES;
-        memtable.leases.push((id, times));
+        memtable.leases.push((id, row));
     }
 
     pub(crate) fn memtable_bytes(&self) -> usize {
@@ -156,14 +154,9 @@ impl Layers {
     pub(crate) fn leases(
         &self,
         changes: usize,
-    ) -> Result<impl Iterator<Item = Result<(i64, LeaseTimes), StoreFault>>, StoreFault> {
-        let action = "reading the leases";
-        let committed = self.leases.iter().map_err(disk(action))?.map(move |lease| {
-            let (id, times) = lease.map_err(disk(action))?;
-            Ok((id.value(), times.value()))
-        });
+    ) -> Result<impl Iterator<Item = Result<(i64, LeaseRow), StoreFault>>, StoreFault> {
         Ok(merged(
-            committed,
+            self.leases.iter()?,
             outcomes(&self.memtable.read().leases[..changes]),
         ))
     }
@@ -179,7 +172,7 @@ impl Layers {
             let mut rows = memtable.rows.iter();
             rows.try_for_each(|(revision, row)| push(&revision.row_key(), row))
         })?;
-        write_leases(txn, &memtable.leases).map_err(disk("writing the leases"))?;
+        lease_rows::write(txn, &outcomes(&memtable.leases))?;
         let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
         standing.write(&mut meta)?;
         if standing.alarms != self.committed.alarms {
@@ -193,17 +186,17 @@ impl Layers {
 }
 
 /// What became of each lease in the end.
-fn outcomes(changes: &[(i64, Option<LeaseTimes>)]) -> BTreeMap<i64, Option<LeaseTimes>> {
+fn outcomes<T: Clone>(changes: &[(i64, Option<T>)]) -> BTreeMap<i64, Option<T>> {
     let mut last = BTreeMap::new();
-    last.extend(changes.iter().copied());
+    last.extend(changes.iter().cloned());
     last
 }
 
 /// Leases by id, with what became of some since.
-fn merged<E>(
-    committed: impl Iterator<Item = Result<(i64, LeaseTimes), E>>,
-    recent: BTreeMap<i64, Option<LeaseTimes>>,
-) -> impl Iterator<Item = Result<(i64, LeaseTimes), E>> {
+fn merged<T, E>(
+    committed: impl Iterator<Item = Result<(i64, T), E>>,
+    recent: BTreeMap<i64, Option<T>>,
+) -> impl Iterator<Item = Result<(i64, T), E>> {
     let (mut committed, mut recent) = (committed.peekable(), recent.into_iter().peekable());
     std::iter::from_fn(move || {
         loop {
@@ -223,37 +216,6 @@ fn merged<E>(
     })
 }
 
-/// Writes what became of each lease in the end. New ones mostly follow each other, and a cursor takes those together.
-fn write_leases(
-    txn: &WriteTransaction,
-    changes: &[(i64, Option<LeaseTimes>)],
-) -> Result<(), redb::Error> {
-    let mut table = txn.open_table(LEASES)?;
-    let mut last = outcomes(changes).into_iter().peekable();
-    while let Some((id, times)) = last.next() {
-        match times {
-            Some(times) => table.insert(id, times)?,
-            None => table.remove(id)?,
-        };
-        if !matches!(last.peek(), Some((next, Some(_))) if next - 1 == id) {
-            continue;
-        }
-        let behind = table
-            .range((Bound::Excluded(id), Bound::Unbounded))?
-            .next()
-            .transpose()?
-            .map(|(id, _)| id.value());
-        let mut gap = table.upper_bound_mut(Bound::Included(id))?;
-        while let Some((id, Some(times))) =
-            last.next_if(|(id, times)| times.is_some() && behind.is_none_or(|behind| *id < behind))
-        {
-            gap.insert_before(id, times)?;
-        }
-        gap.close()?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -263,8 +225,8 @@ mod tests {
     proptest! {
         #[test]
         fn leases_are_read_as_if_the_changes_were_written(
-            mut model in prop::collection::btree_map(-9_i64..9, any::<LeaseTimes>(), 0..12),
-            changes in prop::collection::vec((-9_i64..9, any::<Option<LeaseTimes>>()), 0..20),
+            mut model in prop::collection::btree_map(-9_i64..9, any::<u8>(), 0..12),
+            changes in prop::collection::vec((-9_i64..9, any::<Option<u8>>()), 0..20),
         ) {
             let read = merged(model.clone().into_iter().map(Ok::<_, ()>), outcomes(&changes));
             for (id, times) in changes {
@@ -272,23 +234,6 @@ mod tests {
                 model.extend(times.map(|times| (id, times)));
             }
             prop_assert!(read.eq(model.into_iter().map(Ok)));
-        }
-
-        #[test]
-        fn leases_are_written_as_one_after_the_other(
-            changes in prop::collection::vec((-20_i64..20, any::<Option<LeaseTimes>>()), 0..120),
-        ) {
-            let backend = redb::backends::InMemoryBackend::new();
-            let db = redb::Builder::new().create_with_backend(backend)?;
-            let (txn, mut model) = (db.begin_write()?, BTreeMap::new());
-            for changes in changes.chunks(30) {
-                write_leases(&txn, changes)?;
-                model.extend(changes.iter().copied());
-                let table = txn.open_table(LEASES)?;
-                for (id, times) in &model {
-                    prop_assert_eq!(table.get(id)?.map(|row| row.value()), *times);
-                }
-            }
         }
     }
 }

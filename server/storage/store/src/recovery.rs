@@ -4,11 +4,12 @@ use redb::{Database, ReadableDatabase, ReadableTable};
 
 use crate::error::{StoreFault, disk};
 use crate::index::{Head, Index};
+use crate::lease_rows::LeaseRows;
 use crate::lease_table::LeaseTable;
 use crate::record::Record;
 use crate::revision::Revision;
 use crate::store::stored_size;
-use crate::tables::{LEASES, ROWS};
+use crate::tables::ROWS;
 
 /// Rebuilds the index from the rows, and sums up their sizes.
 pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), StoreFault> {
@@ -48,17 +49,11 @@ pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), Sto
 
 /// Reads the leases, and attaches their keys again.
 pub(crate) fn load_leases(db: &Database, index: &Index) -> Result<LeaseTable, StoreFault> {
-    let action = "reading the leases";
-    let rows = db
-        .begin_read()
-        .map_err(disk(action))?
-        .open_table(LEASES)
-        .map_err(disk(action))?;
+    let commit = db.begin_read().map_err(disk("reading the leases"))?;
     let mut leases = LeaseTable::default();
-    for row in rows.iter().map_err(disk(action))? {
-        let (id, row) = row.map_err(disk(action))?;
-        let (ttl, remaining) = row.value();
-        leases.insert(id.value(), ttl, remaining);
+    for row in LeaseRows::open(&commit)?.iter()? {
+        let (id, row) = row?;
+        leases.insert(id, row);
     }
     for (key, lease) in index.leased() {
         leases.reattach(key, 0, lease);

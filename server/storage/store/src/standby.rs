@@ -190,10 +190,10 @@ impl Writing<'_> {
     fn forget_lease_checkpoints(&mut self) {
         let mut leases = self.leases.write();
         let shortened = leases.iter().filter(|(_, lease)| lease.remaining != 0);
-        let shortened: Vec<_> = shortened.map(|(id, lease)| (id, lease.ttl)).collect();
-        for (id, ttl) in shortened {
+        let shortened: Vec<_> = shortened.map(|(id, _)| id).collect();
+        for id in shortened {
             leases.checkpoint(id, 0);
-            self.layers.push_lease(id, Some((ttl, 0)));
+            self.layers.push_lease(id, leases.row(id));
         }
     }
 }

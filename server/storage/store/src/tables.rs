@@ -22,6 +22,10 @@ pub(crate) const ROWS: TableDefinition<'static, &'static RowKey, &'static [u8]> 
     TableDefinition::new("rev");
 /// Leases: id → (granted TTL, seconds left at the last checkpoint or 0).
 pub(crate) const LEASES: TableDefinition<'static, i64, (i64, i64)> = TableDefinition::new("lease");
+/// The user who granted a lease, by its id. An earlier release neither creates nor updates this table, so it may be
+/// missing, or have rows of leases that have ended.
+pub(crate) const HOLDERS: TableDefinition<'static, i64, &'static str> =
+    TableDefinition::new("lease_holder");
 /// Single rows, by name.
 pub(crate) const META: TableDefinition<'static, &'static str, &'static [u8]> =
     TableDefinition::new("meta");

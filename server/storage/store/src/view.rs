@@ -9,7 +9,8 @@ use quorate_proto::mvccpb::KeyValue;
 use crate::error::{EtcdError, StoreFault};
 use crate::index::{Found, Head, Index, Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
-use crate::memtable::{Layers, LeaseTimes};
+use crate::lease_rows::LeaseRow;
+use crate::memtable::Layers;
 use crate::record::Record;
 use crate::revision::Revision;
 use crate::tables::Standing;
@@ -59,7 +60,7 @@ impl View {
     /// The leases by id.
     pub(crate) fn leases(
         &self,
-    ) -> Result<impl Iterator<Item = Result<(i64, LeaseTimes), StoreFault>>, StoreFault> {
+    ) -> Result<impl Iterator<Item = Result<(i64, LeaseRow), StoreFault>>, StoreFault> {
         self.layers.leases(self.lease_changes)
     }
 }

@@ -19,6 +19,7 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::Head;
 use crate::key_range::KeyRange;
+use crate::lease_rows::LeaseRow;
 use crate::lease_table::{Lease, LeaseTable, MAXIMUM_LEASE_TTL};
 use crate::memtable::Layers;
 use crate::range::header;
@@ -290,7 +291,11 @@ impl Writing<'_> {
         });
     }
 
-    pub(crate) fn grant_lease(&mut self, request: &LeaseGrant) -> Result<LeaseGrantResponse, Stop> {
+    pub(crate) fn grant_lease(
+        &mut self,
+        request: &LeaseGrant,
+        holder: Option<Arc<str>>,
+    ) -> Result<LeaseGrantResponse, Stop> {
         if request.id == 0 {
             return Err(EtcdError::LeaseNotFound.into());
         }
@@ -301,8 +306,13 @@ impl Writing<'_> {
             return Err(EtcdError::LeaseExists.into());
         }
         let ttl = request.ttl_seconds.max(self.minimum_lease_ttl);
-        self.layers.push_lease(request.id, Some((ttl, 0)));
-        self.leases.write().insert(request.id, ttl, 0);
+        let row = LeaseRow {
+            ttl,
+            remaining: 0,
+            holder,
+        };
+        self.layers.push_lease(request.id, Some(row.clone()));
+        self.leases.write().insert(request.id, row);
         self.lease_changes.push(LeaseChange::Granted {
             id: request.id,
             ttl,
@@ -350,7 +360,7 @@ impl Writing<'_> {
                 left => left.max(1),
             };
             leases.checkpoint(lease.id, remaining);
-            self.layers.push_lease(lease.id, Some((ttl, remaining)));
+            self.layers.push_lease(lease.id, leases.row(lease.id));
         }
     }
 }

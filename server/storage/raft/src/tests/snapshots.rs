@@ -36,3 +36,37 @@ async fn what_was_applied_after_the_sender_was_replaced_is_refused() {
     assert_eq!(installed.unwrap(), vote(term));
     assert_eq!(get(&to.store, "k").unwrap(), b"v");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_catalog_is_sent_in_small_messages() {
+    use futures::TryStreamExt as _;
+    use quorate_proto::log::command::Op;
+    use quorate_proto::log::{Amendment, Command, Document};
+    use quorate_store::{AppliedMark, ApplyBatch, CommandWithTime};
+
+    let directory = tempfile::tempdir().unwrap();
+    let [from, to] =
+        ["from", "to"].map(|name| crate::testing::open_store(&directory.path().join(name)));
+    let (name, content) = ("gateway/large".to_owned(), vec![7; 3 << 20]);
+    let amendment = Amendment {
+        put: vec![Document { name, content }],
+        ..Amendment::default()
+    };
+    let commands = vec![CommandWithTime {
+        command: Command {
+            op: Some(Op::Amend(amendment)),
+        },
+        proposed_at_ms: 0,
+        entry: 1,
+        is_awaited: false,
+    }];
+    let mark = AppliedMark::default();
+    from.apply(ApplyBatch { commands, mark }).unwrap();
+    let (mut pieces, mut incoming) = (crate::snapshot::pieces(from.clone()), to.receive().unwrap());
+    while let Some(piece) = pieces.try_next().await.unwrap() {
+        assert!(piece.len() <= 1 << 20, "{}", piece.len());
+        incoming.write(&piece).unwrap();
+    }
+    to.install(incoming.finish().unwrap()).unwrap();
+    assert!(*to.catalog().borrow() == *from.catalog().borrow());
+}

@@ -8,6 +8,7 @@ use crate::apply::AppliedMark;
 use crate::catalog::Catalog;
 use crate::draft::Draft;
 use crate::error::StoreFault;
+use crate::lease_rows::LeaseRow;
 use crate::revision::Revision;
 use crate::tables::Standing;
 
@@ -44,8 +45,12 @@ impl Filling {
             Kind::Leases(leases) => self
                 .draft
                 .add_leases(leases.leases.into_iter().map(|lease| {
-                    let times = (lease.ttl_seconds, lease.remaining_seconds);
-                    Ok((lease.id, times))
+                    let row = LeaseRow {
+                        ttl: lease.ttl_seconds,
+                        remaining: lease.remaining_seconds,
+                        holder: (!lease.holder.is_empty()).then(|| lease.holder.into()),
+                    };
+                    Ok((lease.id, row))
                 })),
             Kind::Rows(rows) => self.draft.append(|push| {
                 for row in &rows.rows {

@@ -7,6 +7,7 @@
 //! revision are the same on all members; one for a member also says where in the log it is.
 //!
 //! - `source`: making one while writes go on;
+//! - `large_head`: a head whose catalog takes several parts;
 //! - `parser`: taking one apart as it comes, and trusting nothing in it;
 //! - `filling`: a store's file made of its parts;
 //! - `file`: checking a saved one, and restoring it;
@@ -18,6 +19,7 @@ mod error;
 mod etcd;
 mod file;
 mod filling;
+mod large_head;
 mod parser;
 mod receive;
 mod source;
@@ -36,8 +38,10 @@ pub(crate) use source::{CompactionHold, Receiver};
 
 /// What a snapshot begins with.
 const MAGIC: &[u8; 8] = b"quorsnap";
-/// The newest format this version reads. It is written only by a standby, which older releases would write to.
-const FORMAT: u32 = 4;
+/// The newest format this version reads. It is written only if the head exceeds a part, which no older release can read.
+const FORMAT: u32 = 5;
+/// The format of a standby, which older releases would write to.
+const FORMAT_OF_STANDBY: u32 = 4;
 /// The format with users or roles, which older releases would not enforce.
 const FORMAT_WITH_AUTH: u32 = 3;
 /// The format of all other snapshots.
@@ -46,7 +50,7 @@ const FORMAT_WITHOUT_AUTH: u32 = 2;
 const BLOCK: usize = 512;
 /// The length of the checksum.
 const CHECKSUM: usize = 32;
-/// No part is longer: requests are far smaller, and each row came with one.
+/// No part is longer. Each row and each document came with a request, which is far smaller.
 const LARGEST_PART: usize = 256 << 20;
 /// About how much is read at a time, in bytes.
 const PIECE: usize = 256 << 10;

@@ -8,7 +8,7 @@ use quorate_proto::snapshot::{End, Head, Part};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC, MAX_REVISION};
+use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC, MAX_REVISION, large_head};
 use crate::catalog::Catalog;
 use crate::hash;
 use crate::record::Record;
@@ -71,6 +71,8 @@ pub(super) struct Parser {
     /// How much is, and its checksum.
     taken: u64,
     checksum: Sha256,
+    /// A head that has more parts to come.
+    unfinished: Option<Head>,
     contents: Contents,
 }
 
@@ -82,6 +84,27 @@ impl Parser {
 
     /// The next part, if it is there as a whole; the last is the end.
     pub(super) fn next_part(&mut self) -> Result<Option<Kind>, Problem> {
+        while let Some(part) = self.decode_part()? {
+            let part = match (self.unfinished.take(), part) {
+                (Some(head), Kind::Head(next)) => Kind::Head(large_head::join(head, next)),
+                (Some(_), _) => return Err(Problem::damage("the header is incomplete")),
+                (None, part) => part,
+            };
+            match part {
+                Kind::Head(head) if head.format > FORMAT => {
+                    return Err(Problem::Newer(head.format));
+                }
+                Kind::Head(head) if head.continues => self.unfinished = Some(head),
+                part => {
+                    self.contents.add(&part)?;
+                    return Ok(Some(part));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn decode_part(&mut self) -> Result<Option<Kind>, Problem> {
         if self.taken == 0 {
             if self.rest.len() < MAGIC.len() {
                 return Ok(None);
@@ -105,7 +128,6 @@ impl Parser {
         let part = self.take(prefix + length).slice(prefix..);
         let part = Part::decode(part).ok().and_then(|part| part.part);
         let part = part.ok_or_else(|| Problem::damage("cannot decode a section"))?;
-        self.contents.add(&part)?;
         Ok(Some(part))
     }
 
@@ -170,9 +192,6 @@ impl Contents {
         let damage = |what: &str| Err(Problem::damage(what));
         match (part, &self.head) {
             (Kind::Head(head), None) => {
-                if head.format > FORMAT {
-                    return Err(Problem::Newer(head.format));
-                }
                 if !(1..=MAX_REVISION).contains(&head.revision)
                     || !(0..=head.revision).contains(&head.compacted_revision)
                 {

@@ -19,7 +19,10 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::etcd::Export;
-use super::{BLOCK, FORMAT, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE};
+use super::{
+    BLOCK, FORMAT_OF_STANDBY, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE,
+    large_head,
+};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::key_range::KeyRange;
@@ -133,7 +136,8 @@ impl SnapshotSource {
         all.saturating_sub(self.length as u64).max(1)
     }
 
-    /// The next piece: some hundred KiB, or one large row; `None` at the end. Blocks for the disk.
+    /// The next piece: some hundred KiB, one large row, or all the catalog and the leases; `None` at the end. Blocks for the
+    /// disk.
     ///
     /// # Errors
     /// The state can't be read, or another member's took its place. There is no more to come then.
@@ -163,7 +167,13 @@ impl SnapshotSource {
         if self.length == 0 {
             piece.extend(MAGIC);
         }
-        parts.into_iter().for_each(|part| append(&mut piece, part));
+        for part in parts {
+            match part {
+                Kind::Head(head) => (large_head::split(head).into_iter())
+                    .for_each(|head| append(&mut piece, Kind::Head(head))),
+                part => append(&mut piece, part),
+            }
+        }
         if is_last {
             let length = self.length + piece.len();
             piece.resize(piece.len() + length.next_multiple_of(BLOCK) - length, 0);
@@ -180,7 +190,9 @@ impl SnapshotSource {
     /// The next parts. After the end marker, it starts again with the head.
     fn next_parts(&mut self) -> Result<Vec<Kind>, Stop> {
         let mut parts = match self.cursor {
-            None => self.first.clone(),
+            // An export reads them twice.
+            None if self.export.is_some() => self.first.clone(),
+            None => std::mem::take(&mut self.first),
             Some(_) => Vec::new(),
         };
         let (rows, more) = self.read_rows()?;
@@ -256,7 +268,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
         format: if standing.catalog.is_standby() {
-            FORMAT
+            FORMAT_OF_STANDBY
         } else if standing.catalog.auth().is_configured() {
             FORMAT_WITH_AUTH
         } else {
@@ -266,6 +278,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
         compacted_revision: standing.compacted,
         proposed_at_ms: standing.proposed_at_ms,
         keys,
+        continues: false,
         written_by: concat!("quorate ", env!("CARGO_PKG_VERSION")).to_owned(),
         catalog: match receiver {
             Receiver::Member => standing.catalog.documents(),
@@ -282,11 +295,12 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
     let mut leases = Vec::new();
     let mut count = 0;
     for lease in view.leases()? {
-        let (id, (ttl_seconds, left)) = lease?;
+        let (id, row) = lease?;
         leases.push(Lease {
             id,
-            ttl_seconds,
-            remaining_seconds: if is_for_member { left } else { 0 },
+            ttl_seconds: row.ttl,
+            remaining_seconds: if is_for_member { row.remaining } else { 0 },
+            holder: row.holder.as_deref().unwrap_or_default().to_owned(),
         });
         count += 1;
         if leases.len() == LEASES_PER_PART {

@@ -209,7 +209,7 @@ impl Writing<'_> {
             (_, ttl) => ttl,
         };
         leases.set_ttl(id, ttl);
-        self.layers.push_lease(id, Some((ttl, 0)));
+        self.layers.push_lease(id, leases.row(id));
         self.lease_changes.push(LeaseChange::Granted { id, ttl });
     }
 }

@@ -13,8 +13,8 @@ use quorate_proto::snapshot::part::Part as Kind;
 use sha2::{Digest, Sha256};
 
 use super::{
-    AUTH, AUTH_ENABLED, AUTH_REVISION, CLUSTER, FINISHED_COMPACTION, HEAD, KEYS, LEASES, META,
-    QUORATE, ROLES, SCHEDULED_COMPACTION, StoredLease, USERS, encode_revision,
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CLUSTER, FINISHED_COMPACTION, HEAD, HEAD_SLICE, KEYS,
+    LEASES, META, QUORATE, ROLES, SCHEDULED_COMPACTION, StoredLease, USERS, encode_revision,
 };
 use crate::catalog::Catalog;
 use crate::error::StoreFault;
@@ -88,9 +88,10 @@ impl Pass {
         match part {
             Kind::Head(head) => self.head = head,
             Kind::Leases(leases) => {
-                let leases = leases.leases.iter().map(|lease| StoredLease {
+                let leases = leases.leases.into_iter().map(|lease| StoredLease {
                     id: lease.id,
                     ttl: lease.ttl_seconds,
+                    holder: lease.holder,
                 });
                 self.leases.extend(leases);
             }
@@ -159,7 +160,16 @@ impl Pass {
             roles.map(|role| (&role.name, role.encode_to_vec())),
         );
 
-        fill(&mut writer, QUORATE, [(HEAD, head.encode_to_vec())]);
+        let head = head.encode_to_vec();
+        let slices = head.chunks(HEAD_SLICE).enumerate();
+        let slices = slices.map(|(number, slice)| match number {
+            0 => (HEAD.to_vec(), slice.to_vec()),
+            _ => (
+                [HEAD, format!(" {number:04}").as_bytes()].concat(),
+                slice.to_vec(),
+            ),
+        });
+        fill(&mut writer, QUORATE, slices);
         for name in EMPTY_BUCKETS {
             writer.close(name, Bucket::default());
         }

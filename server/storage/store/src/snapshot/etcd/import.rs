@@ -190,7 +190,13 @@ fn read_head(database: &mut Reader<&File>) -> Result<Head, Fault> {
             "it is from etcd {major}.{minor}, and this release reads up to 3.{MAX_STORAGE_VERSION}"
         )));
     }
-    let exported = entries(database, QUORATE)?.remove(HEAD).unwrap_or_default();
+    let mut exported = Vec::new();
+    database.for_each(QUORATE, |key, slice| {
+        if key.starts_with(HEAD) {
+            exported.extend_from_slice(slice);
+        }
+        Ok::<(), Fault>(())
+    })?;
     let exported = Head::decode(&exported[..]).map_err(|_| invalid("Quorate's catalog"))?;
     if exported.format > FORMAT {
         let why = "it holds the catalog of a newer release of Quorate";
@@ -295,6 +301,7 @@ fn read_leases(database: &mut Reader<&File>, take: &mut Take<'_>) -> Result<u64,
             id: lease.id,
             ttl_seconds: lease.ttl,
             remaining_seconds: 0,
+            holder: lease.holder,
         });
         count += 1;
         if leases.len() == LEASES_PER_PART {

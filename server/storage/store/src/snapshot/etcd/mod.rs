@@ -4,10 +4,10 @@
 //! |---|---|---|
 //! | `key` | revision, with `t` appended for a delete | `mvccpb.KeyValue` |
 //! | `meta` | `scheduledCompactRev`, `finishedCompactRev` | revision |
-//! | `lease` | ID | ID and TTL |
+//! | `lease` | ID | ID, TTL and holder |
 //! | `auth` | `authEnabled`, `authRevision` | one byte, eight bytes |
 //! | `authUsers`, `authRoles` | name | `authpb.User`, `authpb.Role` |
-//! | `quorate` | `head` | the head of a native snapshot, with the catalog |
+//! | `quorate` | `head`, `head 0001`, ... | the head of a native snapshot, with the catalog, in slices |
 //!
 //! etcd keeps the last bucket without reading it. Alarms and members belong to the old cluster, and are not converted.
 
@@ -32,6 +32,8 @@ const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 const AUTH_REVISION: &[u8] = b"authRevision";
 const HEAD: &[u8] = b"head";
+/// The size of a slice of the head. Earlier releases read only the first, and reject a bucket that is larger than this.
+const HEAD_SLICE: usize = 128 << 20;
 
 /// etcd's `leasepb.Lease`, without the time left: a restored lease has its whole TTL.
 #[derive(prost::Message)]
@@ -40,6 +42,9 @@ struct StoredLease {
     id: i64,
     #[prost(int64, tag = "2")]
     ttl: i64,
+    /// Quorate's own. etcd skips it.
+    #[prost(string, tag = "1000")]
+    holder: String,
 }
 
 fn encode_revision(at: Revision, is_delete: bool) -> Vec<u8> {

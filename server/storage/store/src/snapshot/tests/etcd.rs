@@ -13,7 +13,7 @@ use crate::store::Store;
 use crate::testing::*;
 
 /// Calls `between` after each piece.
-fn export(store: &Store, mut between: impl FnMut()) -> Vec<u8> {
+pub(super) fn export(store: &Store, mut between: impl FnMut()) -> Vec<u8> {
     let mut source = store.snapshot().unwrap().in_etcd_format();
     let (mut file, mut totals) = (Vec::new(), Vec::new());
     while let Some(piece) = source.next_piece().unwrap() {

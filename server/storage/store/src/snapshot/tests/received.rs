@@ -12,12 +12,12 @@ use crate::store::{Store, StoreOptions};
 use crate::testing::*;
 use crate::watch::{WatchLimits, WatchStream};
 
-fn pieces(store: &Store) -> Vec<Vec<u8>> {
+pub(super) fn pieces(store: &Store) -> Vec<Vec<u8>> {
     let mut source = store.snapshot_for_member().unwrap();
     std::iter::from_fn(|| source.next_piece().unwrap()).collect()
 }
 
-fn receive(store: &Store, pieces: &[Vec<u8>]) -> Result<Received, StoreFault> {
+pub(super) fn receive(store: &Store, pieces: &[Vec<u8>]) -> Result<Received, StoreFault> {
     let mut incoming = store.receive()?;
     for piece in pieces {
         incoming.write(piece)?;

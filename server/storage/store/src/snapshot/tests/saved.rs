@@ -201,7 +201,7 @@ fn a_snapshot_that_is_not_whole_is_refused() {
 }
 
 /// A file with a right checksum over any content.
-fn sealed(content: &[u8]) -> Saved {
+pub(super) fn sealed(content: &[u8]) -> Saved {
     use sha2::{Digest, Sha256};
     let mut bytes = [&MAGIC[..], content].concat();
     bytes.resize(bytes.len().next_multiple_of(BLOCK), 0);

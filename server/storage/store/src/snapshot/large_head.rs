@@ -1,0 +1,37 @@
+//! A head whose catalog does not fit into one part. It is written as several, which only the parser sees.
+
+use prost::Message;
+use quorate_proto::snapshot::Head;
+
+use super::{FORMAT, LARGEST_PART, PIECE};
+
+/// More than a part takes besides its content.
+const FRAMING: usize = 16;
+
+/// The parts to write. A head that fits stays whole, so that older releases can read it.
+pub(super) fn split(mut head: Head) -> Vec<Head> {
+    if head.encoded_len() + FRAMING <= LARGEST_PART {
+        return vec![head];
+    }
+    let documents = std::mem::take(&mut head.catalog);
+    let (mut parts, mut bytes) = (Vec::new(), 0);
+    head.format = FORMAT;
+    for document in documents {
+        if bytes >= PIECE {
+            head.continues = true;
+            parts.push(std::mem::take(&mut head));
+            bytes = 0;
+        }
+        bytes += document.encoded_len();
+        head.catalog.push(document);
+    }
+    parts.push(head);
+    parts
+}
+
+/// The head so far, with its next part.
+pub(super) fn join(mut head: Head, next: Head) -> Head {
+    head.catalog.extend(next.catalog);
+    head.continues = next.continues;
+    head
+}
