@@ -144,3 +144,26 @@ def test_a_promoted_standby_lists_the_clients_with_policies_that_it_never_receiv
         assert "one would reach 1 of 1 callers" in cli(standby, "policy", "status", "new").stdout
         cli(standby, "policy", "delete", "new", "--force", "--wait")
         assert client.policy("new") is None
+
+
+def test_clients_drop_a_policy_that_only_a_demoted_primary_had(servers):
+    east, west = servers.start("serve"), servers.start("serve")
+    apply(east, timeout_policy("kept", 1))
+    mirror(east, west, "--once")
+    with quorate.Client(east.client) as client:
+        client.discover("lost")
+        cli(east, "policy", "apply", "-", "--wait", stdin=json.dumps(timeout_policy("lost", 1)))
+        assert client.policy("lost")
+        cli(west, "standby", "promote")
+        cli(east, "standby", "demote")
+        for _ in range(2):
+            mirror(west, east, "--once")
+        until("the client drops it", lambda: client.policy("lost") is None)
+        assert differences(west, east) == set()
+        assert shown(east, "policy", "history", "lost")[0]["deleted"]
+        until("the client is up to date", lambda: shown(east, "policy", "status", "lost")["callers"]["in_force"] == 1)
+
+        apply(west, timeout_policy("lost", 2))
+        mirror(west, east, "--once")
+        until("the client takes the source's", lambda: client.policy("lost"))
+        assert differences(west, east) == set()

@@ -16,5 +16,7 @@ pub mod policies;
 mod pool;
 pub mod rollouts;
 pub mod silences;
+#[cfg(test)]
+mod tests;
 
 pub use quorate_store::Catalog;

@@ -17,7 +17,7 @@ const ROLLOUTS: &str = "rollout/";
 const POOL: Pool = Pool {
     directory: ROLLOUTS,
     max_count: 10_000,
-    max_bytes: usize::MAX,
+    max_bytes: 64 << 20,
     holder: |name, content| {
         let started = Started::decode(content).unwrap_or_default();
         Holder::signer(started.signature, namespace_in(name))
@@ -86,13 +86,24 @@ pub fn put(catalog: &Catalog, service: &ServiceKey, rollout: &Rollout) -> Result
         }
     }
     amendment.put.push(document(name(service), rollout));
-    POOL.check(catalog, &amendment).map_err(|_| {
+    if POOL.check(catalog, &amendment).is_ok() {
+        return Ok(amendment);
+    }
+    // A full catalog must still be able to stop a canary, so an existing rollout loses its oldest events instead.
+    let Some(old) = catalog.get(&name(service)) else {
         let why = format!(
-            "rollout limit reached ({} services); an ended rollout is forgotten a day after its route changes",
-            POOL.max_count
+            "rollout limit reached ({} services or {} MiB); an ended rollout is forgotten a day after its route changes",
+            POOL.max_count,
+            POOL.max_bytes >> 20
         );
-        Error::new(ErrorCode::ResourceExhausted, why)
-    })?;
+        return Err(Error::new(ErrorCode::ResourceExhausted, why));
+    };
+    let mut shortened = rollout.clone();
+    while shortened.events.len() > 1 && shortened.encoded_len() > old.len() {
+        shortened.events.remove(0);
+    }
+    amendment.put.pop();
+    amendment.put.push(document(name(service), &shortened));
     Ok(amendment)
 }
 

@@ -1,12 +1,13 @@
 //! Follows the mirrored documents of both sides' catalogs, and finds the changes that make them equal.
 //!
-//! Documents are copied whole, so nothing here depends on their kind: the servers select them by the store's `kinds`.
+//! Documents are copied whole, and the servers select them by the store's `kinds`. Only deleted policies are special.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use prost::Message;
 use quorate_proto::v1::{MirrorCatalogRequest, MirrorCatalogResponse, MirroredDocument};
+use quorate_server_catalog::policies::own_deletions;
 use quorate_store::MAX_MIRROR_BATCH_BYTES;
 
 use super::cluster::Cluster;
@@ -23,9 +24,9 @@ pub(super) type Documents = BTreeMap<String, Vec<u8>>;
 
 /// One side's documents, as of one version of its catalog.
 #[derive(Default)]
-pub(super) struct Replica {
+struct Replica {
     version: u64,
-    pub(super) documents: Documents,
+    documents: Documents,
 }
 
 impl Replica {
@@ -90,8 +91,8 @@ impl Replica {
 
 #[derive(Default)]
 pub(super) struct Catalogs {
-    pub(super) source: Replica,
-    pub(super) destination: Replica,
+    source: Replica,
+    destination: Replica,
 }
 
 impl Catalogs {
@@ -104,18 +105,28 @@ impl Catalogs {
         Ok(self.source.refresh(source).await? && self.destination.refresh(destination).await?)
     }
 
+    /// The documents of the source, and those of the destination without the records that a standby adds.
+    pub(super) fn comparable(&self) -> [Vec<(&String, &Vec<u8>)>; 2] {
+        let (source, present) = (&self.source.documents, &self.destination.documents);
+        let own = own_deletions(source, present);
+        let copies = present.iter().filter(|(name, _)| !own.contains_key(*name));
+        [source.iter().collect(), copies.collect()]
+    }
+
     /// The changes of the destination. They are one batch, and so take effect together, unless they exceed its limit.
     pub(super) fn changes(&self) -> Vec<Vec<MirroredDocument>> {
-        let (wanted, present) = (&self.source.documents, &self.destination.documents);
-        let extra = present.keys().filter(|name| !wanted.contains_key(*name));
-        let new = wanted
-            .keys()
-            .filter(|name| present.get(*name) != wanted.get(*name));
+        let (source, present) = (&self.source.documents, &self.destination.documents);
+        let own = own_deletions(source, present);
+        let wanted = |name: &String| source.get(name).or(own.get(name));
+        let extra = present.keys().filter(|name| wanted(name).is_none());
+        let new = source.keys().chain(own.keys());
+        let new = new.filter(|name| present.get(*name) != wanted(name));
         let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for name in extra.chain(new) {
+        // A policy must not go before the record of its deletion is there.
+        for name in new.chain(extra) {
             let change = MirroredDocument {
                 name: name.clone(),
-                content: wanted.get(name).cloned(),
+                content: wanted(name).cloned(),
             };
             bytes += change.encoded_len();
             batch.push(change);

@@ -320,8 +320,7 @@ async fn unversioned(
         ("ttl", [(*a).into(), (*b).into()])
     });
     if catalogs.refresh(source, destination).await? {
-        let sides = [&catalogs.source, &catalogs.destination];
-        let [wanted, present] = sides.map(|side| by_kind(&side.documents));
+        let [wanted, present] = catalogs.comparable().map(by_kind);
         let none = BTreeMap::new();
         for kind in BTreeSet::from_iter(wanted.keys().chain(present.keys())) {
             let sides = [&wanted, &present].map(|side| side.get(kind).unwrap_or(&none));
@@ -365,7 +364,9 @@ fn encoded<'a, T: Message + 'a>(all: impl IntoIterator<Item = (String, &'a T)>) 
 }
 
 /// The contents by their kind's noun, and by a name for people, such as `NAMESPACE/SERVICE`.
-fn by_kind(documents: &Documents) -> BTreeMap<&'static str, BTreeMap<String, &[u8]>> {
+fn by_kind<'a>(
+    documents: Vec<(&String, &'a Vec<u8>)>,
+) -> BTreeMap<&'static str, BTreeMap<String, &'a [u8]>> {
     let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
     for (name, content) in documents {
         // The servers may be newer than this program.

@@ -166,7 +166,7 @@ pub fn mirror(
         let scope = scope_of(Some(key))?;
         let mut record = absent(&scope);
         (record.revision, record.changed_at_ms) = next_version(catalog);
-        record.action = "delete, since the mirror's source does not have it".to_owned();
+        super::standby::ACTION.clone_into(&mut record.action);
         records.insert(scope, record);
     }
     for record in &request.put_policies {

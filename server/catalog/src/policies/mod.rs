@@ -2,11 +2,12 @@
 //! amendment that makes the next.
 //!
 //! - `file`: the documents of a file; `store`: names, limits and history; `draft`: the policies after some changes;
-//! - `change`: what operators, rollouts and mirrors change.
+//! - `change`: what operators, rollouts and mirrors change; `standby`: the records that only a standby has.
 
 mod change;
 mod draft;
 pub mod file;
+mod standby;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use quorate_types::{Error, ServiceKey};
 
 pub use self::change::{Edit, field_changes, mirror, plan, rollback, set_split};
 pub use self::draft::Draft;
+pub use self::standby::own_deletions;
 pub use self::store::{
     affected_since, current, has_any, history, list, newest_revision, revision, scopes,
 };

@@ -23,17 +23,17 @@ use crate::history::{self, Record};
 use crate::holder::{Holder, namespace_in};
 use crate::pool::{Pool, usage_after};
 
-const CURRENT: &str = "policy/";
-const DELETED: &str = "policy-deleted/";
+pub(super) const CURRENT: &str = "policy/";
+pub(super) const DELETED: &str = "policy-deleted/";
 const HISTORY: &str = "policy-history/";
-const CLOCK: &str = "policy-clock";
+pub(super) const CLOCK: &str = "policy-clock";
 
 const MAX_POLICIES: usize = 10_000;
 const MAX_POLICY_BYTES: usize = 32 << 20;
 /// Of defaults, counted once for each document that inherits them.
 const MAX_INHERITED_BYTES: usize = 32 << 20;
 /// Beyond these, the oldest records of the largest holder go.
-const MAX_DELETED: usize = 10_000;
+pub(super) const MAX_DELETED: usize = 10_000;
 const MAX_HISTORY_PER_POLICY: usize = 20;
 const MAX_HISTORY: usize = 20_000;
 const MAX_HISTORY_BYTES: usize = 32 << 20;
