@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
+use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{Done, MemberVersion, RefusalReason, VersionSupport};
 use quorate_raft::{PeerAnswer, PeerRequest};
@@ -112,11 +113,20 @@ impl Member {
         }
     }
 
-    /// Records a higher cluster version; `false` if the catalog has changed meanwhile or has that version.
-    pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<bool, ServiceError> {
-        let catalog = self.catalog();
-        if recorded(&catalog) > version || has_record_of(&catalog, version) {
-            return Ok(false);
+    /// Records a higher cluster version, unless the catalog has it.
+    pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<(), ServiceError> {
+        let mut turn = self.catalog_turn(None).await;
+        while let Some(amendment) = self.raising(&self.catalog(), version) {
+            if turn.amend(Actor::Server, Vec::new(), amendment).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn raising(&self, catalog: &Catalog, version: u32) -> Option<Amendment> {
+        if recorded(catalog) > version || has_record_of(catalog, version) {
+            return None;
         }
         let mut put = vec![Document {
             name: VERSION.to_owned(),
@@ -134,12 +144,11 @@ impl Member {
                 content: Vec::new(),
             });
         }
-        self.amend(Amendment {
+        Some(Amendment {
             version: catalog.version(),
             put,
             delete: Vec::new(),
         })
-        .await
     }
 }
 

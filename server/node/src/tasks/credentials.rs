@@ -202,6 +202,7 @@ async fn secure_cluster(
 ) -> Result<(), ServiceError> {
     // No older release can be a member, so there is no need to wait until every member responds.
     member.raise_cluster_version(version::AUTH).await?;
+    let mut turn = member.catalog_turn(None).await;
     let catalog = member.catalog();
     let recorded = records::authority(&catalog).map(|recorded| recorded.at_revision(0));
     if recorded
@@ -209,7 +210,8 @@ async fn secure_cluster(
         .is_none_or(|recorded| is_given && *recorded != own)
     {
         let is_unrelated = recorded.is_some_and(|recorded| !recorded.overlaps(&own));
-        if !member.amend(records::set_authority(&catalog, own)).await? {
+        let amendment = records::set_authority(&catalog, own);
+        if !turn.amend(Actor::Server, Vec::new(), amendment).await? {
             return Ok(());
         }
         if is_unrelated {
@@ -218,6 +220,7 @@ async fn secure_cluster(
             );
         }
     }
+    drop(turn);
     let state = member.auth_state();
     if state.is_enabled() {
         return Ok(());
