@@ -3,72 +3,36 @@
 import contextlib
 import json
 import os
+import re
 import signal
-import struct
 
 import pytest
 import quorate
-from canary import FAST, cli, leader_of, shown
-from servers import QUORATE, ROOT, run, until
-
-
-@pytest.fixture(scope="module")
-def preload(tmp_path_factory):
-    library = tmp_path_factory.mktemp("preload") / "preload.so"
-    run("cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/tests/chaos/preload.c")
-    return library
-
-
-def start(members):
-    initial = ",".join(f"{member.name}={member.peer_url}" for member in members)
-    for member in members:
-        member.command += ["--initial-cluster", initial]
-        member.start()
-    return [member.wait() for member in members]
-
-
-def delay_file(member):
-    return member.log.with_suffix(".delay")
-
-
-def delay_syncs(member, millis):
-    """With a negative time they hang."""
-    with delay_file(member).open("r+b") as file:
-        file.write(struct.pack("q", millis))
+from canary import FAST, cli, leader_of
+from faults import alert, delay_syncs, delayed, put, seen_by, start, with_tmpfs
+from servers import run, until
 
 
 @pytest.fixture
-def delayable(servers, preload):
-    members = [servers.member("serve", *FAST) for _ in range(3)]
-    for member in members:
-        delay_file(member).write_bytes(bytes(8))
-        member.env |= {"LD_PRELOAD": str(preload), "SYNC_DELAY_FILE": str(delay_file(member))}
-    return start(members)
+def delayable(servers):
+    return start(delayed([servers.member("serve", *FAST) for _ in range(3)]))
 
 
 @pytest.fixture
 def fillable(servers):
     """Each member has a file system of its own, with a little more than the reserve."""
-    unshare = ["unshare", "--user", "--map-root-user", "--mount"]
     disk = servers.directory / "disk"
     disk.mkdir()
-    script = [*unshare, "sh", "-c", f'mount -t tmpfs -o size=310m none {disk} && exec "$@"', "sh"]
-    if run(*script, "true", check=False).returncode:
-        pytest.skip("it needs unprivileged user namespaces")
-    options = {"binary": [*script, QUORATE], "data": disk / "data"}
+    options = {"binary": with_tmpfs(disk, "310m"), "data": disk / "data"}
     return start([servers.member("serve", *FAST, "--name", name, name=name, **options) for name in "abc"])
 
 
 def ballast(member):
-    return f"/proc/{member.process.pid}/root{member.data.parent}/ballast"
+    return seen_by(member, member.data.parent) / "ballast"
 
 
 def fill(member):
     run("fallocate", "--length", "56M", ballast(member))
-
-
-def put(member):
-    return member.http("/v3/kv/put", '{"key": "YQ=="}')
 
 
 def status(member):
@@ -94,20 +58,19 @@ def finding(member, code):
     return until(f"doctor finds {code}", find)
 
 
-def alert(member, name):
-    return next((one["summary"] for one in shown(member, "alerts") if one["name"] == name), "")
-
-
 def test_a_leader_whose_disk_hangs_stands_aside_and_returns(delayable):
     sick, others = leader_and_others(delayable)
     endpoints = [member.client for member in delayable]
     with contextlib.ExitStack() as held:
-        # One holder starts at each member.
-        clients = [held.enter_context(quorate.Client(endpoints[n:] + endpoints[:n])) for n in range(3)]
+        # One holder starts at each member, and one knows only the sick member.
+        lists = [endpoints[n:] + endpoints[:n] for n in range(3)] + [sick.client]
+        clients = [held.enter_context(quorate.Client(one)) for one in lists]
         guards = [held.enter_context(client.lock(f"job-{n}", ttl=8)) for n, client in enumerate(clients)]
+        healthy = len(sick.output())
         delay_syncs(sick, -1)
         until_replaced(sick, others)
         until("it rejects writes", lambda: "no leader" in put(sick)[1])
+        until("it is cut off", lambda: "no leader: " in sick.output()[healthy:])
         # It ends after the locks would have, without renewals.
         lease = json.loads(others[0].http("/v3/lease/grant", '{"TTL": 8}')[1])["ID"]
         renewal = json.dumps({"ID": lease})
@@ -118,9 +81,29 @@ def test_a_leader_whose_disk_hangs_stands_aside_and_returns(delayable):
         assert str(sick.data) in until("the alert fires", lambda: alert(others[0], "ServerDiskHung"))
         until("a lease expires", lambda: lease not in others[0].http("/v3/lease/leases", "{}")[1])
         assert not any(guard.lost.is_set() for guard in guards)
+        assert "voters is unreachable" not in sick.output()[healthy:]
         delay_syncs(sick, 0)
         until("it writes again", lambda: put(sick)[0] == 200)
     until("the alert resolves", lambda: not alert(others[0], "ServerDiskHung"))
+
+
+def test_a_follower_whose_disk_hangs_forwards_renewals_while_there_is_a_leader(delayable):
+    leader, (sick, other) = leader_and_others(delayable)
+    delay_syncs(sick, -1)
+    until("it stands aside", lambda: put(leader) and "the disk hangs" in sick.output())
+    until("it is cut off", lambda: "no leader: " in sick.output())
+    lease = json.loads(leader.http("/v3/lease/grant", '{"TTL": 600}')[1])["ID"]
+    headers = {"Grpc-Metadata-hasleader": "true"}
+    assert "no leader" in sick.http("/v3/kv/range", '{"key": "YQ==", "serializable": true}', headers=headers)[1]
+
+    def renew():
+        return sick.http("/v3/lease/keepalive", json.dumps({"ID": lease}), headers=headers)[1]
+
+    until("it forwards a renewal", lambda: '"TTL":"600"' in renew())
+    assert "no leader: this member waits for its own disk" in sick.output()
+    leader.kill()
+    other.kill()
+    until("it has no leader for renewals either", lambda: "no leader" in renew())
 
 
 def test_a_slow_leader_hands_over_only_to_a_faster_member(delayable):
@@ -151,6 +134,17 @@ def test_full_disks_stop_writes_only_while_no_majority_has_room(fillable):
     first.kill()
     os.remove(ballast(second))
     until("the majority writes again", lambda: put(third)[0] == 200)
+
+
+def test_a_full_disk_of_the_log_is_named_and_stops_writes(servers):
+    disk = servers.directory / "disk"
+    disk.mkdir()
+    member = servers.start("quorate-etcd", "--wal-dir", disk, binary=with_tmpfs(disk, "310m"))
+    run("fallocate", "--length", "56M", seen_by(member, disk) / "ballast")
+    assert f"{member.data}/wal" in finding(member, "disk_full")
+    until("it rejects writes", lambda: "space exceeded" in put(member)[1])
+    free = re.search(r"^quorate_store_disk_free_bytes (\S+)$", member.http("/metrics")[1], re.MULTILINE)
+    assert float(free[1]) < 256 << 20
 
 
 def test_a_join_outlasts_a_frozen_leader_and_a_time_without_any(servers):

@@ -1,7 +1,9 @@
 //! `etcdserverpb.Lease`: granting, keeping alive, revoking.
 
 use std::sync::Arc;
+use std::task::Poll;
 
+use futures::FutureExt as _;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use quorate_auth::{Access, Actor, AuthError, Rights};
 use quorate_proto::etcdserverpb::{
@@ -10,7 +12,7 @@ use quorate_proto::etcdserverpb::{
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use quorate_proto::log::{LeaseGrant, LeaseRevoke};
-use quorate_server_base::service_error::{ServiceError, denied};
+use quorate_server_base::service_error::{ServiceError, denied, no_leader};
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_server_node::member::Member;
 
@@ -63,17 +65,35 @@ impl Service {
         caller: &Caller,
         requests: impl Requests<LeaseKeepAliveRequest>,
     ) -> Result<Responses<LeaseKeepAliveResponse>, ServiceError> {
-        let (member, identity) = self.admit_user(caller).await?;
+        // A member whose disk hangs has no leader for other requests, but can still forward renewals.
+        let (strict, mut caller) = (caller, caller.clone());
+        let requires_leader = std::mem::take(&mut caller.requires_leader);
+        if !self.admit_anyone(&caller)?.node().reaches_leader() {
+            self.require_leader(strict)?;
+        }
+        let (member, identity) = self.admit_user(&caller).await?;
         let lost = self.auth().lost(identity.clone(), |_| true);
         let renewer = Arc::new(Renewer {
             member: member.clone(),
             auth: self.auth().clone(),
             identity,
         });
-        let responses = requests
+        let mut responses = requests
             .ready_chunks(RENEWALS_AT_A_TIME)
             .map(move |batch| Arc::clone(&renewer).renew(batch))
             .buffered(BATCHES_AT_A_TIME);
+        let mut out_of_reach = {
+            let member = member.clone();
+            async move { member.node().leader_out_of_reach().await }
+                .boxed()
+                .fuse()
+        };
+        let responses = stream::poll_fn(move |context| {
+            if requires_leader && out_of_reach.poll_unpin(context).is_ready() {
+                return Poll::Ready(Some(Err(no_leader())));
+            }
+            responses.poll_next_unpin(context)
+        });
         let responses = caller.while_served(member, lost, responses);
         Ok(responses.map_ok(stream::iter).try_flatten().boxed())
     }

@@ -144,7 +144,7 @@ impl Server {
     fn space(&self, min_free: u64) -> Option<(f64, String)> {
         let free = self.report.disk_free_bytes?;
         let disk = self.report.disk.as_ref();
-        let path = disk.map_or("its data directory", |disk| &disk.path);
+        let path = disk.map_or("its data directory", |disk| &disk.fullest_path);
         let text = format!("the disk of {path} has {} MiB free", free >> 20);
         Some((min_free as f64 / free.max(1) as f64, text))
     }

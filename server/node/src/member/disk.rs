@@ -1,10 +1,11 @@
 //! The state of this member's disks, and what follows from the other members' disks. The rules are pure.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
 use quorate_proto::v1::{DiskReport, DiskState, MemberStatus};
-use quorate_raft::DiskTimes;
+use quorate_raft::{DiskTimes, NodeConfig};
 use quorate_server_base::quota::DISK_RESERVE;
 
 use super::Member;
@@ -22,10 +23,38 @@ const FASTER: u64 = 4;
 /// In log entries. A successor that is further behind could not take over at once.
 const MAX_LAG: u64 = 1_000;
 
-/// Blocks for the disk. `None` if it does not say.
-pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
+/// The free bytes on a member's disks; `None` if a disk does not say.
+#[derive(Clone, Copy)]
+pub(super) struct FreeSpace {
+    pub(super) store: Option<u64>,
+    /// Only if the log has a file system of its own.
+    log: Option<u64>,
+}
+
+impl FreeSpace {
+    /// Blocks for the disks.
+    pub(super) fn sample(config: &NodeConfig, data_dir: &Path) -> Self {
+        let (store, log) = (
+            config.store_timer.during(|| file_system(data_dir)),
+            config.log_timer.during(|| file_system(&config.wal_dir)),
+        );
+        let log = log.filter(|(device, _)| store.is_none_or(|(other, _)| other != *device));
+        Self {
+            store: store.map(|(_, free)| free),
+            log: log.map(|(_, free)| free),
+        }
+    }
+
+    pub(super) fn least(self) -> Option<u64> {
+        self.store.into_iter().chain(self.log).min()
+    }
+}
+
+/// The device of a directory, and its free bytes.
+fn file_system(directory: &Path) -> Option<(u64, u64)> {
+    let device = directory.metadata().ok()?.dev();
     let disk = rustix::fs::statvfs(directory).ok()?;
-    disk.f_bavail.checked_mul(disk.f_frsize)
+    Some((device, disk.f_bavail.checked_mul(disk.f_frsize)?))
 }
 
 /// With `margin`, it takes somewhat more than the reserve to have room.
@@ -34,30 +63,35 @@ pub(super) fn is_full(free: u64, margin: bool) -> bool {
 }
 
 impl Member {
-    pub(super) fn disk_free(&self) -> Option<u64> {
+    pub(super) fn disk_free(&self) -> FreeSpace {
         *self.0.disk_free.lock()
     }
 
     /// Blocks for the disk.
     pub(crate) fn sample_disk_free(&self) {
-        let timer = &self.node().config().store_timer;
-        let free = timer.during(|| free_bytes(&self.options().data_dir));
+        let free = FreeSpace::sample(self.node().config(), &self.options().data_dir);
         *self.0.disk_free.lock() = free;
     }
 
     /// Reads only memory.
     pub(crate) fn disk_report(&self) -> DiskReport {
         let (config, data_dir) = (self.node().config(), &self.options().data_dir);
-        let election = config.timing.election;
-        let log = judge(&config.wal_dir, &config.log_timer.read(), None, election);
-        let store = judge(
-            data_dir,
-            &config.store_timer.read(),
-            self.disk_free(),
+        let (election, free) = (config.timing.election, self.disk_free());
+        let log = judge(
+            &config.wal_dir,
+            &config.log_timer.read(),
+            free.log,
             election,
         );
+        let store = judge(data_dir, &config.store_timer.read(), free.store, election);
+        let fullest = if free.least() == free.store {
+            &store
+        } else {
+            &log
+        };
         DiskReport {
             latency_ms: log.latency_ms.max(store.latency_ms),
+            fullest_path: fullest.path.clone(),
             ..std::cmp::max_by_key(log, store, DiskReport::state)
         }
     }
@@ -93,6 +127,7 @@ fn judge(path: &Path, times: &DiskTimes, free: Option<u64>, election: Duration) 
         state: state.into(),
         path: path.display().to_string(),
         latency_ms: latency.as_millis() as u64,
+        ..DiskReport::default()
     }
 }
 

@@ -154,7 +154,7 @@ struct Inner {
     draining: CancellationToken,
     pulse: Pulse,
     /// The latest sample: a disk that hangs must not hold up those who ask.
-    disk_free: parking_lot::Mutex<Option<u64>>,
+    disk_free: parking_lot::Mutex<disk::FreeSpace>,
     next_lease_id: AtomicI64,
     /// Whether requests are rejected until the users and roles are known to be current.
     awaits_users: AtomicBool,
@@ -192,7 +192,7 @@ impl Member {
         stopping: CancellationToken,
     ) -> Self {
         Self(Arc::new(Inner {
-            disk_free: disk::free_bytes(&options.data_dir).into(),
+            disk_free: disk::FreeSpace::sample(node.config(), &options.data_dir).into(),
             node,
             store,
             peers,

@@ -23,8 +23,10 @@ pub struct Space {
     pub(crate) only_tombstones: bool,
     /// The most that may be; 0: no limit.
     pub quota: u64,
-    /// Free on the disk; `None` if it does not say.
+    /// Free on the fuller of the disks of the store and the log; `None` if they do not say.
     pub disk_free: Option<u64>,
+    /// Free on the disk of the store.
+    store_free: Option<u64>,
 }
 
 /// Why there is no room.
@@ -45,7 +47,8 @@ impl Space {
             is_upgraded: member.is_upgraded(),
             only_tombstones: has_only_tombstones(member.store()),
             quota: options.quota_bytes,
-            disk_free: member.disk_free(),
+            disk_free: member.disk_free().least(),
+            store_free: member.disk_free().store,
         }
     }
 
@@ -61,7 +64,7 @@ impl Space {
     /// How many bytes are missing on the disk for another copy of what is stored.
     pub fn missing_for_copy(self) -> Option<u64> {
         let needed = self.stored.saturating_add(DISK_RESERVE);
-        let missing = needed.saturating_sub(self.disk_free?);
+        let missing = needed.saturating_sub(self.store_free?);
         (missing > 0).then_some(missing)
     }
 
@@ -106,7 +109,7 @@ impl fmt::Display for Shortage {
             ),
             Self::Disk { free } => write!(
                 f,
-                "the disk of the data directory has {free} bytes free, and {DISK_RESERVE} are needed; free some space"
+                "the disk of the data directory or of its log has {free} bytes free, and {DISK_RESERVE} are needed; free some space"
             ),
         }
     }
@@ -124,6 +127,7 @@ mod tests {
             only_tombstones: false,
             quota,
             disk_free,
+            store_free: disk_free,
         }
     }
 

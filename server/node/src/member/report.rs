@@ -72,7 +72,7 @@ impl Member {
             certificates: self.options().tls.certificates(),
             listeners: self.options().tls.listeners.clone(),
             status: Some(self.status()),
-            disk_free_bytes: self.disk_free(),
+            disk_free_bytes: self.disk_free().least(),
             disk: Some(self.disk_report()),
             resources: Some(self.resource_report()),
             auto_compaction: self.options().auto_compaction,

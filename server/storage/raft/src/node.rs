@@ -349,6 +349,24 @@ impl Node {
         self.inner.contact.until_cut_off().await;
     }
 
+    /// Whether a question can reach a leader: this member [has one](Self::has_leader), or stands aside and knows it.
+    #[must_use]
+    pub fn reaches_leader(&self) -> bool {
+        self.has_leader() || (self.inner.aside.is_on() && self.other_leader().is_some())
+    }
+
+    /// Waits until this member is [cut off](Self::cut_off), and does not [reach a leader](Self::reaches_leader) either.
+    pub async fn leader_out_of_reach(&self) {
+        loop {
+            self.cut_off().await;
+            if !self.reaches_leader() {
+                return;
+            }
+            self.leadership_changes(self.inner.config.timing.election)
+                .await;
+        }
+    }
+
     /// Waits until this member no longer follows that one.
     pub async fn leader_is_not(&self, id: u64) {
         let mut routing = self.inner.routing.clone();

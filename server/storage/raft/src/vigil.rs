@@ -12,6 +12,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
+use quorate_wal::DiskTimer;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -84,7 +85,7 @@ pub(crate) async fn campaign(raft: Raft, contact: Contact, timing: Timing) {
 }
 
 /// Sends heartbeats while a majority follows this member, until consensus stops. Notices when it is cut off.
-pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing) {
+pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing, disks: [DiskTimer; 2]) {
     // Counted in beats, not by the clock: a process that stood still has yet to read what it was sent.
     let mut overdue = Duration::ZERO;
     loop {
@@ -106,7 +107,14 @@ pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing) {
             .send_if_modified(|was| std::mem::replace(was, is_cut_off) != is_cut_off)
             && is_cut_off
         {
-            tracing::warn!("no leader: a majority of the voters is unreachable");
+            if disks
+                .iter()
+                .any(|disk| disk.read().pending >= timing.election)
+            {
+                tracing::warn!("no leader: this member waits for its own disk");
+            } else {
+                tracing::warn!("no leader: a majority of the voters is unreachable");
+            }
         }
     }
 }

@@ -59,7 +59,7 @@ impl Watched {
         if let Some(free) = space.disk_free {
             to.gauge(
                 "quorate_store_disk_free_bytes",
-                "Free space on the data directory's file system in bytes; writes stop below 256 MiB",
+                "Free space in bytes on the fuller of the file systems of the store and the log; writes stop below 256 MiB",
                 free,
             )?;
         }

@@ -194,7 +194,13 @@ pub(super) fn recover(
             contact.clone(),
             timing.clone(),
         ));
-        tokio::spawn(vigil::beat(raft.clone(), contact.clone(), timing.clone()));
+        let disks = [config.log_timer.clone(), config.store_timer.clone()];
+        tokio::spawn(vigil::beat(
+            raft.clone(),
+            contact.clone(),
+            timing.clone(),
+            disks,
+        ));
         tokio::spawn(report_end(raft.clone(), fault.clone()));
         tokio::spawn(membership::follow_links(
             raft.clone(),
