@@ -45,9 +45,9 @@ pub(crate) trait Method: Message + 'static {
 }
 
 macro_rules! methods {
-    ($($package:ident $path:literal: $request:ident -> $answer:ident;)*) => {$(
+    ($($([$prefix:literal])? $package:ident $path:literal: $request:ident -> $answer:ident;)*) => {$(
         impl Method for quorate_proto::$package::$request {
-            const PATH: &str = concat!("/", stringify!($package), ".", $path);
+            const PATH: &str = concat!("/", $($prefix,)? stringify!($package), ".", $path);
             type Answer = quorate_proto::$package::$answer;
         }
     )*};
@@ -60,6 +60,8 @@ methods! {
     etcdserverpb "Lease/LeaseGrant": LeaseGrantRequest -> LeaseGrantResponse;
     etcdserverpb "Lease/LeaseKeepAlive": LeaseKeepAliveRequest -> LeaseKeepAliveResponse;
     etcdserverpb "Watch/Watch": WatchRequest -> WatchResponse;
+    ["quorate."] v1 "Registry/Register": RegisterRequest -> RegisterResponse;
+    ["quorate."] v1 "Registry/Discover": DiscoverRequest -> DiscoverResponse;
     v3lockpb "Lock/Lock": LockRequest -> LockResponse;
     v3lockpb "Lock/Unlock": UnlockRequest -> UnlockResponse;
 }

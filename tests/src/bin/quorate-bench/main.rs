@@ -9,7 +9,9 @@ mod consul_agent;
 mod dns;
 mod etcd;
 mod etcd_fleet;
+mod fairness;
 mod fleet;
+mod floods;
 mod frames;
 mod gateway;
 mod generator;
@@ -86,7 +88,7 @@ struct Arguments {
     /// Run only these parts, comma-separated.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// In the parts alone, three and secure, run only rows whose printed name contains this text. May be repeated.
+    /// In the parts alone, three, secure and flood, run only rows whose printed name contains this text. May be repeated.
     #[arg(long)]
     row: Vec<String>,
     #[command(subcommand)]
@@ -141,6 +143,8 @@ enum Part {
     Dns,
     /// Consul's health query, beside Consul.
     Consul,
+    /// A quiet team, while another floods each API in turn. Needs 2,000 open files.
+    Flood,
     /// Client memory use.
     Memory,
 }
@@ -170,6 +174,10 @@ async fn main() -> Result<()> {
     }
     if wanted(Part::Secure) {
         secure(&arguments).await?;
+    }
+    if wanted(Part::Flood) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        fairness::beside_floods(binary, &arguments.plan()?).await?;
     }
     if wanted(Part::Million) {
         a_million_keys(&arguments).await?;

@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::fleet::{PATIENCE, allow_connections};
+use crate::generator::Method as _;
 use crate::load::sequence;
 use crate::registry::address;
 use crate::rows::percentiles;
@@ -99,8 +100,6 @@ async fn subscribe(
     resource_names: Vec<String>,
     arrivals: mpsc::UnboundedSender<Instant>,
 ) -> Result<()> {
-    const METHOD: &str =
-        "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
     const CLUSTER: &[u8] = b"default/orders";
     let request = DiscoveryRequest {
         type_url: Kind::Endpoints.type_url().to_owned(),
@@ -117,7 +116,7 @@ async fn subscribe(
     let outgoing = tonic::Request::new(UnboundedReceiverStream::new(outgoing));
     let codec = Protobuf::<DiscoveryRequest, DiscoveryResponse>::default();
     let mut responses = client
-        .streaming(outgoing, METHOD.parse()?, codec)
+        .streaming(outgoing, DiscoveryRequest::PATH.parse()?, codec)
         .await?
         .into_inner();
     while let Some(response) = responses.message().await? {
