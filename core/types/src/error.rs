@@ -122,6 +122,7 @@ pub struct Error {
     code: ErrorCode,
     message: String,
     is_from_live_view: bool,
+    has_retry_hint: bool,
 }
 
 impl Error {
@@ -131,6 +132,7 @@ impl Error {
             code,
             message: message.into(),
             is_from_live_view: false,
+            has_retry_hint: false,
         }
     }
 
@@ -147,6 +149,21 @@ impl Error {
     #[must_use]
     pub fn is_from_live_view(&self) -> bool {
         self.is_from_live_view
+    }
+
+    /// Records that a server has rejected the request without any effect, and expects it again after a pause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_retry_hint(mut self) -> Self {
+        self.has_retry_hint = true;
+        self
+    }
+
+    /// Whether it has a [retry hint](Self::with_retry_hint).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_retry_hint(&self) -> bool {
+        self.has_retry_hint
     }
 
     /// What kind of error it is.

@@ -1,5 +1,6 @@
 //! The server's side of a WebSocket, within the budget: the handshake, sending and closing.
 
+use quorate_scheduler::Lane;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -71,14 +72,15 @@ impl Handshake {
             .max_frame_size(Some(max_message_bytes))
             .max_message_size(Some(max_message_bytes));
         let (account, upgrade) = (Scope::account(), self.upgrade);
-        let task = tokio::spawn(Scope::new(account.clone()).run(Box::pin(async move {
+        let serving = Scope::new(account.clone()).run(Box::pin(async move {
             let Ok(upgraded) = upgrade.await else { return };
             let socket =
                 Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
             if let Err(error) = handler(socket).await {
                 tracing::debug!(%error, "WebSocket failed");
             }
-        })));
+        }));
+        let task = tokio::spawn(quorate_scheduler::inherit(Lane::Streams, Box::pin(serving)));
         if let Some(account) = account {
             account.served_by(task.abort_handle());
         }

@@ -8,6 +8,11 @@ use crate::service_error::ServiceError;
 pub async fn away<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
+    let permit = quorate_scheduler::blocking_permit().await;
+    let work = move || {
+        let _permit = permit;
+        work()
+    };
     AbortOnDropHandle::new(tokio::task::spawn_blocking(work))
         .await
         .map_err(|error| ServiceError::internal(format!("a request handler panicked: {error}")))?

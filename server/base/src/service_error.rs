@@ -200,6 +200,9 @@ pub fn from_code(code: ErrorCode, message: &str) -> ServiceError {
 
 /// An error of Quorate's own API.
 pub fn from_error(error: Error) -> ServiceError {
+    if error.has_retry_hint() {
+        return nothing_done(too_many_requests().with_message(error.message()));
+    }
     from_code(error.code(), error.message())
 }
 
@@ -209,5 +212,9 @@ pub fn to_error(error: &ServiceError) -> Error {
         ErrorCode::Cancelled | ErrorCode::Corrupt => ErrorCode::Internal,
         code => code,
     };
-    Error::new(code, error.message().trim_start_matches("etcdserver: "))
+    let converted = Error::new(code, error.message().trim_start_matches("etcdserver: "));
+    if error.kind() == Kind::TooManyRequests && error.0.has_done_nothing {
+        return converted.with_retry_hint();
+    }
+    converted
 }

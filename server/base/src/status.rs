@@ -16,7 +16,7 @@ const CODE: &str = "quorate-code";
 /// The metadata of credentials that a member rejected without confirming its copy of the users.
 const STALE: &str = "quorate-stale";
 
-/// After how long to repeat a write that found the queue full: about the time of a few batches.
+/// After how long to repeat a request that was shed: about the time of a few batches of writes.
 const RETRY_AFTER_MS: u32 = 100;
 
 /// The kinds whose text varies, each with a part that does not.

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_raft::{Node, answering};
+use quorate_scheduler::Lane;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -154,7 +155,7 @@ impl Wake for Relayed {
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, call: F) {
         let (relay, mut waker) = (Arc::clone(&self.0), None);
-        let mut call: Pin<Box<F>> = Box::pin(call);
+        let mut call = quorate_scheduler::inherit(Lane::Calls, Box::pin(call));
         tokio::spawn(std::future::poll_fn(move |context| {
             // It is a task by itself, whose waker stays the same.
             let waker: &Waker = waker.get_or_insert_with(|| {
@@ -166,7 +167,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
                 })
                 .into()
             });
-            call.as_mut().poll(&mut Context::from_waker(waker))
+            Pin::new(&mut call).poll(&mut Context::from_waker(waker))
         }));
     }
 }

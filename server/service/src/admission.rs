@@ -108,7 +108,9 @@ impl Service {
     ) -> Result<(&Member, Identity), ServiceError> {
         let member = self.admit_anyone(caller)?;
         let check = || self.0.auth.require(&caller.credentials, &is_allowed);
-        Ok((member, checked(member, check).await.map_err(denied)?))
+        let identity = checked(member, check).await.map_err(denied)?;
+        self.0.registry.throttle.admit(caller, &identity, None)?;
+        Ok((member, identity))
     }
 
     /// As [`admit_if`](Self::admit_if), for an operation on keys.
@@ -119,7 +121,9 @@ impl Service {
     ) -> Result<(&Member, Identity), ServiceError> {
         let member = self.admit_anyone(caller)?;
         let check = || self.0.auth.require_keys(&caller.credentials, &is_allowed);
-        Ok((member, checked(member, check).await.map_err(denied)?))
+        let identity = checked(member, check).await.map_err(denied)?;
+        self.0.registry.throttle.admit(caller, &identity, None)?;
+        Ok((member, identity))
     }
 
     /// Admits root by the newest state, or by this member's copy if there is no quorum.

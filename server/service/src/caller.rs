@@ -1,5 +1,6 @@
 //! The sender of a request, and how long its streams are served.
 
+use crate::throttle::Passed;
 use std::net::IpAddr;
 use std::task::Poll;
 
@@ -28,6 +29,7 @@ pub struct Caller {
     pub wants_native_snapshot: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub source: Option<IpAddr>,
+    pub passed: Passed,
 }
 
 impl Caller {

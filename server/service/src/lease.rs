@@ -65,6 +65,8 @@ impl Service {
         caller: &Caller,
         requests: impl Requests<LeaseKeepAliveRequest>,
     ) -> Result<Responses<LeaseKeepAliveResponse>, ServiceError> {
+        caller.exempt();
+        quorate_scheduler::prioritize();
         // A member whose disk hangs has no leader for other requests, but can still forward renewals.
         let (strict, mut caller) = (caller, caller.clone());
         let requires_leader = std::mem::take(&mut caller.requires_leader);

@@ -16,6 +16,7 @@
 //! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
+//! - `throttle`: load shedding;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -54,6 +55,7 @@ mod rollouts;
 mod session;
 mod spellings;
 mod standby;
+mod throttle;
 mod top;
 mod traffic;
 mod v2;
@@ -81,6 +83,7 @@ pub use self::policies::MAX_POLICY_FILE_BYTES;
 pub use self::registry::ServiceWatch;
 pub use self::registry_admission::{ALL_NAMESPACES, RegistryService, User};
 pub use self::spellings::Spellings;
+pub use self::throttle::Passed;
 pub use self::top::Top;
 pub use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
 

@@ -50,6 +50,7 @@ impl RegistryService {
         caller: &Caller,
         request: v1::HeartbeatRequest,
     ) -> Result<v1::HeartbeatResponse, Error> {
+        caller.exempt();
         let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Register)?;
         registry.heartbeat_as(&sender, &request).await
     }

@@ -15,6 +15,7 @@ use quorate_types::service::MAX_NAME;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
 use super::Caller;
+use super::throttle::Throttle;
 
 /// As a scope's namespace: all of them.
 pub const ALL_NAMESPACES: &str = "*";
@@ -29,6 +30,7 @@ pub struct RegistryService {
     has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
     /// The template of links to traces; empty: none.
     pub(super) trace_url: Arc<str>,
+    pub(super) throttle: Throttle,
 }
 
 impl RegistryService {
@@ -45,6 +47,7 @@ impl RegistryService {
             auth,
             has_leader: Arc::new(has_leader),
             trace_url: trace_url.into(),
+            throttle: Throttle,
         }
     }
 
@@ -78,7 +81,9 @@ impl RegistryService {
     /// # Errors
     /// `Unauthenticated` if authentication is on, and the caller has no valid credentials.
     pub(super) fn user(&self, caller: &Caller) -> Result<User, Error> {
-        User::of(&self.auth, caller)
+        let user = User::of(&self.auth, caller)?;
+        self.throttle.admit(caller, user.identity(), None)?;
+        Ok(user)
     }
 
     /// The same caller with its user fixed, as a stream has it: the expiry of its token no longer matters.
@@ -109,7 +114,11 @@ impl RegistryService {
             .auth
             .require_service(&caller.credentials, namespace, name, right)
         {
-            Ok(identity) => Ok((&self.registry, Sender(&self.auth, identity))),
+            Ok(identity) => {
+                self.throttle
+                    .admit(caller, &identity, Some(or_default(namespace)))?;
+                Ok((&self.registry, Sender(&self.auth, identity)))
+            }
             Err(AuthError::PermissionDenied) => {
                 let subject = format!("service {}", convert::service_key(service)?);
                 Err(self.user(caller)?.lacks(right, &subject))

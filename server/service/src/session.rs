@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use quorate_proto::v1;
-use quorate_registry::Session;
+use quorate_registry::{Session, SessionEnd};
+use quorate_scheduler::Lane;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_types::{Error, ErrorCode};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Caller, RegistryService, Requests, Responses};
+
+const COMMANDS_IN_TURN: usize = 8;
 
 impl RegistryService {
     /// Serves a session stream, whose first request must arrive within `open_timeout`.
@@ -20,6 +23,8 @@ impl RegistryService {
         requests: impl Requests<v1::SessionRequest>,
         open_timeout: Duration,
     ) -> Responses<v1::SessionResponse> {
+        caller.exempt();
+        quorate_scheduler::prioritize();
         // A stranger is not waited for.
         let caller = match self.pin(caller) {
             Ok(caller) => caller,
@@ -66,7 +71,8 @@ async fn converse(
     if let Some(source) = caller.source {
         session.set_source(source);
     }
-    let reader = tokio::spawn(listen(session.clone(), requests));
+    let reader = Box::pin(listen(session.clone(), requests));
+    let reader = tokio::spawn(quorate_scheduler::inherit(Lane::Streams, reader));
     let conversation = Conversation {
         session,
         _reader: AbortOnDropHandle::new(reader),
@@ -88,7 +94,7 @@ async fn listen(session: Arc<Session>, mut requests: impl Requests<v1::SessionRe
         session.ready().await;
         match requests.try_next().await {
             Ok(Some(request)) => {
-                if session.handle(request).is_err() {
+                if handle(&session, request).await.is_err() {
                     return; // Its `next` says why.
                 }
             }
@@ -100,4 +106,23 @@ async fn listen(session: Arc<Session>, mut requests: impl Requests<v1::SessionRe
         }
     }
     session.detach();
+}
+
+/// Handles a heavy sender's message in parts, so that other senders' requests can run between them.
+async fn handle(session: &Session, request: v1::SessionRequest) -> Result<(), SessionEnd> {
+    let mut commands = request.commands.into_iter();
+    loop {
+        std::future::poll_fn(quorate_scheduler::poll_turn).await;
+        let part = match quorate_scheduler::has_turns() {
+            true => COMMANDS_IN_TURN,
+            false => usize::MAX,
+        };
+        session.handle(v1::SessionRequest {
+            commands: commands.by_ref().take(part).collect(),
+        })?;
+
+        if commands.len() == 0 {
+            return Ok(());
+        }
+    }
 }

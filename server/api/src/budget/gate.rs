@@ -6,7 +6,7 @@ use tokio::sync::{Mutex, Notify};
 
 /// A limit with a queue. Waiters pass one at a time, so that each sees what the one before has added.
 pub(super) struct Gate {
-    limit: usize,
+    pub(super) limit: usize,
     queue: Mutex<()>,
     opened: Notify,
 }

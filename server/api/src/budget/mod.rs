@@ -10,15 +10,17 @@
 //! | registry session | the same, but later: it carries heartbeats | ¼ | 1½ buffered |
 //! | write | replaced by an error, since a write cannot be repeated | 1 | 2 buffered |
 //!
+//! Beyond the totals there is headroom for the senders that hold little, by the rule of [`quorate_share::Usage::admits`].
 //! Lease renewals and other tiny responses never wait. Connections that keep a pool full by not reading are closed.
 //!
 //! - `account`: one connection's share; `scope`: how a handler finds it; `body`: counts and paces response bodies;
-//! - `gate`: waiting for room; `slow_readers`: which connections are closed.
+//! - `share`: one sender's connections; `gate`: waiting for room; `slow_readers`: which connections are closed.
 
 mod account;
 mod body;
 mod gate;
 mod scope;
+mod share;
 mod slow_readers;
 #[cfg(test)]
 mod tests;
@@ -36,6 +38,7 @@ pub use self::account::Hold;
 pub use self::body::{Chunk, Paced, Pacer};
 use self::gate::Gate;
 pub use self::scope::Scope;
+use self::share::Shares;
 use self::slow_readers::Reader;
 
 /// A small `--max-answer-size` must not throttle ordinary traffic.
@@ -55,11 +58,14 @@ pub struct Budget {
     unit: usize,
     /// One permit per byte.
     reads: Semaphore,
+    /// Bytes of reads that found no permits, and use the headroom.
+    reads_in_headroom: Mutex<usize>,
     /// Bytes of all other responses, beyond each connection's allowance.
     buffered: AtomicUsize,
     subscriptions: Gate,
     sessions: Gate,
     readers: Mutex<Vec<Reader>>,
+    shares: Mutex<Shares>,
 }
 
 impl Budget {
@@ -71,10 +77,12 @@ impl Budget {
         Arc::new(Self {
             unit,
             reads: Semaphore::new(unit + unit / 4),
+            reads_in_headroom: Mutex::default(),
             buffered: AtomicUsize::new(0),
             subscriptions: Gate::new(unit + unit / 4),
             sessions: Gate::new(unit + unit / 2),
             readers: Mutex::default(),
+            shares: Mutex::default(),
         })
     }
 

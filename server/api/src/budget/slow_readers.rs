@@ -1,6 +1,7 @@
 //! Closes the connections that hold room in the budget and do not read.
 //!
-//! A slow reader is left alone while the pools have room: not reading is how a client slows a watch down.
+//! A slow reader is left alone while the pools have room: not reading is how a client slows a watch down. So is one
+//! whose sender holds less than the others do on average.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
@@ -54,6 +55,7 @@ impl Budget {
         // Waiters take all permits that are left.
         let reads_are_full = self.reads.available_permits() == 0;
         let buffers_are_full = !self.subscriptions.is_open(&self.buffered);
+        let [mean_reserved, mean_buffered] = self.shares.lock().means();
         let mut closed = 0;
         self.readers.lock().retain_mut(|reader| {
             let Some(account) = reader.account.upgrade() else {
@@ -70,8 +72,12 @@ impl Budget {
             reader.sent = sent;
             reader.backlog = account.queued.load(Relaxed).saturating_sub(sent);
 
-            let delays_others = (reads_are_full && has_reservations)
-                || (buffers_are_full && account.exceeds_allowance());
+            let delays_others = (reads_are_full
+                && has_reservations
+                && account.share().reserved.load(Relaxed) >= mean_reserved)
+                || (buffers_are_full
+                    && account.exceeds_allowance()
+                    && account.share().buffered.load(Relaxed) >= mean_buffered);
             let closes = (is_slow && delays_others) || reader.stalled_intervals >= STALL_INTERVALS;
             if closes {
                 account.close();

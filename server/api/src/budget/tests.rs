@@ -80,8 +80,8 @@ fn a_read_without_room_is_built_again_when_there_is_some() {
     assert_eq!(builds.get(), 2);
 }
 
-#[test]
-fn streams_pause_at_the_limit_of_their_connection_and_of_the_server() {
+#[tokio::test]
+async fn streams_pause_at_the_limit_of_their_connection_and_of_the_server() {
     let budget = Budget::with_unit(UNIT);
     let (full, other) = (budget.open(), budget.open());
     let pacer = |account, kind| within(account, || Pacer::new(kind));
@@ -191,4 +191,46 @@ proptest! {
         prop_assert_eq!(budget.reads.available_permits(), UNIT + SHARE);
         prop_assert!(accounts.iter().all(|account| !account.has_reservations()));
     }
+}
+
+/// A connection of this user.
+fn connection_of(budget: &Arc<Budget>, user: &str) -> (Arc<Account>, JoinHandle<()>) {
+    let client = quorate_scheduler::Scheduler::start().connect([127, 0, 0, 1].into());
+    client.identified(user, || false);
+    let (account, task) = connection(budget);
+    account.client.get_or_init(|| client);
+    (account, task)
+}
+
+#[tokio::test]
+async fn a_user_who_fills_the_pools_from_many_connections_leaves_room_for_another() {
+    let budget = Budget::with_unit(UNIT);
+    let flood = Vec::from_iter((0..20).map(|_| connection_of(&budget, "flood")));
+    let mut unread = Vec::new();
+    for (account, _) in &flood {
+        unread.extend(unsent_read(account, SHARE));
+        if account.has_room(StreamKind::Subscription) {
+            unread.push(unsent_event(account, SHARE));
+        }
+    }
+    let (last, _) = &flood[19];
+    assert!(!last.has_room(StreamKind::Subscription));
+    let builds = Cell::new(0);
+    let mut waiting = start_read(last, SHARE, &builds);
+    assert!((&mut waiting).now_or_never().is_none());
+
+    let (quiet, task) = connection_of(&budget, "quiet");
+    assert!(quiet.has_room(StreamKind::Subscription));
+    unread.push(unsent_read(&quiet, SHARE / 2).unwrap());
+    unread.push(unsent_event(&quiet, 100 << 10));
+    assert!(unsent_read(&quiet, SHARE / 2).is_none(), "beyond its part");
+
+    // Nobody reads.
+    assert_eq!(budget.check_readers(), 0);
+    assert!(budget.check_readers() >= 5);
+    tokio::task::yield_now().await;
+    assert!(flood[0].1.is_finished() && !task.is_finished());
+    drop((unread, waiting));
+    assert_eq!(*budget.reads_in_headroom.lock(), 0);
+    assert_eq!(budget.shares.lock().means(), [0, 0]);
 }

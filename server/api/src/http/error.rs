@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode, header};
-use quorate_server_base::service_error::{Kind, ServiceError, to_error};
+use quorate_server_base::service_error::{ServiceError, to_error};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -21,8 +21,6 @@ pub struct HttpError {
     status: StatusCode,
     error: Error,
     accepts_basic: bool,
-    /// The server has shed the request.
-    is_overload: bool,
 }
 
 /// An error.
@@ -116,17 +114,13 @@ impl From<Error> for HttpError {
             status,
             error,
             accepts_basic: false,
-            is_overload: false,
         }
     }
 }
 
 impl From<ServiceError> for HttpError {
     fn from(error: ServiceError) -> Self {
-        Self {
-            is_overload: error.kind() == Kind::TooManyRequests,
-            ..to_error(&error).into()
-        }
+        to_error(&error).into()
     }
 }
 
@@ -135,9 +129,16 @@ impl IntoResponse for HttpError {
         // Not `Basic`, for which a browser would prompt, and then send the password unasked.
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")];
         let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
-        let pause = self.is_overload.then_some([(header::RETRY_AFTER, "1")]);
+        let pause = retry_after(&self.error);
         (self.status, challenge, pause, Json(self.document())).into_response()
     }
+}
+
+/// The header of a request that was shed.
+pub fn retry_after(error: &Error) -> Option<[(header::HeaderName, &'static str); 1]> {
+    error
+        .has_retry_hint()
+        .then_some([(header::RETRY_AFTER, "1")])
 }
 
 fn status(code: ErrorCode) -> StatusCode {

@@ -27,6 +27,7 @@ pub use self::browsers::BrowserPolicy;
 pub use self::cors::Origins;
 pub use self::credentials::basic;
 use self::error::HttpError;
+pub use self::error::retry_after;
 pub use self::routing::HttpApi;
 
 /// Largest body: an instance with all the metadata it may have, each character escaped.

@@ -167,6 +167,12 @@ impl Auth {
     ) -> Result<Identity, AuthError> {
         self.with_state(|state| {
             let identity = credentials.identify(state, &self.0.tokens)?;
+            if let Some(user) = identity.name() {
+                let is_root = || {
+                    state.is_enabled() && self.rights(state, &identity).is_ok_and(|it| it.is_root())
+                };
+                quorate_scheduler::identified(user, is_root);
+            }
             if is_outdated(&identity, state) {
                 return Err(AuthError::OldRevision);
             }

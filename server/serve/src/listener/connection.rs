@@ -107,7 +107,16 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let start = buffer.filled().len();
-        let read = delegate!(this.poll_read(context, buffer));
+        let limit = std::task::ready!(quorate_scheduler::poll_read_limit(context));
+        let read = if limit < buffer.remaining() {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(limit));
+            let read = delegate!(this.poll_read(context, &mut part));
+            let length = part.filled().len();
+            buffer.advance(length);
+            read
+        } else {
+            delegate!(this.poll_read(context, buffer))
+        };
         let bytes = &buffer.filled()[start..];
         if let Some(rest) = this.preface {
             let (is_http2, is_client) = (bytes.starts_with(rest), this.place.is_none());

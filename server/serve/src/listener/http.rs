@@ -1,5 +1,6 @@
 //! Speaks HTTP with clients: version 2 with those of gRPC, 1.1 with everybody who has curl. Whichever one begins with.
 
+use quorate_scheduler::{Lane, Scheduler};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,7 @@ const MAX_METADATA_BYTES: u32 = 256 << 10;
 pub(super) struct HttpServer {
     protocol: Arc<Builder<Executor>>,
     routes: Arc<Router>,
+    scheduler: Scheduler,
     /// Asks connections to end.
     ending: CancellationToken,
     /// Sockets that are open: a WebSocket's outlives its connection.
@@ -62,6 +64,7 @@ impl HttpServer {
         Self {
             protocol: Arc::new(protocol),
             routes: Arc::new(routes),
+            scheduler: Scheduler::start(),
             ending: CancellationToken::new(),
             sockets: TaskTracker::new(),
         }
@@ -75,6 +78,8 @@ impl HttpServer {
             .unwrap_or_else(|| Arc::clone(&self.routes));
         let account = self.routes.budget().open();
         account.source.get_or_init(|| accepted.from);
+        let client = self.scheduler.connect(accepted.from);
+        account.client.get_or_init(|| client.clone());
         let protocols = accepted.port.protocols;
         let opening = Box::pin(accepted.open(Some(&self.sockets)));
         let service = service_fn({
@@ -91,7 +96,7 @@ impl HttpServer {
         });
         let (protocol, ending) = (Arc::clone(&self.protocol), self.ending.clone());
         let opened = Arc::clone(&account);
-        let task = tokio::spawn(async move {
+        let serving = Box::pin(async move {
             let socket = tokio::select! {
                 biased;
                 socket = opening => socket,
@@ -119,6 +124,7 @@ impl HttpServer {
                 tracing::debug!(%error, "connection failed");
             }
         });
+        let task = tokio::spawn(client.schedule(Lane::Streams, serving));
         account.served_by(task.abort_handle());
     }
 

@@ -4,6 +4,7 @@ mod closed;
 mod commands;
 mod consul;
 mod http;
+mod overload;
 mod registry;
 
 use std::process::Stdio;

@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use quorate_server_api::http::retry_after;
 use quorate_server_base::printable::printable;
 use quorate_types::{Error, ErrorCode};
 
@@ -29,7 +30,12 @@ impl IntoResponse for Rejection {
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         let message = printable(self.0.message(), MAX_MESSAGE);
-        (status, format!("{}: {message}\n", code.name())).into_response()
+        (
+            status,
+            retry_after(&self.0),
+            format!("{}: {message}\n", code.name()),
+        )
+            .into_response()
     }
 }
 

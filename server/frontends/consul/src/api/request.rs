@@ -43,6 +43,9 @@ impl FromRequestParts<Api> for Query {
             .or_else(|| header("x-consul-token"))
             .or_else(bearer);
         let mut caller = caller::from_headers(&parts.headers);
+        if parts.uri.path().starts_with("/v1/agent/check/") {
+            caller.exempt();
+        }
         let login = match token.map(|token| token.split_once(':').ok_or(token)) {
             None => basic(&parts.headers),
             Some(Ok((user, password))) => Some((user.to_owned(), password.to_owned())),

@@ -15,6 +15,7 @@ use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
+use quorate_scheduler::{Lane, poll_turn};
 use quorate_server_api::budget::{Held, Hold, Scope, read, written};
 use quorate_server_api::caller;
 use quorate_server_api::grpc_stream::{Placeholder, respond};
@@ -114,6 +115,7 @@ impl Exchange {
                     call
                 });
             }
+            std::task::ready!(poll_turn(context));
         }
         Poll::Ready(Ok(()))
     }
@@ -123,6 +125,7 @@ impl Stream for Exchange {
     type Item = Result<CallAnswers, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        std::task::ready!(poll_turn(context));
         if self.takes_more
             && let Poll::Ready(end) = self.poll_take(context)
         {
@@ -136,6 +139,9 @@ impl Stream for Exchange {
             let answer = answer.send();
             bytes += answer.encoded_len();
             answers.push(answer);
+            if poll_turn(context).is_pending() {
+                break;
+            }
         }
         if !answers.is_empty() {
             let now = Instant::now();
@@ -242,7 +248,8 @@ async fn in_own_task(
     if let Poll::Ready(answer) = futures::poll!(&mut call) {
         return answer;
     }
-    let task = tokio::spawn(Scope::new(Scope::account()).run(call));
+    let call = Box::pin(Scope::new(Scope::account()).run(call));
+    let task = tokio::spawn(quorate_scheduler::inherit(Lane::Calls, call));
     AbortOnDropHandle::new(task).await.unwrap_or_else(|error| {
         let status = Status::internal(format!("a request handler failed: {error}"));
         numbered(number, Err(status))

@@ -1,0 +1,73 @@
+//! A user whose reads overload a thread, beside one who is quiet.
+
+use futures::future::join_all;
+use quorate_proto::calls::{has_done_nothing, pushback_ms};
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::lease_client::LeaseClient;
+use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
+use tonic::Code;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_floods_reads_are_shed_with_a_retry_hint_and_its_lease_is_renewed() -> Result<()> {
+    let server = start(&["--client-threads", "1"]).await?;
+    for user in ["flood", "quiet"] {
+        let root = server.credentials();
+        root.add_user(server.address(), user, &password(user), user)
+            .await?;
+    }
+    let sdk = credentials("flood").client(server.address()).build()?;
+    for written in join_all((0..5_000).map(|n| sdk.put(format!("flood/{n}"), ""))).await {
+        written?;
+    }
+    // It counts the keys on the serving thread, and has a small response.
+    let count = |user: &str| RangeRequest {
+        key: format!("{user}/").into(),
+        range_end: format!("{user}0").into(),
+        limit: 1,
+        serializable: true,
+        ..RangeRequest::default()
+    };
+    let (flood, mut quiet) = (
+        channel(&server, "flood")?,
+        KvClient::new(channel(&server, "quiet")?),
+    );
+    let mut leases = LeaseClient::new(flood.clone());
+    let lease = leases.lease_grant(LeaseGrantRequest { ttl: 600, id: 0 });
+    let id = lease.await?.into_inner().id;
+
+    let caller = || async {
+        let mut kv = KvClient::new(flood.clone());
+        loop {
+            if let Err(status) = kv.range(count("flood")).await {
+                return status;
+            }
+        }
+    };
+    let mut callers = futures::stream::FuturesUnordered::from_iter((0..4_000).map(|_| caller()));
+    let others = async {
+        loop {
+            quiet.range(count("quiet")).await?;
+            let renewals = futures::stream::iter([LeaseKeepAliveRequest { id }]);
+            let renewed = leases
+                .lease_keep_alive(renewals)
+                .await?
+                .into_inner()
+                .message()
+                .await?;
+            assert_eq!(renewed.context("no renewal")?.ttl, 600);
+        }
+    };
+    let shed = tokio::select! {
+        shed = timeout(PATIENCE, callers.next()) => shed.context("nothing is shed")?.context("no caller")?,
+        failed = others => return failed,
+    };
+    assert_eq!(
+        (shed.code(), shed.message()),
+        (Code::ResourceExhausted, "etcdserver: too many requests")
+    );
+    assert!(pushback_ms(&shed).is_some() && has_done_nothing(&shed));
+    quiet.range(count("quiet")).await?;
+    Ok(())
+}
