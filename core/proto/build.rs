@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/peer.proto",
             "quorate/policy.proto",
             "quorate/log.proto",
+            "quorate/quota.proto",
             "quorate/rollout.proto",
             "quorate/snapshot.proto",
             "quorate/standby.proto",

@@ -124,6 +124,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call("changeRollout", action="abort")
     call.each("getRollout", "listRollouts", "deletePolicy", "listAlerts", "testAlert")
     call.each("setSilence", "listSilences", "clearSilence", "listAlertHistory")
+    call.each("setQuota", "listQuotas", "deleteQuota")
     call("listXdsClients")
 
     with connect(server, "root").lock("jobs/nightly"):

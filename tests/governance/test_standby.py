@@ -39,6 +39,7 @@ def test_a_standby_and_a_snapshot_have_every_mirrored_kind(servers):
     cli(primary, "override", "out", "--host", "192.0.2.1")
     cli(primary, "persistent", "add", "db", "192.0.2.2:5432", "--id", "i")
     cli(primary, "alerts", "silence", "shop", "--for", "1h")
+    cli(primary, "quota", "set", "namespace", "shop", "--instances", "10")
     apply(primary, timeout_policy("old", 1))
     cli(primary, "policy", "delete", "old")
     with Service([primary], "shop") as service:
@@ -47,7 +48,7 @@ def test_a_standby_and_a_snapshot_have_every_mirrored_kind(servers):
         missing = differences(primary, empty)
         named = {("gateway", "default/edge"), ("policy", "default/shop"), ("rollout", "default/shop")}
         assert {(*one, "missing") for one in named} < missing
-        others = {"override", "instance", "silence", "policy_deletion", "policy_history", "policy_clock"}
+        others = {"override", "instance", "silence", "quota", "policy_deletion", "policy_history", "policy_clock"}
         assert {one[0] for one in missing} == others | {kind for kind, _ in named}
 
         mirror(primary, standby, "--once")

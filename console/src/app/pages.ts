@@ -48,6 +48,7 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
     pages: [
       page('cluster', 'Cluster', () => import('../pages/cluster')),
       page('access', 'Access', () => import('../pages/access')),
+      page('quotas', 'Quotas', () => import('../pages/quotas')),
       page('audit', 'Audit log', () => import('../pages/audit'), isRoot),
     ],
   },

@@ -160,6 +160,11 @@ unary! {
         clear_silence(v1::ClearSilenceRequest) -> v1::Silence;
         list_silences(v1::ListSilencesRequest) -> v1::ListSilencesResponse;
     }
+    v1::quotas_client::QuotasClient {
+        list_quotas(v1::ListQuotasRequest) -> v1::ListQuotasResponse;
+        set_quota(v1::SetQuotaRequest) -> v1::SetQuotaResponse;
+        delete_quota(v1::DeleteQuotaRequest) -> v1::Quota;
+    }
     v1::traffic_client::TrafficClient {
         query(v1::TrafficQuery) -> v1::TrafficResponse;
     }

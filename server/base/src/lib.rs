@@ -6,6 +6,7 @@
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go;
 //! - `authority`: the certificate authority of `--secure`;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
+//! - `quota_terms`: the subjects and resources of quotas;
 //! - `extensions`: the functions that front ends add to a member; `turns`: queues by key; `blocking`, `clock`.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -28,6 +29,8 @@ pub mod policy_json;
 pub mod printable;
 pub mod probe;
 pub mod quota;
+pub mod quota_json;
+pub mod quota_terms;
 pub mod readable;
 pub mod receivers;
 pub mod revocation;

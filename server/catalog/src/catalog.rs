@@ -14,7 +14,7 @@ use quorate_types::{Error, ErrorCode};
 pub use self::audit::{
     AUDIT_RECORDS, CONSUL_AUTHOR, SYNC_AUTHOR, audit, audited, check_signature, numbered_audit,
 };
-use self::instances::INSTANCES;
+pub(crate) use self::instances::INSTANCES;
 pub use self::instances::{
     adopt_instances, adoptable_instances, changed_instances, find_persistent_instances,
     instance_owner, orphaned_instances, persistent_instance, persistent_instances, remove_orphans,

@@ -14,6 +14,7 @@ mod history;
 pub mod holder;
 pub mod policies;
 mod pool;
+pub mod quotas;
 pub mod rollouts;
 pub mod silences;
 #[cfg(test)]

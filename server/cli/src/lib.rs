@@ -36,6 +36,7 @@ mod persistent;
 mod policy;
 pub mod progress;
 mod queue;
+mod quota;
 pub mod reach;
 pub mod register;
 mod registry_calls;
@@ -224,6 +225,9 @@ pub enum ClientCommand {
     /// Turn authentication on or off, or show who you are
     #[command(after_help = auth::EXAMPLES)]
     Auth(auth::AuthArguments),
+    /// Show what users and namespaces use, and set or delete their quotas
+    #[command(after_help = quota::EXAMPLES)]
+    Quota(Box<quota::QuotaArguments>),
     /// Print the value of a key, or list the keys with a prefix
     Get(With<kv::GetArguments>),
     /// Set the value of a key
@@ -354,6 +358,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,
         ClientCommand::Auth(arguments) => auth::run(arguments).await,
+        ClientCommand::Quota(arguments) => Box::pin(quota::run(*arguments)).await,
         ClientCommand::Get(with) => with.run(kv::get).await,
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,

@@ -2,6 +2,7 @@
 //!
 //! - `member`: the Raft node, the store, leases and traffic statistics; `executor`: batches proposals;
 //! - `peers`: member-to-member traffic; `tls`: the certificates and handshakes of its ports;
+//! - `quotas`: the quotas of users and namespaces, and their use;
 //! - `auth`: passwords, tokens, and the checks that the service makes with them; `tasks`: background loops.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -11,5 +12,6 @@ pub mod executor;
 pub mod member;
 pub mod peers;
 pub mod process;
+pub mod quotas;
 pub mod tasks;
 pub mod tls;

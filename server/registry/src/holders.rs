@@ -89,6 +89,8 @@ pub(crate) struct User {
     pub(crate) name: Arc<str>,
     /// Its instances in this node's memory, including replicas and mirrors.
     pub(crate) instances: AtomicUsize,
+    /// Those of them that this node keeps alive.
+    pub(crate) kept: AtomicUsize,
 }
 
 /// For what another node has admitted.
@@ -126,6 +128,10 @@ impl Pools {
         }
     }
 
+    pub(crate) fn known_user(&self, name: &str) -> Option<Arc<User>> {
+        self.users.read().get(name).cloned()
+    }
+
     /// The one [`User`] of this name.
     pub(crate) fn user(&self, name: &str) -> Arc<User> {
         if let Some(user) = self.users.read().get(name) {
@@ -139,6 +145,7 @@ impl Pools {
             Arc::new(User {
                 name: name.clone(),
                 instances: AtomicUsize::new(0),
+                kept: AtomicUsize::new(0),
             })
         });
         user.clone()

@@ -25,6 +25,7 @@
 //! - `polling`: cheap checks for readers without a subscription;
 //! - `limit`: a limit that an upgraded cluster only warns about; `holders`: who has how much of the limits;
 //! - `users`: the instances that go with their user;
+//! - `kept`: the instances that count toward quotas;
 //! - `registry`: the front of it all.
 //!
 //! ```
@@ -52,6 +53,7 @@ mod gaps;
 mod holders;
 mod inspection;
 mod inventory;
+mod kept;
 mod lease_clock;
 mod limit;
 mod listing;
@@ -89,6 +91,7 @@ pub use clock::{Clock, SystemClock};
 pub use gaps::PolicyGaps;
 pub use holders::{Charge, Holder, Pool, Requester};
 pub use inventory::{InstanceDetails, InstancePage, InstanceQuery, InstanceState};
+pub use kept::{InstanceQuotas, KeptInstances};
 pub use limit::Limit;
 pub use metrics::Metrics;
 pub use options::{EvictionBudget, Limits, NodeOptions, RegistryOptions};

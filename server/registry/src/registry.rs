@@ -117,6 +117,7 @@ impl Registry {
                 ttl_ms: record.ttl().as_millis(),
             });
         }
+        self.plane.check_quotas(requester, &key, &instance.id)?;
         self.register_leased(
             requester,
             key,

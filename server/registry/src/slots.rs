@@ -12,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_types::{Error, SLOTS, ServiceKey};
 
 use crate::directory::Directory;
+use crate::kept::Kept;
 use crate::lease_clock::Moment;
 use crate::options::Limits;
 use crate::overrides::Overrides;
@@ -27,6 +28,7 @@ pub(crate) struct Slots {
     pub(crate) is_upgraded: AtomicBool,
     /// How the slots are held, once more: so that nobody has to lock them all to know.
     overview: Mutex<Overview>,
+    pub(crate) kept: Kept,
 }
 
 struct Overview {
@@ -81,6 +83,7 @@ impl Slots {
             directory: Mutex::default(),
             limits,
             is_upgraded: AtomicBool::new(false),
+            kept: Kept::default(),
             overview: Mutex::new(Overview {
                 whole: [if warming { 0 } else { u8::MAX }; _],
                 filling: (0..SLOTS).filter(|_| warming).collect(),
@@ -128,6 +131,9 @@ impl Slots {
             let namespace_instances = self.directory.lock().enter(&key);
             Service::new(key, floor, namespace_instances)
         });
+        if made {
+            service.kept = self.kept.count_of(service.key().namespace());
+        }
         (service, made)
     }
 

@@ -145,6 +145,7 @@ impl Server {
         slot_placement::hand_over(&member.catalog(), &registry);
         keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
         keepers.spawn(policy_delivery::follow(&member, registry.clone()));
+        keepers.spawn(quorate_server_node::quotas::keep(member.clone(), &registry));
         keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
         keepers.spawn(slot_placement::plan(

@@ -14,6 +14,7 @@ use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder::Holder;
 use quorate_server_diagnosis::ClusterReport;
 use quorate_server_node::member::Member;
+use quorate_server_node::quotas::ClusterUse;
 use quorate_store::Catalog;
 use quorate_types::Error;
 
@@ -33,6 +34,7 @@ pub(super) struct Admin {
     pub(super) report: Recent<ClusterReport>,
     pub(super) census: Recent<Census>,
     pub(super) ranking: Recent<Ranking>,
+    pub(super) quota_use: Recent<ClusterUse>,
 }
 
 impl Admin {
@@ -44,6 +46,7 @@ impl Admin {
             report: Recent::new(),
             census: Recent::new(),
             ranking: Recent::new(),
+            quota_use: Recent::new(),
         }
     }
 

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::admin::Admin;
 use super::maintenance::Maintenance;
+use super::throttle::Throttle;
 use super::{Caller, Permitted, RegistryService, Trusted, User};
 
 /// The operations of a server; cheap to clone.
@@ -53,6 +54,7 @@ impl Service {
                 member.traffic().clone(),
                 auth.clone(),
                 &member.options().trace_url,
+                Throttle(member.quotas().clone()),
                 {
                     let member = member.clone();
                     move || member.has_leader()

@@ -29,6 +29,8 @@ pub struct Caller {
     pub wants_native_snapshot: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub source: Option<IpAddr>,
+    /// The namespace, in a protocol whose every request names one.
+    pub namespace: Option<Box<str>>,
     pub passed: Passed,
 }
 

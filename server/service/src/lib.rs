@@ -10,7 +10,7 @@
 //! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
 //! - `browse`: keys, locks, users and roles for operators;
-//! - `policies`: traffic policies;
+//! - `policies`: traffic policies; `quotas`: those of users and namespaces;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
 //! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
@@ -47,6 +47,7 @@ mod maintenance;
 mod overrides;
 mod permitted;
 mod policies;
+mod quotas;
 mod range_stream;
 mod recent;
 mod registry;

@@ -39,7 +39,12 @@ impl RegistryChange {
         let max_instances = admin.member.options().limits.persistent_instances;
         match self {
             Self::Decision(what) => {
-                catalog::decide(catalog, what.clone(), signature, max_instances)
+                let amendment = catalog::decide(catalog, what.clone(), signature, max_instances)?;
+                admin
+                    .member
+                    .quotas()
+                    .admit_persistent(&admin.registry, catalog, &amendment)?;
+                Ok(amendment)
             }
             Self::ClearOverride(like) => catalog::clear_override(catalog, like, signature),
         }

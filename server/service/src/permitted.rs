@@ -296,6 +296,10 @@ impl Permitted {
         let max = self.admin.member.options().limits.persistent_instances;
         let (amendment, action) =
             catalog::replace_instance(catalog, change.old, change.new, &owner, max)?;
+        self.admin
+            .member
+            .quotas()
+            .admit_persistent(&self.admin.registry, catalog, &amendment)?;
         if is_repeat {
             return Ok(Some((amendment, None)));
         }
@@ -432,7 +436,9 @@ impl Trusted {
             generation: 0,
             revision: None,
         });
-        Caller::default().pinned(identity)
+        let caller = Caller::default().pinned(identity);
+        caller.exempt();
+        caller
     }
 }
 

@@ -69,7 +69,7 @@ impl RegistryService {
         caller: &Caller,
         request: v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
-        let (registry, user) = self.admit_user(caller)?;
+        let (registry, user) = self.admit_in(caller, &request.namespace)?;
         if user.admit_listing(&request.namespace)? {
             let is_visible = |service: Option<&v1::ServiceKey>| user.may_discover(service);
             return registry.list_services_where(request, is_visible).await;
@@ -82,7 +82,7 @@ impl RegistryService {
         caller: &Caller,
         request: v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        let (registry, user) = self.admit_user(caller)?;
+        let (registry, user) = self.admit_in(caller, &request.namespace)?;
         let mut response = if !request.service.is_empty() {
             let service = ServiceKey::new(&request.namespace, &request.service)?;
             user.require(&service, Discover)?;
@@ -110,7 +110,8 @@ impl RegistryService {
         caller: &Caller,
         request: &v1::WatchServiceRequest,
     ) -> Result<ServiceWatch, Error> {
-        let (registry, user) = self.admit_user(caller)?;
+        let namespace = request.service.as_ref().map_or("", |key| &key.namespace);
+        let (registry, user) = self.admit_in(caller, namespace)?;
         let service = convert::service_key(request.service.as_ref())?;
         user.require(&service, Discover)?;
         Ok(ServiceWatch {

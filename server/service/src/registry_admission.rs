@@ -39,6 +39,7 @@ impl RegistryService {
         traffic: Traffic,
         auth: Auth,
         trace_url: &str,
+        throttle: Throttle,
         has_leader: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -47,7 +48,7 @@ impl RegistryService {
             auth,
             has_leader: Arc::new(has_leader),
             trace_url: trace_url.into(),
-            throttle: Throttle,
+            throttle,
         }
     }
 
@@ -59,6 +60,7 @@ impl RegistryService {
             Traffic::alone(registry),
             Auth::disabled(),
             "",
+            Throttle::default(),
             || true,
         )
     }
@@ -130,6 +132,18 @@ impl RegistryService {
     /// Admits a request about many services, or a stream. The operation checks each service with the [`User`].
     pub(super) fn admit_user(&self, caller: &Caller) -> Result<(&Registry, User), Error> {
         Ok((&self.registry, self.user(caller)?))
+    }
+
+    /// As [`admit_user`](Self::admit_user), for a request that names a namespace.
+    pub(super) fn admit_in(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+    ) -> Result<(&Registry, User), Error> {
+        let user = User::of(&self.auth, caller)?;
+        self.throttle
+            .admit(caller, user.identity(), Some(or_default(namespace)))?;
+        Ok((&self.registry, user))
     }
 
     /// As [`admit_user`](Self::admit_user), for traffic statistics.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_server_base::service_error::too_many_requests;
 use quorate_server_node::auth::Identity;
+use quorate_server_node::quotas::Quotas;
 use quorate_types::Error;
 
 use super::Caller;
@@ -28,7 +29,7 @@ impl Caller {
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct Throttle;
+pub(super) struct Throttle(pub(super) Quotas);
 
 impl Throttle {
     /// `namespace` is the one that a request to the registry names.
@@ -38,8 +39,8 @@ impl Throttle {
     pub(super) fn admit(
         &self,
         caller: &Caller,
-        _identity: &Identity,
-        _namespace: Option<&str>,
+        identity: &Identity,
+        namespace: Option<&str>,
     ) -> Result<(), Error> {
         if caller.passed.0.load(Ordering::Relaxed) {
             return Ok(());
@@ -48,6 +49,9 @@ impl Throttle {
             let error = too_many_requests();
             return Err(Error::new(error.code(), error.message()).with_retry_hint());
         }
+        let namespace = namespace.or(caller.namespace.as_deref());
+        let admitted = self.0.admit_request(identity.name(), namespace);
+        admitted.map_err(Error::with_retry_hint)?;
         caller.exempt();
         Ok(())
     }

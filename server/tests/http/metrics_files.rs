@@ -40,6 +40,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_peer_", "Peers"),
     ("quorate_store_", "Key-value store"),
     ("quorate_standby", "Standby"),
+    ("quorate_quota_", "Quotas"),
     ("process_", "Process"),
     ("etcd_", "etcd's names"),
     ("grpc_", "etcd's names"),
@@ -60,6 +61,11 @@ async fn full_scrape() -> String {
     let cluster = Cluster::start_binary(binary, 2, &pki.peer_flags()).unwrap();
     let server = &cluster.members()[0];
     ok(server, Method::PUT, "/v1/services/web/instances/h:1").await;
+    let quota = reqwest::Client::new().post(format!("{}/v1/quotas", server.url()));
+    let set = quota
+        .body(r#"{"namespace": "default", "instances": 10}"#)
+        .send();
+    set.await.unwrap().error_for_status().unwrap();
     let scraped = eventually(async || {
         let text = scrape(server).await;
         for name in ["quorate_peer_up", "quorate_registry_service_instances"] {

@@ -10,7 +10,7 @@ use super::{all, audited, decode, document, unchanged};
 use crate::holder::Owner;
 use crate::pool::{Full, Pool};
 
-pub(super) const INSTANCES: &str = "instance/";
+pub(crate) const INSTANCES: &str = "instance/";
 /// With its headroom, the overrides and the audit log, it fits in the 64 MiB that older command lines accept as a listing.
 const MAX_BYTES: usize = 32 << 20;
 /// How the actions in the audit log start.

@@ -55,6 +55,7 @@ use crate::executor;
 use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
 use crate::member::traffic::Traffic;
+use crate::quotas::Quotas;
 
 /// Room for what surrounds a request: etcd's own allowance for the message around it.
 pub const MESSAGE_OVERHEAD: usize = 512 << 10;
@@ -148,6 +149,7 @@ struct Inner {
     traffic: Traffic,
     stopwatches: parking_lot::Mutex<Stopwatches>,
     catalog_writers: catalog_turn::Writers,
+    quotas: Quotas,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
@@ -199,6 +201,7 @@ impl Member {
             traffic,
             stopwatches: parking_lot::Mutex::default(),
             catalog_writers: catalog_turn::Writers::default(),
+            quotas: Quotas::default(),
             options,
             stopping,
             draining: CancellationToken::new(),
@@ -209,6 +212,10 @@ impl Member {
             chores: TaskTracker::new(),
             background: tokio::runtime::Handle::current(),
         }))
+    }
+
+    pub fn quotas(&self) -> &Quotas {
+        &self.0.quotas
     }
 
     pub fn traffic(&self) -> &Traffic {
@@ -336,6 +343,7 @@ impl Member {
         op: Op,
     ) -> Result<Reply, ServiceError> {
         self.ensure_writable()?;
+        let _reserved = self.0.quotas.reserve(&self.0.store, by, &op)?;
         let command = Command { op: Some(op) };
         if command.encoded_len() > self.0.options.max_request_bytes {
             // etcd tells first what else is wrong with it.

@@ -343,6 +343,14 @@ impl PeerDoor {
             Some(Body::PolicyCensus(request)) => {
                 crate::member::policy_census::answer(self.registry.clone(), request).await
             }
+            Some(Body::QuotaReport(request)) => {
+                Box::pin(crate::quotas::answer(
+                    self.member.clone(),
+                    self.registry.clone(),
+                    request,
+                ))
+                .await
+            }
             Some(Body::Registry(request)) => self.answer_registry(from, request).await,
             Some(
                 body @ (Body::TrafficBatch(_) | Body::TrafficQuery(_) | Body::TrafficFetch(_)),

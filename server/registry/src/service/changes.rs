@@ -290,6 +290,8 @@ impl Service {
         context.run_of(&owner).gains(self.slot, print(entry.claim));
         owner.count_instance();
         entry.owner.uncount_instance();
+        self.kept.count(&owner, 1);
+        self.kept.count(&entry.owner, -1);
         Some(mem::replace(&mut entry.owner, owner))
     }
 
@@ -307,6 +309,7 @@ impl Service {
         self.hash += record.hash();
         self.up += usize::from(record.is_up());
         self.bytes += record.size();
+        self.kept.count(&owner, 1);
         let print = fingerprint(self.stable_hash, record.hash(), claim);
         context.run_of(&owner).gains(self.slot, print);
         self.digest ^= print;
@@ -327,6 +330,7 @@ impl Service {
         self.hash -= record.hash();
         self.up -= usize::from(record.is_up());
         self.bytes -= record.size();
+        self.kept.count(&entry.owner, -1);
         let print = fingerprint(self.stable_hash, record.hash(), entry.claim);
         context.run_of(&entry.owner).loses(self.slot, print);
         self.digest ^= print;

@@ -32,6 +32,7 @@ use self::losses::Losses;
 use self::removed::Removed;
 use self::timeline::Timeline;
 use crate::fact::Fact;
+use crate::kept::KeptCount;
 use crate::owner::{Lease, Owner};
 use crate::pace::Pace;
 use crate::preservation::Allowance;
@@ -81,6 +82,8 @@ pub(crate) struct Service {
     pub(crate) allowance: Allowance,
     pub(crate) timeline: Timeline,
     pub(crate) losses: Losses,
+    /// Of its namespace.
+    pub(crate) kept: KeptCount,
     /// Whether the sweeper will come to trim the tombstones.
     pub(crate) trim_scheduled: bool,
     /// Copied on write, so that a publisher walks it without the slot's lock.
@@ -129,6 +132,7 @@ impl Service {
             allowance: Allowance::default(),
             timeline: Timeline::default(),
             losses: Losses::default(),
+            kept: KeptCount::default(),
             trim_scheduled: false,
             subscribers: Arc::default(),
         }

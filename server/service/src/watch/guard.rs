@@ -64,7 +64,11 @@ impl Guard {
                 .identity
                 .as_ref()
                 .map_or(Actor::Anonymous, Identity::actor);
-            if let Err(full) = member.admit_watch(by, self.user()) {
+            let user = self.user();
+            let within_quotas = member
+                .admit_watch_within_quotas(user, create.start_revision > 0)
+                .await;
+            if let Err(full) = within_quotas.and_then(|()| member.admit_watch(by, user)) {
                 // Released SDKs end a watch after etcd's text, and would reconnect after any other.
                 let reason = format!("{}: {}", full.message(), too_many_requests());
                 return watches.reject(&reason).map_err(overrun);

@@ -54,7 +54,7 @@ impl KeySet {
     }
 
     /// The first key and the end of each interval, as requests spell them.
-    pub(crate) fn into_ranges(self) -> Vec<(Vec<u8>, Vec<u8>)> {
+    fn into_ranges(self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let spelled = self.0.into_iter().map(|(start, end)| match end {
             End::Before(end) => (start, end),
             End::Open => (start, vec![0]),
@@ -77,4 +77,10 @@ fn interval(permission: &Permission) -> (Vec<u8>, End<Vec<u8>>) {
         end => End::Before(end.to_vec()),
     };
     (permission.key.clone(), end)
+}
+
+/// The keys for which these permissions allow an access, as [`Rights::key_ranges`](crate::Rights::key_ranges) has them.
+#[must_use]
+pub fn key_ranges(permissions: &[Permission], access: Access) -> Vec<(Vec<u8>, Vec<u8>)> {
+    KeySet::new(permissions, access).into_ranges()
 }

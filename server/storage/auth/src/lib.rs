@@ -23,7 +23,7 @@ pub use change::{
 };
 pub use error::AuthError;
 pub use etcd::EtcdAuth;
-pub use key_set::Access;
+pub use key_set::{Access, key_ranges};
 pub use quorate_proto::log::auth_change::Change;
 pub use rights::{Actor, Rights};
 pub use services::{ServiceRight, all_services, service_role, service_user};

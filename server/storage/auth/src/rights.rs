@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 use quorate_proto::v1::ServiceScope;
 
-use crate::key_set::{Access, End, KeySet};
+use crate::key_set::{Access, End, key_ranges};
 use crate::services::Scope;
 use crate::{AuthError, AuthState, Role, ServiceRight, User};
 
@@ -121,7 +121,7 @@ impl<'a> Rights<'a> {
             return vec![(vec![0], vec![0])];
         }
         let permissions = Vec::from_iter(self.roles().flat_map(Role::keys).cloned());
-        KeySet::new(&permissions, access).into_ranges()
+        key_ranges(&permissions, access)
     }
 
     /// Whether all of these keys are allowed. It skips the keys within one permission, so a large lease costs little.

@@ -37,6 +37,13 @@ pub(crate) struct Head {
     pub(crate) create_revision: i64,
     pub(crate) version: i64,
     pub(crate) lease: i64,
+    /// Of the value.
+    pub(crate) value_bytes: u32,
+}
+
+/// A value's length, for a [`Head`].
+pub(crate) fn value_bytes(value: &[u8]) -> u32 {
+    value.len().min(i32::MAX as usize) as u32
 }
 
 /// A version that a reader finds.
@@ -72,6 +79,14 @@ impl Store {
     pub fn index_bytes(&self) -> u64 {
         let index = &self.shared.state.read().index;
         (index.bytes + index.queues.bytes()) as u64
+    }
+
+    /// The bytes of the keys that exist in a range, and of their values. The range is spelled as in requests. It reads no
+    /// row, and takes logarithmic time.
+    #[must_use]
+    pub fn live_bytes(&self, key: &[u8], range_end: &[u8]) -> u64 {
+        let range = KeyRange::borrowed(key, range_end);
+        self.shared.state.read().index.root.live_bytes(&range, true)
     }
 }
 
@@ -168,12 +183,13 @@ impl Index {
     }
 
     /// Records a put. Revisions of a key only grow.
-    pub(crate) fn put(&mut self, key: &[u8], revision: Revision, lease: i64) -> Head {
+    pub(crate) fn put(&mut self, key: &[u8], revision: Revision, lease: i64, value: &[u8]) -> Head {
         let mut head = Head {
             revision,
             create_revision: revision.main,
             version: 1,
             lease,
+            value_bytes: value_bytes(value),
         };
         self.push(key, revision, |old| {
             if let Some(old) = old {

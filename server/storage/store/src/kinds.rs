@@ -41,6 +41,7 @@ pub const KINDS: &[Kind] = &[
     kind("rollout/", "rollout", Copies::StandbyAndSnapshot),
     kind("gateway/", "gateway", Copies::StandbyAndSnapshot),
     kind("silence/", "silence", Copies::StandbyAndSnapshot),
+    kind("quota/", "quota", Copies::StandbyAndSnapshot),
 
     // What a cluster has observed and done itself. A promoted standby evaluates the alerts afresh.
     kind("alert/", "alert", Copies::Snapshot),

@@ -3,7 +3,7 @@
 use redb::{Database, ReadableDatabase, ReadableTable};
 
 use crate::error::{StoreFault, disk};
-use crate::index::{Head, Index};
+use crate::index::{Head, Index, value_bytes};
 use crate::lease_rows::LeaseRows;
 use crate::lease_table::LeaseTable;
 use crate::record::Record;
@@ -30,6 +30,7 @@ pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), Sto
         let record = Record::decode(row.value())?;
         let head = match record {
             Record::Put {
+                value,
                 create_revision,
                 version,
                 lease,
@@ -39,6 +40,7 @@ pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), Sto
                 create_revision,
                 version,
                 lease,
+                value_bytes: value_bytes(value),
             }),
             Record::Tombstone { .. } => None,
         };

@@ -17,7 +17,7 @@ use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
 
 use crate::error::{EtcdError, Stop, StoreFault};
-use crate::index::Head;
+use crate::index::{Head, value_bytes};
 use crate::key_range::KeyRange;
 use crate::lease_rows::LeaseRow;
 use crate::lease_table::{Lease, LeaseTable, MAXIMUM_LEASE_TTL};
@@ -163,7 +163,7 @@ impl Writing<'_> {
             request.lease
         };
         let revision = self.next_revision();
-        let head = self.state.write().index.put(&key, revision, lease);
+        let head = self.state.write().index.put(&key, revision, lease, &value);
         self.record_put(key, value, old, head);
         Ok(PutResponse {
             header: header(self.revision()),
@@ -179,6 +179,7 @@ impl Writing<'_> {
             create_revision: kv.create_revision,
             version: kv.version,
             lease: kv.lease,
+            value_bytes: value_bytes(&kv.value),
         };
         (self.state.write().index).load(&kv.key, head.revision, Some(head));
         self.record_put(kv.key, kv.value, old, head);
@@ -191,6 +192,7 @@ impl Writing<'_> {
             create_revision,
             version,
             lease,
+            ..
         } = head;
         self.write_row(
             revision,

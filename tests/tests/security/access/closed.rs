@@ -143,6 +143,8 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Rollouts", "ListRollouts");
     rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");
     rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
+    rule!(User, "quorate.v1.Quotas", "ListQuotas");
+    rule!(Root, "quorate.v1.Quotas", "SetQuota DeleteQuota");
     rule!(User, "quorate.v1.Standby", "StandbyStatus");
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
@@ -217,6 +219,9 @@ const RULES: &[(&str, Rule)] = &[
     ("getCluster", Rule::User),
     ("getSlots", Rule::User),
     ("getLease", Rule::User),
+    ("listQuotas", Rule::User),
+    ("setQuota", Rule::Root),
+    ("deleteQuota", Rule::Root),
     ("listAuditRecords", Rule::Root),
     ("listUsers", Rule::Root),
     ("addUser", Rule::Root),

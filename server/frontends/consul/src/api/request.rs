@@ -56,9 +56,10 @@ impl FromRequestParts<Api> for Query {
                 None
             }
         };
-        query.caller = Box::pin(api.consul.identify(&caller, login)).await?;
         let namespace = query.get("ns").or_else(|| header("x-consul-namespace"));
         query.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).to_owned();
+        caller.namespace = Some(query.namespace.as_str().into());
+        query.caller = Box::pin(api.consul.identify(&caller, login)).await?;
         query.check(&api.datacenter)?;
         Ok(query)
     }

@@ -6,6 +6,7 @@ pub(super) mod calls;
 mod certificates;
 
 mod policies;
+mod quotas;
 mod registry;
 mod rollouts;
 mod standby;
@@ -24,6 +25,7 @@ pub(crate) fn add(service: &Service, routes: Routes) -> Routes {
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
         .add_service(policies::server(service.clone()))
+        .add_service(quotas::server(service.clone()))
         .add_service(rollouts::server(service.clone()))
         .add_service(rollouts::alerts(service.clone()))
         .add_service(standby::server(service.clone()))

@@ -25,6 +25,7 @@ mod me;
 mod page;
 mod policies;
 mod prometheus;
+mod quotas;
 mod registration;
 mod roles;
 mod rollouts;
@@ -78,6 +79,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Locks", locks::routes()),
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),
+        Group::new("Quotas", quotas::routes()),
     ]
 }
 

@@ -8,6 +8,7 @@ mod cluster;
 
 mod etcd;
 mod process;
+mod quotas;
 mod registry;
 
 mod standby;
@@ -76,6 +77,7 @@ impl Collector for Scrape {
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
+        watched.quotas(self.user.as_ref(), &mut sheet)?;
 
         process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;

@@ -11,10 +11,17 @@ use crate::revision::Revision;
 struct Change {
     main: i64,
     sub: u32,
-    tombstone: bool,
+    /// Of a put's value, or [`TOMBSTONE`].
+    value_bytes: u32,
 }
 
+const TOMBSTONE: u32 = u32::MAX;
+
 impl Change {
+    fn is_tombstone(self) -> bool {
+        self.value_bytes == TOMBSTONE
+    }
+
     fn revision(self) -> Revision {
         Revision::new(self.main, self.sub)
     }
@@ -39,7 +46,7 @@ impl History {
             newest: Change {
                 main: revision.main,
                 sub: revision.sub,
-                tombstone: head.is_none(),
+                value_bytes: head.map_or(TOMBSTONE, |head| head.value_bytes),
             },
             older: VecDeque::new(),
             create_revision: head.map_or(0, |head| head.create_revision),
@@ -86,11 +93,12 @@ impl History {
 
     /// The newest version, unless the key is deleted.
     pub(super) fn head(&self) -> Option<Head> {
-        (!self.newest.tombstone).then_some(Head {
+        (!self.newest.is_tombstone()).then_some(Head {
             revision: self.newest.revision(),
             create_revision: self.create_revision,
             version: self.version,
             lease: self.lease,
+            value_bytes: self.newest.value_bytes,
         })
     }
 
@@ -117,7 +125,7 @@ impl History {
         let change = self.change(self.up_to(at).checked_sub(1)?);
         // If the key was deleted since, only the version's row has its create revision.
         let same_generation = self.create_revision <= change.main;
-        (!change.tombstone).then_some(Seen {
+        (!change.is_tombstone()).then_some(Seen {
             revision: change.revision(),
             create_revision: if same_generation {
                 self.create_revision
@@ -134,7 +142,7 @@ impl History {
         let old = self.up_to(compacted);
         match old.checked_sub(1).map(|last| self.change(last)) {
             None => 0,
-            Some(last) if last.tombstone && last.main < compacted => old,
+            Some(last) if last.is_tombstone() && last.main < compacted => old,
             // A transaction's earlier changes of the same key belong to the kept revision.
             Some(last) => self.up_to(last.main - 1),
         }

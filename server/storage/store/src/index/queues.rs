@@ -227,7 +227,7 @@ mod tests {
         let (mut index, queue) = (Index::default(), KeyRange::borrowed(b"q/", b"q0"));
         let lease = |main: i64| main * 7919 % 30_011;
         for main in 1..=30_000 {
-            index.put(&key(lease(main)), Revision::new(main, 0), lease(main));
+            index.put(&key(lease(main)), Revision::new(main, 0), lease(main), b"");
         }
         index.delete(&key(lease(15_000)), Revision::new(30_001, 0));
         for (at, expected) in [(30_000, 15_000), (30_001, 14_999)] {
@@ -265,7 +265,7 @@ mod tests {
                 if kind > 25 && index.head(&key(lease)).is_some() {
                     index.delete(&key(lease), revision);
                 } else {
-                    let head = index.put(&key(lease), revision, if kind == 0 { 0 } else { lease });
+                    let head = index.put(&key(lease), revision, if kind == 0 { 0 } else { lease }, b"");
                     created.insert(sub, head.create_revision);
                 }
             }

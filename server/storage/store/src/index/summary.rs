@@ -53,7 +53,9 @@ pub(super) struct Summary {
     pub(super) changed: i64,
     /// The number of keys that are not deleted.
     pub(super) live: usize,
-    /// The create revisions of those keys.
+    /// The bytes of those keys and their values.
+    pub(super) bytes: u64,
+    /// Their create revisions.
     pub(super) created: Span,
     /// Their modification revisions.
     pub(super) modified: Span,
@@ -64,6 +66,7 @@ impl Default for Summary {
         Self {
             changed: 0,
             live: 0,
+            bytes: 0,
             created: Span::EMPTY,
             modified: Span::EMPTY,
         }
@@ -71,11 +74,12 @@ impl Default for Summary {
 }
 
 impl Summary {
-    pub(super) fn of(history: &History) -> Self {
+    pub(super) fn of(key: &[u8], history: &History) -> Self {
         let head = history.head();
         Self {
             changed: history.changed(),
             live: usize::from(head.is_some()),
+            bytes: head.map_or(0, |head| key.len() as u64 + u64::from(head.value_bytes)),
             created: head.map_or(Span::EMPTY, |head| Span::of(head.create_revision)),
             modified: head.map_or(Span::EMPTY, |head| Span::of(head.revision.main)),
         }
@@ -84,6 +88,7 @@ impl Summary {
     pub(super) fn merged(mut self, other: Self) -> Self {
         self.changed = self.changed.max(other.changed);
         self.live += other.live;
+        self.bytes += other.bytes;
         self.created.extend(other.created);
         self.modified.extend(other.modified);
         self
@@ -92,6 +97,7 @@ impl Summary {
     /// The summary after one key's changed from `old` to `new`; `None` if it must be computed from all keys again.
     pub(super) fn replaced(mut self, old: Self, new: Self) -> Option<Self> {
         self.live -= old.live;
+        self.bytes -= old.bytes;
         let holds = self.created.outlasts(old.created, new.created)
             && self.modified.outlasts(old.modified, new.modified);
         (old.live == 0 || holds).then(|| self.merged(new))

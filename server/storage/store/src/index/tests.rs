@@ -11,11 +11,11 @@ fn at(main: i64) -> Revision {
 
 fn filled() -> Index {
     let mut index = Index::default();
-    index.put(b"a", at(2), 0);
-    index.put(b"a", at(3), 7);
+    index.put(b"a", at(2), 0, b"");
+    index.put(b"a", at(3), 7, b"");
     index.delete(b"a", at(5));
-    index.put(b"b", at(4), 0);
-    index.put(b"a", at(6), 0);
+    index.put(b"b", at(4), 0, b"");
+    index.put(b"a", at(6), 0, b"");
     index
 }
 
@@ -147,7 +147,7 @@ proptest! {
                 let created = changes.last().and_then(|(_, created)| *created);
                 main += 1;
                 if kind < 3 {
-                    index.put(&key, at(main), 0);
+                    index.put(&key, at(main), 0, &[0; 50][..main as usize % 50]);
                     changes.push((main, created.or(Some(main))));
                 } else if created.is_some() {
                     index.delete(&key, at(main));
@@ -164,6 +164,8 @@ proptest! {
                 _ => Span::ALL,
             };
             let range = KeyRange::borrowed(&start.to_be_bytes(), &(start + width).to_be_bytes());
+            let sizes = live_in(&model, &range, main).into_iter().map(|(modified, _)| 2 + modified as u64 % 50);
+            assert_eq!(index.root.live_bytes(&range, true), sizes.sum::<u64>());
             for at in [main, (main - age).max(1)] {
                 let query = Query { at, created: span(1), modified: span(2), descending, wanted };
                 queries.push((range.clone(), query));
@@ -184,7 +186,7 @@ fn the_memory_estimate_is_close_and_compaction_frees_the_memory() {
             |number: usize| format!("jobs/report/{:020}", number * stride % 4000).into_bytes();
         for number in 0..4000 * versions {
             main += 1;
-            index.put(&key(number), at(main), 0);
+            index.put(&key(number), at(main), 0, b"");
         }
         let assert_close = |index: &mut Index| {
             let (real, estimate) = (index.root.check(), index.bytes);
@@ -225,7 +227,7 @@ fn compaction_keeps_what_is_visible_and_the_delete_at_its_revision() {
 fn compaction_in_steps_finds_the_same_as_at_once() {
     let mut index = Index::default();
     for main in 2..200 {
-        index.put(format!("k{}", main % 7).as_bytes(), at(main), 0);
+        index.put(format!("k{}", main % 7).as_bytes(), at(main), 0, b"");
     }
     let mut whole = index.superseded(150, None, 1000, 1000).rows;
     let (mut steps, mut resume) = (Vec::new(), None);
@@ -247,7 +249,7 @@ fn compaction_in_steps_finds_the_same_as_at_once() {
 #[test]
 fn a_deleted_key_is_forgotten_after_its_tombstone() {
     let mut index = Index::default();
-    index.put(b"x", at(2), 0);
+    index.put(b"x", at(2), 0, b"");
     index.delete(b"x", at(3));
     let found = index.superseded(4, None, 100, 100);
     assert_eq!(found.rows, [at(2), at(3)]);
@@ -259,7 +261,7 @@ fn a_deleted_key_is_forgotten_after_its_tombstone() {
 fn a_watch_of_many_keys_finds_the_few_that_changed() {
     let mut index = Index::default();
     for main in 2..2000_i64 {
-        index.put(&main.to_be_bytes(), at(main), 0);
+        index.put(&main.to_be_bytes(), at(main), 0, b"");
     }
     index.delete(&700_i64.to_be_bytes(), at(2000));
     let all = KeyRange::starting_at(Bytes::new());

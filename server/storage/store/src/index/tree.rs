@@ -126,17 +126,17 @@ impl Node {
             Content::Leaf(entries) => match position(entries, key) {
                 Ok(at) => {
                     let history = &mut entries[at].history;
-                    let old = Some(Summary::of(history));
+                    let old = Some(Summary::of(key, history));
                     history.push(revision, next(history.head()));
-                    let new = Summary::of(history);
+                    let new = Summary::of(key, history);
                     Pushed { old, new }
                 }
                 Err(at) => {
                     if entries.len() == entries.capacity() {
                         entries.reserve_exact(LEAF_GROWTH);
                     }
-                    let (key, history) = (key.into(), History::new(revision, next(None)));
-                    let new = Summary::of(&history);
+                    let history = History::new(revision, next(None));
+                    let (new, key) = (Summary::of(key, &history), key.into());
                     entries.insert(at, Entry { key, history });
                     Pushed { old: None, new }
                 }
@@ -208,7 +208,9 @@ impl Node {
         let empty = Summary::default();
         self.summary = match &self.content {
             Content::Leaf(entries) => {
-                let parts = entries.iter().map(|entry| Summary::of(&entry.history));
+                let parts = entries
+                    .iter()
+                    .map(|entry| Summary::of(&entry.key, &entry.history));
                 parts.fold(empty, Summary::merged)
             }
             Content::Branch(children, _) => {
@@ -363,6 +365,20 @@ impl Node {
             counts.push_front((at, tally.live - before));
         }
         ControlFlow::Continue(())
+    }
+
+    /// The bytes of the live keys in `range`, and of their values. `has_end` is as in [`count`](Self::count).
+    pub(super) fn live_bytes(&self, range: &KeyRange, has_end: bool) -> u64 {
+        if !has_end && range.start[..] <= *self.floor {
+            return self.summary.bytes;
+        }
+        let (children, entries) = self.within(range);
+        let of_entry = |entry: &Entry| Summary::of(&entry.key, &entry.history).bytes;
+        let of_child = |(number, child): (usize, &Self)| {
+            child.live_bytes(range, has_end && number == children.len())
+        };
+        let below = (1..).zip(children).map(of_child);
+        entries.iter().map(of_entry).chain(below).sum()
     }
 
     /// Checks the invariants, and returns the bytes that the subtree has allocated.

@@ -1,0 +1,288 @@
+//! The use of quotas. Every member's store has the leases and the bytes. Instances, watches and requests are counted at
+//! the member that serves their client, and members ask each other for them.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_proto::v1;
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_registry::{KeptInstances, Registry};
+use quorate_server_base::blocking::away;
+use quorate_server_base::quota_terms::Resource::{
+    Instances, Leases, Requests, StoredBytes, Watches,
+};
+use quorate_server_base::quota_terms::{Resource, Subject};
+use quorate_server_catalog::quotas::{Coverage, KeyRanges};
+use quorate_store::Store;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::table::Account;
+use crate::member::Member;
+
+/// How long clients have at least to resume their watches, after a member has started or the watches have ended.
+const RESUME_PERIOD: Duration = Duration::from_secs(60);
+const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
+/// Between exchanges that rejected watches ask for.
+const MIN_EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
+/// A member that takes longer counts as having no clients.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A member may first have to measure a second's requests.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The sum of members' reports.
+#[derive(Default)]
+pub struct ClusterUse {
+    /// The use and the rejections. Requests are those at the busiest member.
+    pub subjects: HashMap<Subject, [v1::QuotaAmounts; 2]>,
+    /// The names of the members that did not report.
+    pub unreachable: Vec<String>,
+}
+
+impl ClusterUse {
+    fn add(&mut self, report: v1::QuotaReport) {
+        for entry in report.entries {
+            let Ok(subject) = Subject::of(entry.subject.as_ref()) else {
+                continue;
+            };
+            let [used, rejections] = self.subjects.entry(subject).or_default();
+            for resource in Resource::ALL {
+                let merge = if resource == Requests {
+                    u64::max
+                } else {
+                    u64::saturating_add
+                };
+                let (sum, part) = (
+                    resource.field(used).get_or_insert(0),
+                    resource.of(entry.used),
+                );
+                *sum = merge(*sum, part.unwrap_or(0));
+                let sum = resource.field(rejections).get_or_insert(0);
+                *sum = sum.saturating_add(resource.of(entry.rejections).unwrap_or(0));
+            }
+        }
+    }
+}
+
+pub(super) fn instances(kept: KeptInstances<'_>, subject: &Subject) -> u64 {
+    match subject {
+        Subject::User(name) => kept.of_user(name) as u64,
+        Subject::Namespace(name) => kept.in_namespace(name) as u64,
+    }
+}
+
+pub(super) fn stored_bytes(store: &Store, keys: &KeyRanges) -> u64 {
+    keys.0
+        .iter()
+        .map(|(key, end)| store.live_bytes(key, end))
+        .sum()
+}
+
+pub(super) fn leases(store: &Store, users: &[String]) -> u64 {
+    users
+        .iter()
+        .map(|user| store.leases().usage(user, false).held as u64)
+        .sum()
+}
+
+fn watches(member: &Member, users: &[String]) -> u64 {
+    let tally = member.options().limits.watches_by_user.lock();
+    users
+        .iter()
+        .map(|user| tally.usage(user, false).held as u64)
+        .sum()
+}
+
+pub(super) fn cluster_watches(member: &Member, account: &Account) -> u64 {
+    watches(member, &account.users) + account.counts.elsewhere[Watches].load(Relaxed)
+}
+
+/// The part of a subject's use that is in the store.
+pub fn stored_use(
+    store: &Store,
+    users: &[String],
+    keys: &KeyRanges,
+    resource: Resource,
+) -> Option<u64> {
+    match resource {
+        StoredBytes => Some(stored_bytes(store, keys)),
+        Leases => Some(leases(store, users)),
+        Instances | Watches | Requests => None,
+    }
+}
+
+/// The part of a subject's use that is counted at this member, and its rejections here.
+fn local_use(
+    member: &Member,
+    registry: &Registry,
+    subject: &Subject,
+    users: &[String],
+) -> v1::QuotaUse {
+    let shared = &member.quotas().0;
+    let (requests, table) = (shared.meter.last(), shared.table.load());
+    let anonymous = match subject {
+        Subject::Namespace(name) => requests.namespaces.get(name),
+        Subject::User(_) => None,
+    };
+    let of_users = users.iter().filter_map(|user| requests.users.get(user));
+    let rejections = table.accounts.get(subject).map(|account| {
+        Resource::amounts(|resource| Some(account.counts.rejections[resource].load(Relaxed)))
+    });
+    v1::QuotaUse {
+        subject: subject.to_wire(),
+        quota: None,
+        used: Some(v1::QuotaAmounts {
+            instances: Some(instances(registry.kept_instances(), subject)),
+            watches: Some(watches(member, users)),
+            requests_per_second: Some(of_users.chain(anonymous).sum()),
+            ..Default::default()
+        }),
+        rejections,
+    }
+}
+
+/// Each quota's limits, use and rejections, without asking another member. Requests and rejections are this member's.
+pub fn current(
+    member: &Member,
+    registry: &Registry,
+) -> Vec<(Subject, [Option<v1::QuotaAmounts>; 3])> {
+    let table = member.quotas().0.table.load();
+    let all = table.accounts.iter().map(|(subject, account)| {
+        let local = local_use(member, registry, subject, &account.users);
+        let used = Resource::amounts(|resource| {
+            let stored = stored_use(member.store(), &account.users, &account.keys, resource);
+            Some(
+                stored.or(resource.of(local.used))?
+                    + account.counts.elsewhere[resource].load(Relaxed),
+            )
+        });
+        (
+            subject.clone(),
+            [account.limits, Some(used), local.rejections],
+        )
+    });
+    all.collect()
+}
+
+/// This member's report. It may look at every user, so it is not built on the thread that sends heartbeats.
+pub(crate) async fn answer(
+    member: Member,
+    registry: Registry,
+    request: v1::QuotaReportRequest,
+) -> PeerAnswer {
+    if request.all {
+        member.quotas().0.meter.warm_up().await;
+    }
+    let report = away(move || {
+        let mut entries = if request.all {
+            let catalog = member.catalog();
+            let coverage = Coverage::new(&catalog);
+            let (mut subjects, requests) = (coverage.subjects(), member.quotas().0.meter.last());
+            let namespaces = registry.kept_instances().namespaces().into_iter();
+            subjects.extend(
+                namespaces
+                    .chain(requests.namespaces.keys().cloned())
+                    .map(Subject::Namespace),
+            );
+            Vec::from_iter(
+                subjects
+                    .iter()
+                    .map(|one| local_use(&member, &registry, one, coverage.users(one))),
+            )
+        } else {
+            let table = member.quotas().0.table.load();
+            let accounts = table.accounts.values();
+            Vec::from_iter(
+                accounts.map(|one| local_use(&member, &registry, &one.subject, &one.users)),
+            )
+        };
+        entries.retain(|entry| {
+            Resource::ALL
+                .iter()
+                .any(|one| one.of(entry.used).max(one.of(entry.rejections)) > Some(0))
+        });
+        Ok(v1::QuotaReport { entries })
+    });
+    PeerAnswer::QuotaReport(report.await.unwrap_or_default())
+}
+
+async fn ask_others(
+    member: &Member,
+    request: v1::QuotaReportRequest,
+    limit: Duration,
+) -> ClusterUse {
+    let members = member.node().status().members.into_iter();
+    let others = members.filter(|known| known.id != member.options().member_id);
+    let answers = join_all(others.map(|known| async move {
+        let call = member
+            .peers()
+            .call(known.id, PeerRequest::QuotaReport(request));
+        (timeout(limit, call).await, known)
+    }));
+    let mut total = ClusterUse::default();
+    for (answer, known) in answers.await {
+        match answer {
+            Ok(Ok(PeerAnswer::QuotaReport(report))) => total.add(report),
+            _ if known.member.name.is_empty() => total.unreachable.push(format!("{:x}", known.id)),
+            _ => total.unreachable.push(known.member.name),
+        }
+    }
+    total
+}
+
+/// The use of all users and namespaces at all members.
+pub async fn collect(member: Member, registry: Registry) -> ClusterUse {
+    let request = v1::QuotaReportRequest { all: true };
+    let own = answer(member.clone(), registry, request);
+    let (mut total, own) = tokio::join!(ask_others(&member, request, LISTING_TIMEOUT), own);
+    if let PeerAnswer::QuotaReport(report) = own {
+        total.add(report);
+    }
+    total
+}
+
+/// Updates the use at the other members, unless they have been asked `since` then.
+pub(super) async fn exchange(member: &Member, since: Instant) {
+    let shared = &member.quotas().0;
+    let mut exchanged = shared.exchanged.lock().await;
+    match *exchanged {
+        Some(at) if at >= since => return,
+        Some(at) => sleep_until(at + MIN_EXCHANGE_INTERVAL).await,
+        None => {}
+    }
+    let began = Instant::now();
+    let others = ask_others(
+        member,
+        v1::QuotaReportRequest { all: false },
+        EXCHANGE_TIMEOUT,
+    )
+    .await;
+    *exchanged = Some(began);
+    for (subject, account) in &shared.table.load().accounts {
+        let used = others.subjects.get(subject).map(|[used, _]| *used);
+        for resource in [Instances, Watches] {
+            account.counts.elsewhere[resource].store(resource.of(used).unwrap_or(0), Relaxed);
+        }
+        account.counts.peak_watches[0].fetch_max(cluster_watches(member, account), Relaxed);
+    }
+}
+
+pub(super) async fn exchange_regularly(member: &Member) {
+    let mut period = Instant::now();
+    loop {
+        let table = member.quotas().0.table.load_full();
+        if period.elapsed() >= RESUME_PERIOD {
+            period = Instant::now();
+            for account in table.accounts.values() {
+                let [current, previous] = &account.counts.peak_watches;
+                previous.store(current.swap(0, Relaxed), Relaxed);
+            }
+        }
+        let next = sleep(EXCHANGE_INTERVAL);
+        if !table.accounts.is_empty() {
+            exchange(member, Instant::now()).await;
+        }
+        next.await;
+    }
+}
