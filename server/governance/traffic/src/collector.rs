@@ -27,7 +27,8 @@ const BURST: u64 = 32;
 const MAX_CLIENTS: usize = 500_000;
 
 /// Batches share a connection with Raft. Beyond this many bytes in a tick, the largest holders' largest services keep only a few edges
-/// and their totals, and beyond twice as many they are left out. Subscribers have as many bytes again.
+/// and their totals, and beyond twice as many they are left out. Subscribers have as many bytes again, and evidence has half as
+/// many of its own, since any reader can enlarge the rest.
 pub(crate) const MAX_BYTES: usize = 4 << 20;
 
 /// The client that sends a report or a demand.
@@ -218,7 +219,7 @@ impl Collector {
         let (services, reports) = self.pending.lock().take(now, self.timing);
         let mut totals = self.totals.lock();
         totals.begin(now, reports);
-        let mut parts = Vec::new();
+        let (mut parts, mut witnessed) = (Vec::new(), Vec::new());
         for (key, (holder, mut sums, testimony)) in services {
             let mut traffic = sums.take();
             totals.add(now, holder, &key, &traffic);
@@ -227,32 +228,29 @@ impl Collector {
                 service: traffic.service.clone(),
                 instances: testimony.into_instances(),
             };
-            parts.push((
-                traffic.encoded_len() + evidence.encoded_len(),
-                holder,
-                key,
-                traffic,
-                evidence,
-            ));
+            witnessed.push((evidence.encoded_len(), holder, key.clone(), evidence));
+            parts.push((traffic.encoded_len(), holder, key, traffic));
         }
         drop(totals);
-        parts.sort_unstable_by_key(|(size, ..)| *size);
         let mut bytes = 0;
-        let parts = in_fair_order(parts, |(size, holder, ..)| (*holder, *size));
-        for (mut size, _, key, mut traffic, mut evidence) in parts {
+        for (mut size, _, key, mut traffic) in smallest_first(parts) {
             if bytes + size > MAX_BYTES {
                 traffic = condensed(traffic);
-                evidence.instances.clear();
-                size = traffic.encoded_len() + evidence.encoded_len();
+                size = traffic.encoded_len();
             }
             bytes += size;
             if bytes > 2 * MAX_BYTES {
                 break;
             }
-            address(&key, &|batch| {
-                batch.services.push(traffic.clone());
-                batch.evidence.push(evidence.clone());
-            });
+            address(&key, &|batch| batch.services.push(traffic.clone()));
+        }
+        let mut bytes = 0;
+        witnessed.retain(|(.., evidence)| !evidence.instances.is_empty());
+        for (size, _, key, evidence) in smallest_first(witnessed) {
+            if bytes + size <= MAX_BYTES / 2 {
+                bytes += size;
+                address(&key, &|batch| batch.evidence.push(evidence.clone()));
+            }
         }
         let mut bytes = 0;
         let subscribers = in_fair_order(state.subscribers, |one| {
@@ -316,6 +314,14 @@ impl Collector {
     pub fn totals(&self) -> MutexGuard<'_, Totals> {
         self.totals.lock()
     }
+}
+
+/// A part of a batch, with its size.
+type Part<T> = (usize, Holder, ServiceKey, T);
+
+fn smallest_first<T>(mut parts: Vec<Part<T>>) -> impl Iterator<Item = Part<T>> {
+    parts.sort_unstable_by_key(|(size, ..)| *size);
+    in_fair_order(parts, |(size, holder, ..)| (*holder, *size))
 }
 
 /// The same totals in as few series as on a full node.

@@ -292,6 +292,8 @@ impl Service {
         if let Some(cut) = shared.and_then(Weak::upgrade) {
             return cut;
         }
+        #[cfg(test)]
+        crate::tests::CUTS_MADE.with(|made| made.update(|made| made + 1));
         let selector = reading.selector.as_deref();
         let policy = reading.policy.as_deref();
         let passed = self

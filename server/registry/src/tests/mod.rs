@@ -28,3 +28,8 @@ mod views;
 mod warm_up;
 
 pub(crate) use clients::{FakeClock, World, instance, key, register, request, subscribe};
+
+thread_local! {
+    /// How many filtered views this thread has computed.
+    pub(crate) static CUTS_MADE: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}

@@ -41,7 +41,7 @@ fn in_zone(id: &str, zone: &str) -> v1::Instance {
     }
 }
 
-fn rule(host: &str, zone: &str, effect: Effect) -> v1::Override {
+pub(super) fn rule(host: &str, zone: &str, effect: Effect) -> v1::Override {
     let target = v1::OverrideTarget {
         host: host.into(),
         zone: zone.into(),

@@ -7,11 +7,14 @@ use std::time::Duration;
 use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::watch_service_response::Body;
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
+use super::CUTS_MADE;
 use super::clients::*;
 use super::cluster::Cluster;
+use super::selecting::rule;
 use crate::holders::{Anonymous, Holder};
+use crate::record::Draft;
 use crate::{EvictionBudget, Limit, Limits, Requester, Rights, ServiceWatch, Session};
 
 /// A user who may do everything.
@@ -263,6 +266,24 @@ fn beyond_its_share_a_new_selector_is_rejected_and_a_subscriber_is_ended() {
 }
 
 #[test]
+fn beyond_their_share_subscribers_without_a_selector_cost_one_view_of_a_change() {
+    let world = World::with(|options| options.limits.filtered_instances = 0);
+    world.register("web", instance("h", 10));
+    let out = rule("h", "", v1::r#override::Effect::OutOfService(true));
+    world.registry.set_overrides(vec![out]);
+    let watches = Vec::from_iter((0..9).flat_map(|_| watch(&world, "flood", "default/web", "")));
+    for (count, id) in [(1, "a"), (2, "b")] {
+        CUTS_MADE.set(0);
+        world.register("web", instance(id, 10));
+        for watch in &watches {
+            let body = watch.try_next().unwrap().unwrap().body;
+            assert!(matches!(body, Some(Body::Snapshot(all)) if all.instances.len() == count));
+        }
+        assert_eq!((watches.len(), CUTS_MADE.get()), (9, 1));
+    }
+}
+
+#[test]
 fn a_client_that_subscribes_again_beyond_its_share_keeps_its_connection() {
     let world = World::with(|options| options.limits.filtered_instances = 3);
     let names = ["a", "b", "c", "d", "e"];
@@ -329,6 +350,43 @@ fn every_node_counts_instances_and_names_against_their_user() {
         [held(&cluster, "first"), held(&cluster, "second")],
         [[0; 3]; 2]
     );
+}
+
+#[test]
+fn an_update_that_an_earlier_release_passes_on_does_not_hide_the_user() {
+    let world = World::new();
+    let record = Draft::new(Instance::new("i")).into_record(7);
+    for (from, users) in [(9, vec![]), (8, vec!["shop".to_owned()]), (9, vec![])] {
+        let instance = v1::RegistryInstance {
+            claim: 7,
+            user: users.len() as u32,
+            ..record.to_peer()
+        };
+        let facts = v1::RegistryFacts {
+            runs: vec![v1::RegistryRun {
+                member_id: 8,
+                epoch: 1,
+                silent_ms: 0,
+            }],
+            services: vec![v1::RegistryServiceFacts {
+                service: service("shop/web"),
+                instances: vec![instance],
+                removals: vec![],
+            }],
+            users,
+        };
+        let body = Some(v1::registry_request::Body::Changes(facts));
+        drop(world.registry.answer(
+            from,
+            v1::RegistryRequest {
+                epoch: 1,
+                clock: 7,
+                body,
+            },
+        ));
+    }
+    let user = world.registry.plane.pools.user("shop");
+    assert_eq!(user.instances.load(Ordering::Relaxed), 1);
 }
 
 fn world_with_budget() -> World {

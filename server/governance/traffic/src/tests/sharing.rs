@@ -180,3 +180,40 @@ fn a_readers_series_on_metrics_do_not_count_against_the_services_own_user() {
     let mut labels = totals.iter().filter_map(|(labels, _)| labels.as_ref());
     assert!(labels.any(|one| one.service == key("new")));
 }
+
+#[test]
+fn a_reader_who_swells_a_services_report_costs_it_no_evidence() {
+    let collector = Collector::new(timing(), 1);
+    for name in (0..40).map(|n| format!("service{n}")) {
+        let services = vec![call("shop", &name, 2)];
+        let report = Report::check(
+            TrafficReport {
+                number: 1,
+                services,
+            },
+            None,
+            timing(),
+            |_, _| true,
+        );
+        collector.report(1, Source::new("shop", &name, 0), report);
+        report_routes(
+            &collector,
+            "reader",
+            &name,
+            (0..1_500).map(|n| format!("{n:128}")),
+        );
+    }
+    let batch = &collector.flush(1, NodeState::default(), &[0], |_| vec![0])[&0];
+    assert!(
+        batch.services.iter().any(|one| one.instances.len() < 2),
+        "none is condensed"
+    );
+    assert_eq!(
+        batch
+            .evidence
+            .iter()
+            .map(|one| one.instances.len())
+            .sum::<usize>(),
+        80
+    );
+}
