@@ -205,7 +205,7 @@ fn a_missing_row_shows_as_a_fault_and_not_as_a_missing_key() {
             .state
             .write()
             .index
-            .put(b"ghost", Revision::new(2, 9), 0);
+            .put(b"ghost", Revision::new(2, 9), 0, b"");
     }
     assert_eq!(fixture.range(&range("ghost", "")), Err(EtcdError::Corrupt));
     assert!(fixture.store.fault().is_some());
