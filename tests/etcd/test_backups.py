@@ -38,7 +38,7 @@ def test_the_newest_backups_are_kept_and_one_restores(servers, tmp_path):
 
 
 def test_a_cluster_takes_one_backup_and_a_new_leader_continues_the_schedule(servers, tmp_path):
-    members = servers.cluster("serve", 3, "--backup-to", tmp_path / "backups", *FAST)
+    members = servers.cluster("serve", 3, "--backup-to", tmp_path / "backups", "--backup-log-interval", 0, *FAST)
     until("a backup is stored", lambda: numbers(tmp_path / "backups"))
     for member in members:
         member.quorate("member", "lead", member.name)
@@ -47,6 +47,7 @@ def test_a_cluster_takes_one_backup_and_a_new_leader_continues_the_schedule(serv
             lambda member=member: re.search("newest backup in|stored the backup", member.output()),
         )
     assert numbers(tmp_path / "backups") == [1]
+    assert not list(tmp_path.glob("backups/*-log"))
 
 
 def test_alerts_fire_while_backups_fail_and_resolve_with_the_next_one(servers, tmp_path):
@@ -90,6 +91,7 @@ def test_an_emptied_cluster_keeps_the_backups_of_its_data(servers, tmp_path):
         (["--backup-keep", "3"], "--backup-to"),
         (["--backup-to", "d", "--backup-keep", "0"], "--backup-keep"),
         (["--backup-to", "d", "--backup-interval", "0"], "--backup-interval"),
+        (["--backup-to", "d", "--backup-log-interval", "5ms"], "--backup-log-interval"),
         (["--backup-to", "https://user:hunter2@host/bucket"], "AWS_ENDPOINT_URL"),
         (["--backup-to", "s3://user:hunter2@bucket"], "s3://BUCKET/PREFIX"),
         (["--backup-to", "s3://bucket"], "AWS_ACCESS_KEY_ID"),

@@ -1,10 +1,12 @@
 """Scheduled backups to SeaweedFS's S3 API, and a restore from there."""
 
 import json
+import os
 import re
 
 import pytest
-from servers import QUORATE, TOOLS, run, until
+from archives import ARCHIVING, archived, put, ranges, rejected, restore
+from servers import TOOLS, run, until
 
 KEY, SECRET = "backup", "s3cret/with+signs"
 FLAGS = ["--backup-interval", "2s", "--backup-keep", 2, "--traffic-interval", "200ms"]
@@ -38,9 +40,9 @@ def variables(endpoint, secret=SECRET):
     return {"AWS_ENDPOINT_URL": endpoint, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": secret}
 
 
-def test_a_backup_of_several_parts_is_stored_and_restores(servers, endpoint, tmp_path):
+def test_a_backup_of_several_parts_is_stored_and_restores(servers, endpoint):
     def stored():
-        return sorted(re.findall("<Key>(prod/east/.*?)</Key>", curl(f"{endpoint}/ops").stdout))
+        return sorted(re.findall("<Key>(prod/east/[^/<]*)</Key>", curl(f"{endpoint}/ops").stdout))
 
     server = servers.start("serve")
     for number in range(20):
@@ -57,11 +59,33 @@ def test_a_backup_of_several_parts_is_stored_and_restores(servers, endpoint, tmp
     )
     until("the first backup is deleted", lambda: len(keys := stored()) == 2 and "-00000001-" not in keys[0])
     server.stop()
-    curl(f"{endpoint}/ops/{stored()[-1]}", "--output", tmp_path / "backup.db")
-    assert (tmp_path / "backup.db").stat().st_size > 16 << 20
     restored = servers.member("serve")
-    run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
+    reached = restore(f"s3://ops/{stored()[-1]}", restored.data, env=os.environ | variables(endpoint))
+    assert reached["bytes"] > 16 << 20
     assert "9" * 1_000_000 in restored.start().wait().quorate("get", "large/19").stdout
+
+
+def test_a_mistaken_delete_is_undone_from_the_log_archive(servers, endpoint, tmp_path):
+    location, env = "s3://ops/undo", os.environ | variables(endpoint)
+    members = servers.cluster("serve", 3, "--backup-to", location, *ARCHIVING, env=variables(endpoint))
+    for member in members:
+        revision = put(member, f"app/{member.name}")
+        [only] = archived(location, revision, env=env)
+        member.quorate("member", "lead", member.name)
+    members[0].quorate("del", "app/", "--prefix")
+    archived(location, revision + 1, env=env)
+    assert [one["backups"] for one in ranges(location, env=env)] == [1]
+
+    by_time = restore(location, tmp_path / "by-time", "--to-time", only["last_at_ms"] / 1000, env=env)
+    restored = servers.member("serve")
+    assert restore(location, restored.data, "--to-revision", revision, env=env)["hash"] == by_time["hash"]
+    assert len(json.loads(restored.start().wait().quorate("get", "app/", "--prefix", "--output=json").stdout)) == 3
+
+    last = re.findall(rf"<Key>(undo/[^<]*-r{revision + 1}-[^<]*log)</Key>", curl(f"{endpoint}/ops").stdout)[0]
+    curl(f"{endpoint}/ops/{last}", "-X", "PUT", "--data", "damaged")
+    assert "checksum mismatch" in rejected(location, tmp_path / "damaged", env=env)[1]
+    message = rejected(location, tmp_path / "denied", env=env | variables(endpoint, "hunter2"))[1]
+    assert "SignatureDoesNotMatch" in message and not re.search("hunter2|X-Amz-Signature", message)
 
 
 def test_a_wrong_key_raises_an_alert_that_shows_no_secret(servers, endpoint):

@@ -1,11 +1,13 @@
 //! Saves a member's snapshot in a temporary file, and verifies that.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
+use quorate_proto::snapshot::{ArchiveFile, ReplayStart};
+use quorate_server_archive::{Name, create_private};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::quota::DISK_RESERVE;
 use quorate_server_node::member::Member;
 use quorate_store::snapshot::{HashCheck, inspect_snapshot};
@@ -13,34 +15,38 @@ use quorate_store::snapshot::{HashCheck, inspect_snapshot};
 /// A snapshot on disk. The file is removed when this is dropped.
 pub(crate) struct Saved {
     pub(crate) path: PathBuf,
-    pub(crate) revision: i64,
+    pub(crate) name: Name,
+    fingerprint: u64,
+    start: ReplayStart,
 }
 
 impl Saved {
     /// Blocks for the disk. The file of a member that has crashed is replaced by that member's next one.
-    pub(crate) fn new(member: &Member, directory: &Path) -> anyhow::Result<Self> {
-        let path = directory.join(format!("backup-{:x}.partial", member.options().member_id));
-        let mut source = member.store().snapshot()?;
+    pub(crate) fn new(
+        member: &Member,
+        directory: &Path,
+        number: u64,
+        history: u64,
+    ) -> anyhow::Result<Self> {
+        let options = member.options();
+        let (mut source, start) = member.store().snapshot_for_replay()?;
+        let index = start.place.as_ref().map_or(0, |place| place.index);
         let saved = Self {
-            path,
-            revision: source.revision(),
+            path: directory.join(format!("backup-{:x}.partial", options.member_id)),
+            name: Name {
+                cluster_id: options.cluster_id,
+                number,
+                unix_ms: now_ms(),
+                history,
+                index,
+                revision: source.revision(),
+            },
+            fingerprint: member.node().history().fingerprint(index).unwrap_or(0),
+            start,
         };
         let mut write = || {
-            let mut options = OpenOptions::new();
-            let mut file = options
-                .write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(&saved.path)?;
-            // It may be the disk of the data directory, which a backup must not fill.
-            let disk = rustix::fs::fstatvfs(&file)?;
-            let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-            let needed = source.remaining().saturating_add(DISK_RESERVE);
-            ensure!(
-                free >= needed,
-                "the disk has {free} bytes free, and {needed} are needed"
-            );
+            let mut file =
+                create_private(&saved.path, source.remaining().saturating_add(DISK_RESERVE))?;
             let stopping = member.stopping();
             while let Some(piece) = source.next_piece()? {
                 ensure!(!stopping.is_cancelled(), "the server is stopping");
@@ -54,6 +60,16 @@ impl Saved {
         inspect_snapshot(&saved.path, HashCheck::Require, &mut |_| {})
             .context("the snapshot fails verification")?;
         Ok(saved)
+    }
+
+    pub(crate) fn start_file(&self) -> ArchiveFile {
+        ArchiveFile {
+            name: self.name.start(),
+            fingerprint: self.fingerprint,
+            revision: self.name.revision,
+            entries: Vec::new(),
+            start: Some(self.start.clone()),
+        }
     }
 }
 

@@ -1,22 +1,16 @@
-//! Scheduled backups. The leader saves a snapshot, verifies it, stores it, and deletes the oldest ones.
+//! Scheduled backups. The leader saves a snapshot, verifies it, stores it, and deletes the oldest ones. In between it archives
+//! the log.
 //!
-//! The stored files are the only record, so a new leader continues the schedule from their names.
+//! The stored files are the only record, so a new leader continues from them. `quorate-server-archive` defines those files.
 //!
-//! - `schedule`: when a backup is due, and the state that the alerts read; `name`: the files' names;
-//! - `file`: saves and verifies a snapshot; `destination`: a directory, or `s3`.
+//! - `leader`: runs the next two during each term; `schedule`: the backups; `archiver`: the log;
+//! - `file`: saves and verifies a snapshot; `retention`: deletes old files.
 
-mod destination;
+mod archiver;
 mod file;
-mod name;
-mod s3;
+mod leader;
+mod retention;
 mod schedule;
 
-pub use destination::Destination;
-pub use schedule::run;
-
-/// Runs work that blocks for a disk.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
-) -> anyhow::Result<T> {
-    tokio::task::spawn_blocking(work).await?
-}
+pub use leader::run;
+pub use quorate_server_archive::Destination;

@@ -14,6 +14,7 @@ mod cluster_version;
 mod command;
 mod compact;
 mod config;
+mod date;
 mod defrag;
 mod deregister;
 mod doctor;

@@ -4,17 +4,17 @@ use std::io::{IsTerminal, stderr};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
+use chrono::Utc;
 use clap::{ArgGroup, Args};
 use futures::FutureExt;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::readable;
-use quorate_types::input;
+
 use serde_json::json;
 
 use super::command::Signals;
 use super::output::Format;
-use super::{Context, Ending, held, seconds, seconds_or_zero};
+use super::{Context, Ending, date, held, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = concat!("\
 Examples:
@@ -108,31 +108,10 @@ fn period_start(now: SystemTime, period: Duration) -> SystemTime {
 /// Parses RFC 3339 and its usual abbreviations, or Unix seconds. The time only identifies a run, so one without an
 /// offset is read as UTC, which is the same on every host.
 fn time(text: &str) -> Result<SystemTime, &'static str> {
-    let text = input::trim(text).to_uppercase();
-    let text = text.trim_end_matches("UTC").trim_end().replace('T', " ");
-    let date = ["%Y-%m-%d", "%Y/%m/%d", "%Y%m%d"]
-        .into_iter()
-        .find_map(|format| {
-            let date = NaiveDate::parse_from_str(&text, format).ok()?;
-            (text.len() >= 8).then(|| date.and_time(NaiveTime::MIN).and_utc())
-        });
-    let date_and_time = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M"]
-        .into_iter()
-        .find_map(|format| {
-            let zoned = DateTime::parse_from_str(&text, &format!("{format} %#z"));
-            let plain = || NaiveDateTime::parse_from_str(&text, format).map(|time| time.and_utc());
-            zoned.map(|time| time.to_utc()).or_else(|_| plain()).ok()
-        });
-    let seconds = match date.or(date_and_time) {
-        Some(time) => Some(time.timestamp_micros() as f64 / 1e6),
-        None => text.trim_start_matches('@').parse().ok(),
-    };
-    // In whole milliseconds, as the client stores it.
-    let millis = seconds.map(|seconds| (seconds * 1e3).round());
-    let millis = millis.filter(|millis| (0.0..1e18).contains(millis)).ok_or(
+    let millis = date::unix_ms(text, &Utc).ok_or(
         "expected a time since 1970, such as 2030-01-31, 2030-01-31T02:00:00+01:00 or 1896048000",
     )?;
-    Ok(SystemTime::UNIX_EPOCH + Duration::from_millis(millis as u64))
+    Ok(SystemTime::UNIX_EPOCH + Duration::from_millis(millis))
 }
 
 #[cfg(test)]

@@ -171,6 +171,12 @@ fn cluster_json(cluster: &ClusterView) -> Value {
         "id": format!("{:x}", cluster.id),
         "quorum": cluster.has_quorum,
         "standby": cluster.standby_lag().is_some(),
+        "backups": cluster.backups().map(|report| json!({
+            "stored_at_ms": report.stored_at_ms,
+            "archived_at_ms": report.archived_at_ms,
+            "failure": report.failure,
+            "late": report.is_late,
+        })),
         "leader": cluster.leader.map(|id| format!("{id:x}")),
         "members": members.map(|member| member_json(cluster, member)).collect::<Value>(),
     })
@@ -218,6 +224,8 @@ fn warnings(clusters: &[ClusterView]) -> Vec<String> {
         } else if !down.is_empty() {
             warnings.push(format!("down: {down} ({voters}); run 'quorate doctor'"));
         }
+        let findings = cluster.backup_findings().into_iter();
+        warnings.extend(findings.map(|finding| finding.problem + "; run 'quorate doctor'"));
         if cluster.standby_lag().is_some() {
             warnings.push(format!(
                 "cluster {:x} is a standby, and rejects writes of keys; see 'quorate standby status'",

@@ -480,6 +480,12 @@ settings! {
     #[arg(long, env = "QUORATE_BACKUP_KEEP", value_name = "N", help_heading = "Backups", hide_env_values = true)]
     backup_keep: Count,
 
+    /// Longest time for which a write waits to be archived beside the backups, so that 'snapshot restore' can stop at
+    /// any revision or time. 0 archives no log [default: 10s]
+    #[arg(long, env = "QUORATE_BACKUP_LOG_INTERVAL", value_name = "DURATION",
+          help_heading = "Backups", hide_env_values = true)]
+    backup_log_interval: Period,
+
     /// Comma-separated URLs that alerts are posted to, in the format of Alertmanager's webhooks. Use the same value on
     /// every voter, and put a URL with a secret in the variable or the configuration file [default: none]
     #[arg(long, env = "QUORATE_ALERT_WEBHOOK", value_name = "URL", value_delimiter = ',',

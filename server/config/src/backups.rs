@@ -7,6 +7,7 @@ use super::ServeArguments;
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(3_600);
 const MAX_INTERVAL: Duration = Duration::from_secs(366 * 86_400);
 const DEFAULT_KEEP: usize = 48;
+const DEFAULT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSettings {
@@ -15,14 +16,19 @@ pub struct BackupSettings {
     pub interval: Duration,
     /// At least 1.
     pub keep: usize,
+    /// `None`: the log is not archived.
+    pub log_interval: Option<Duration>,
 }
 
 impl BackupSettings {
     /// `None` without `--backup-to`.
     pub(super) fn of(settings: &ServeArguments) -> Result<Option<Self>, String> {
         let Some(to) = settings.backup_to.clone().filter(|to| !to.is_empty()) else {
-            if settings.backup_interval.is_some() || settings.backup_keep.is_some() {
-                return Err("'--backup-interval' and '--backup-keep' have no effect without '--backup-to'; set that too".to_owned());
+            if settings.backup_interval.is_some()
+                || settings.backup_keep.is_some()
+                || settings.backup_log_interval.is_some()
+            {
+                return Err("'--backup-interval', '--backup-keep' and '--backup-log-interval' have no effect without '--backup-to'; set that too".to_owned());
             }
             return Ok(None);
         };
@@ -33,6 +39,22 @@ impl BackupSettings {
             return Err("'--backup-interval' must be from 1 second to 366 days".to_owned());
         }
         let keep = settings.backup_keep.map_or(DEFAULT_KEEP, |count| count.0);
-        Ok(Some(Self { to, interval, keep }))
+        let log_interval = settings
+            .backup_log_interval
+            .map_or(DEFAULT_LOG_INTERVAL, |period| period.0);
+        if !log_interval.is_zero()
+            && !(Duration::from_secs(1)..=MAX_INTERVAL).contains(&log_interval)
+        {
+            return Err(
+                "'--backup-log-interval' must be 0, or from 1 second to 366 days".to_owned(),
+            );
+        }
+        let log_interval = Some(log_interval).filter(|time| !time.is_zero());
+        Ok(Some(Self {
+            to,
+            interval,
+            keep,
+            log_interval,
+        }))
     }
 }

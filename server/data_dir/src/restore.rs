@@ -33,19 +33,18 @@ pub fn require_empty(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Has `fill` write a store into the directory that it is given, and makes that the store of a member with this
-/// identity.
+/// Has `fill` write a store into the directory that it is given, and makes that the store of a member with the identity
+/// that it returns.
 ///
 /// # Errors
 /// The directory is not empty, in use or not writable, or `fill` fails.
 pub fn create(
     path: &Path,
-    identity: Identity,
-    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+    fill: impl FnOnce(&Path) -> Result<(Identity, SnapshotSummary), Failure>,
 ) -> Result<SnapshotSummary, Failure> {
     let mut lock = Lock::acquire(path)?;
     require_empty(path)?;
-    let filled = fill_locked(path, identity, fill)?;
+    let filled = fill_locked(path, fill)?;
     lock.keep_directory();
     Ok(filled)
 }
@@ -53,8 +52,7 @@ pub fn create(
 /// As [`create`], in a directory that the caller has locked and that has no store.
 pub(super) fn fill_locked(
     path: &Path,
-    mut identity: Identity,
-    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+    fill: impl FnOnce(&Path) -> Result<(Identity, SnapshotSummary), Failure>,
 ) -> Result<SnapshotSummary, Failure> {
     let failed = |error| io_failure(path, "write the restored store", &error);
     let unfinished = path.join(UNFINISHED);
@@ -65,7 +63,7 @@ pub(super) fn fill_locked(
         .mode(0o700)
         .create(&unfinished)
         .map_err(failed)?;
-    let filled = fill(&unfinished).inspect_err(|_| {
+    let (mut identity, filled) = fill(&unfinished).inspect_err(|_| {
         // The first error is the one to report, and the next restore removes what is left.
         let _ = fs::remove_dir_all(&unfinished);
     })?;

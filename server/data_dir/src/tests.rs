@@ -158,7 +158,7 @@ fn an_interrupted_restore_does_not_start_and_can_be_repeated() {
     assert!(refusal(root.path()).contains("snapshot restore"));
     let fill = |store: &Path| {
         fs::write(store.join("whole"), "").unwrap();
-        Ok(quorate_store::snapshot::SnapshotSummary {
+        let summary = quorate_store::snapshot::SnapshotSummary {
             revision: 1,
             compacted_revision: 0,
             keys: 0,
@@ -167,9 +167,10 @@ fn an_interrupted_restore_does_not_start_and_can_be_repeated() {
             bytes: 0,
             hash: 7,
             written_by: String::new(),
-        })
+        };
+        Ok((Identity::random(), summary))
     };
-    restore::create(root.path(), Identity::random(), fill).unwrap();
+    restore::create(root.path(), fill).unwrap();
     let opened = open(root.path()).unwrap();
     assert!(opened.identity().recovered);
     assert_eq!(opened.identity().restored_from, Some(7));
@@ -184,7 +185,7 @@ fn a_failed_restore_leaves_nothing() {
         fs::write(store.join("half"), "").unwrap();
         Err(Failure::new(Exit::Storage, "disk full"))
     };
-    restore::create(&path, Identity::random(), fill).unwrap_err();
+    restore::create(&path, fill).unwrap_err();
     assert!(!path.exists());
 }
 

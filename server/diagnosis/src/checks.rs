@@ -102,6 +102,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
         ];
         findings.extend(checks.iter().filter_map(|check| check(cluster)));
         findings.extend(security::exposure(cluster));
+        findings.extend(cluster.backup_findings());
         for member in &cluster.members {
             let mut own = addresses(cluster, member);
             own.extend(down(cluster, member));

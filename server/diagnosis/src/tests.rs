@@ -259,6 +259,31 @@ fn a_member_with_old_users_and_roles_is_found_only_while_they_are_in_use() {
 }
 
 #[test]
+fn the_leader_reports_on_backups_and_every_voter_must_take_them() {
+    let mut cluster = healthy(3);
+    report(&mut cluster.members[1]).backups = Some(Default::default());
+    assert_eq!(
+        codes(&diagnose(&[cluster.clone()], &[])),
+        "backup_not_everywhere"
+    );
+    for member in &mut cluster.members {
+        report(member).backups = Some(Default::default());
+    }
+    assert_eq!(codes(&diagnose(&[cluster.clone()], &[])), "");
+    let leader = cluster
+        .members
+        .iter_mut()
+        .find(|member| member.id == 1)
+        .unwrap();
+    let backups = report(leader).backups.as_mut().unwrap();
+    (backups.failure, backups.is_late) = (Some("full".to_owned()), true);
+    assert_eq!(
+        codes(&diagnose(&[cluster], &[])),
+        "backup_failed! backup_late"
+    );
+}
+
+#[test]
 fn a_standby_is_reported_only_when_it_lags() {
     for (lag_ms, expected) in [(60_000, ""), (60_001, "standby_lagging")] {
         let mut cluster = healthy(3);

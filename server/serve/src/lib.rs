@@ -80,7 +80,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let destination = config.backups.as_ref().map(|it| Destination::new(&it.to));
     let destination = destination
         .transpose()
-        .map_err(|why| Failure::new(Exit::Usage, why))?;
+        .map_err(|why| Failure::new(Exit::Usage, format!("invalid --backup-to: {why}")))?;
     label_requests(&front_ends);
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;

@@ -163,19 +163,14 @@ impl Server {
             member.clone(),
             registry.clone(),
         )));
-        let backups = Arc::default();
         if let Some((to, settings)) = destination.zip(config.backups.clone()) {
-            keepers.spawn(quorate_server_backup::run(
-                member.clone(),
-                to,
-                settings,
-                Arc::clone(&backups),
-            ));
+            // A shutdown waits for its last write to the log archive.
+            member.spawn_chore(quorate_server_backup::run(member.clone(), to, settings));
         }
         keepers.spawn(Box::pin(alert_rules::evaluate(
             member.clone(),
             registry.clone(),
-            backups,
+            Arc::clone(member.backups()),
         )));
         keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(Box::pin(silence_expiry::expire(member.clone())));

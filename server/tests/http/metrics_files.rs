@@ -41,6 +41,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_store_", "Key-value store"),
     ("quorate_standby", "Standby"),
     ("quorate_quota_", "Quotas"),
+    ("quorate_backup", "Backups"),
     ("process_", "Process"),
     ("etcd_", "etcd's names"),
     ("grpc_", "etcd's names"),

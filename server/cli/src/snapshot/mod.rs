@@ -1,7 +1,10 @@
-//! `quorate snapshot save`, `status` and `restore`.
+//! `quorate snapshot save`, `status`, `list` and `restore`.
 
+mod location;
+mod replay;
 mod restore;
 mod save;
+mod target;
 mod work;
 
 use std::fs::File;
@@ -12,6 +15,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_store::snapshot::{HashCheck, SnapshotError, SnapshotSummary};
 use quorate_types::ErrorCode;
 
+use self::replay::Reached;
 use self::work::Cancellation;
 use super::output::{Output, Printer};
 use super::{Connection, Ending};
@@ -29,6 +33,10 @@ Examples:
   quorate snapshot restore backup.db --data-dir a --name a \\
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380
       Restore to three members: run this on each, with its own name
+  quorate snapshot list s3://ops/quorate/
+      Show the revisions and times that scheduled backups can restore
+  quorate snapshot restore /mnt/backups --to-time '10m ago' --data-dir restored
+      Restore the state of ten minutes ago, from a backup and the archived log
 
 A snapshot contains the keys with their history, leases, overrides, policies and persistent instances. It does not \
 contain instances registered by clients. Status and restore also take the snapshots of etcd 3.4 to 3.7.
@@ -48,7 +56,9 @@ enum SnapshotCommand {
     Save(SaveArguments),
     /// Verify a snapshot file and print a summary
     Status(StatusArguments),
-    /// Create the data directory of a new cluster from a snapshot file
+    /// List the revisions and times that a location of scheduled backups can restore
+    List(location::ListArguments),
+    /// Create the data directory of a new cluster from a snapshot file, or from scheduled backups
     Restore(Box<restore::RestoreArguments>),
 }
 
@@ -114,36 +124,38 @@ pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
             output,
             cancellation.run(work::verify(&file, hash.check())).await,
         ),
-        SnapshotCommand::Restore(arguments) => (
-            arguments.output(),
-            restore::restore(*arguments, &mut cancellation).await,
-        ),
+        SnapshotCommand::List(arguments) => {
+            let ending = cancellation.run(location::list(arguments)).await;
+            return cancellation.ending(ending);
+        }
+        SnapshotCommand::Restore(arguments) => {
+            let printer = Printer::new(arguments.output());
+            let restored = restore::restore(*arguments, &mut cancellation).await;
+            return cancellation
+                .ending(restored.and_then(|(summary, reached)| tell(&printer, &summary, reached)));
+        }
     };
-    cancellation.ending(summary.and_then(|summary| tell(&Printer::new(format), &summary)))
+    cancellation.ending(summary.and_then(|summary| tell(&Printer::new(format), &summary, None)))
 }
 
-fn tell(printer: &Printer, summary: &SnapshotSummary) -> Ending {
-    printer.rows(
-        &[
-            "revision",
-            "compacted_revision",
-            "keys",
-            "leases",
-            "bytes",
-            "hash",
-            "written_by",
-        ],
-        vec![vec![
-            summary.revision.into(),
-            summary.compacted_revision.into(),
-            summary.keys.into(),
-            summary.leases.into(),
-            summary.bytes.into(),
-            // As `etcdctl endpoint hashkv` has it.
-            summary.short_hash().into(),
-            summary.written_by.as_str().into(),
-        ]],
-    )?;
+fn tell(printer: &Printer, summary: &SnapshotSummary, reached: Option<Reached>) -> Ending {
+    let mut cells: Vec<(&str, serde_json::Value)> = vec![
+        ("revision", summary.revision.into()),
+        ("compacted_revision", summary.compacted_revision.into()),
+        ("keys", summary.keys.into()),
+        ("leases", summary.leases.into()),
+        ("bytes", summary.bytes.into()),
+        // As `etcdctl endpoint hashkv` has it.
+        ("hash", summary.short_hash().into()),
+        ("written_by", summary.written_by.as_str().into()),
+    ];
+    if let Some(reached) = reached {
+        cells.push(("reached_revision", reached.revision.into()));
+        cells.push(("reached_at_ms", reached.unix_ms.into()));
+        cells.push(("backup_number", reached.backup.number.into()));
+    }
+    let (columns, row): (Vec<_>, Vec<_>) = cells.into_iter().unzip();
+    printer.rows(&columns, vec![row])?;
     Ok(0.into())
 }
 

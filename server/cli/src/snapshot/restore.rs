@@ -1,6 +1,7 @@
 //! Restoring: a data directory for a new cluster, which begins with what the snapshot holds.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quorate_server_base::failure::{Exit, Failure};
@@ -13,16 +14,24 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::super::output::Output;
+use super::location::{ClusterFlag, Location, is_location};
+use super::replay::{self, Reached};
+use super::target::TargetFlags;
 use super::work::{self, Cancellation};
-use super::{HashFlag, failure};
+use super::{HashFlag, failure, io_failure};
 
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
 const MAX_BUMP: f64 = 1e15;
 
 #[derive(Args, Debug)]
 pub(super) struct RestoreArguments {
-    /// Snapshot file, of Quorate or of etcd 3.4 to 3.7
+    /// Snapshot file, of Quorate or of etcd 3.4 to 3.7; or the directory or s3://BUCKET/PREFIX of scheduled backups, or
+    /// one backup in it. S3 takes its keys, region and endpoint from the AWS_ variables
     file: PathBuf,
+    #[command(flatten)]
+    target: TargetFlags,
+    #[command(flatten)]
+    cluster: ClusterFlag,
     /// Data directory to fill. It must be new or empty; lost+found and dot files may be in it
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -89,68 +98,126 @@ impl RestoreArguments {
 pub(super) async fn restore(
     arguments: RestoreArguments,
     cancellation: &mut Cancellation,
-) -> Result<SnapshotSummary, Failure> {
-    let (file, path) = (arguments.file.clone(), arguments.data_dir.clone());
-    let bump = RevisionBump {
-        amount: arguments.bump_revision.unwrap_or(0),
-        mark_compacted: arguments.mark_compacted,
-    };
-    let (check, is_standby) = (arguments.hash.check(), arguments.standby);
-    data_dir::restore::require_empty(&path)?;
-    // Checked before anything is made; and the new cluster's token is made of what it is.
-    let summary = cancellation.run(work::verify(&file, check)).await?;
-    let identity = cancellation
-        .run(identity(arguments, &summary, bump))
-        .await?;
-    // A signal fails the filling, after which `create` removes what was written.
-    data_dir::restore::create(&path, identity, |store| {
-        let store = store.to_owned();
-        let restoring = cancellation.run(async {
-            let restored = work::blocking("restoring", move |report| {
-                let summary = restore_snapshot(&file, &store, bump, check, report)?;
-                if is_standby {
-                    Store::demote_in(&store)?;
-                }
-                Ok::<_, SnapshotError>(summary)
-            });
-            restored.await.map_err(|error| failure(&error))
+) -> Result<(SnapshotSummary, Option<Reached>), Failure> {
+    data_dir::restore::require_empty(&arguments.data_dir)?;
+    let (file, target) = (&arguments.file, arguments.target.target());
+    if !is_location(file) && target.is_none() && arguments.cluster.cluster_id.is_none() {
+        // The file is checked before anything is made.
+        let identity = cancellation.run(arguments.identity(file, None)).await?;
+        let summary = data_dir::restore::create(&arguments.data_dir, |store| {
+            Ok((
+                identity,
+                complete(cancellation, arguments.fill(file, store))?,
+            ))
         });
-        block_in_place(|| Handle::current().block_on(restoring))
-    })
+        return Ok((summary?, None));
+    }
+    let location = Location::new(file, arguments.cluster)?;
+    // The flags are checked before the long work.
+    arguments.initial_cluster(String::from("unknown"))?;
+    if arguments
+        .initial_cluster
+        .as_ref()
+        .is_some_and(|all| all.len() > 1)
+    {
+        arguments.target.require_fixed()?;
+    }
+    let mut reached = None;
+    let summary = data_dir::restore::create(&arguments.data_dir, |store| {
+        complete(cancellation, async {
+            let scratch = store.join("replay");
+            fs::create_dir(&scratch).map_err(|error| io_failure("create", &scratch, &error))?;
+            let (file, point) = Box::pin(replay::snapshot(&location, target, &scratch)).await?;
+            // One backup without a target is the same as its downloaded file.
+            let index = Some(point.index).filter(|_| location.backup.is_none() || target.is_some());
+            let filled = (
+                arguments.identity(&file, index).await?,
+                arguments.fill(&file, store).await?,
+            );
+            fs::remove_dir_all(&scratch).map_err(|error| io_failure("remove", &scratch, &error))?;
+            reached = Some(point);
+            Ok(filled)
+        })
+    })?;
+    Ok((summary, reached))
 }
 
-/// Ids that no other cluster has: the one the snapshot is from may still run.
-async fn identity(
-    arguments: RestoreArguments,
-    summary: &SnapshotSummary,
-    bump: RevisionBump,
-) -> Result<Identity, Failure> {
-    if arguments.initial_cluster.is_none() {
-        return Ok(Identity::random());
+/// Blocks for `work`. A signal fails it, after which `create` removes what was written.
+fn complete<T>(
+    cancellation: &mut Cancellation,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    block_in_place(|| Handle::current().block_on(cancellation.run(work)))
+}
+
+impl RestoreArguments {
+    fn bump(&self) -> RevisionBump {
+        RevisionBump {
+            amount: self.bump_revision.unwrap_or(0),
+            mark_compacted: self.mark_compacted,
+        }
     }
-    let mut token = arguments
-        .initial_cluster_token
-        .unwrap_or_else(|| format!("restored {} {:016x}", summary.revision, summary.hash));
-    // Members that were restored to different revisions must not form one cluster.
-    if bump != RevisionBump::default() {
-        token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);
+
+    /// Verifies the snapshot, which the ids derive from. `index` is the log entry at which a replay has stopped.
+    async fn identity(&self, file: &Path, index: Option<u64>) -> Result<Identity, Failure> {
+        let summary = work::verify(file, self.hash.check()).await?;
+        match self.initial_cluster(self.token(&summary, index))? {
+            Some(initial) => initial.restored().await.map_err(usage),
+            None => Ok(Identity::random()),
+        }
     }
-    if arguments.standby {
-        token += " standby";
+
+    /// Makes a store of a snapshot file.
+    async fn fill(&self, file: &Path, store: &Path) -> Result<SnapshotSummary, Failure> {
+        let (check, bump, is_standby) = (self.hash.check(), self.bump(), self.standby);
+        let (file, store) = (file.to_owned(), store.to_owned());
+        let restored = work::blocking("restoring", move |report| {
+            let summary = restore_snapshot(&file, &store, bump, check, report)?;
+            if is_standby {
+                Store::demote_in(&store)?;
+            }
+            Ok::<_, SnapshotError>(summary)
+        });
+        restored.await.map_err(|error| failure(&error))
     }
-    let config = Config::resolve(ServeArguments {
-        name: arguments.name,
-        initial_cluster: arguments.initial_cluster,
-        initial_cluster_token: Some(token),
-        advertise_peer: arguments.advertise_peer,
-        ..ServeArguments::default()
-    })?;
-    let usage = |message: String| Failure::new(Exit::Usage, message);
-    let initial = InitialCluster::of(&config).map_err(usage)?;
-    match initial {
-        Some(initial) => initial.restored().await.map_err(usage),
-        None => Ok(Identity::random()),
+
+    /// The source of ids that no other cluster has: the one the snapshot is from may still run.
+    fn token(&self, summary: &SnapshotSummary, index: Option<u64>) -> String {
+        let derived = || format!("restored {} {:016x}", summary.revision, summary.hash);
+        let (mut token, bump) = (
+            self.initial_cluster_token.clone().unwrap_or_else(derived),
+            self.bump(),
+        );
+        // Members that were restored to different states must not form one cluster.
+        if bump != RevisionBump::default() {
+            token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);
+        }
+        if self.standby {
+            token += " standby";
+        }
+        if let Some(index) = index {
+            token += &format!(" replayed {index} {}", summary.revision);
+        }
+        token
     }
+
+    fn initial_cluster(&self, token: String) -> Result<Option<InitialCluster>, Failure> {
+        if self.initial_cluster.is_none() {
+            return Ok(None);
+        }
+        let config = Config::resolve(ServeArguments {
+            name: self.name.clone(),
+            initial_cluster: self.initial_cluster.clone(),
+            initial_cluster_token: Some(token),
+            advertise_peer: self.advertise_peer.clone(),
+            ..ServeArguments::default()
+        })?;
+        InitialCluster::of(&config).map_err(usage)
+    }
+}
+
+fn usage(message: String) -> Failure {
+    Failure::new(Exit::Usage, message)
 }
 
 #[cfg(test)]

@@ -107,7 +107,9 @@ pub fn import(
         sync(path)
     };
     begin().map_err(|error| io_failure(path, "begin the import", &error))?;
-    restore::fill_locked(path, identity, |store| fill(&path.join(DATABASE), store))
+    restore::fill_locked(path, |store| {
+        Ok((identity, fill(&path.join(DATABASE), store)?))
+    })
 }
 
 /// The size, and the modification time in milliseconds. The content would not tell a second restore of one snapshot

@@ -150,6 +150,7 @@ struct Inner {
     stopwatches: parking_lot::Mutex<Stopwatches>,
     catalog_writers: catalog_turn::Writers,
     quotas: Quotas,
+    backups: Arc<parking_lot::Mutex<quorate_alert::Backups>>,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
@@ -202,6 +203,7 @@ impl Member {
             stopwatches: parking_lot::Mutex::default(),
             catalog_writers: catalog_turn::Writers::default(),
             quotas: Quotas::default(),
+            backups: Arc::default(),
             options,
             stopping,
             draining: CancellationToken::new(),
@@ -220,6 +222,11 @@ impl Member {
 
     pub fn traffic(&self) -> &Traffic {
         &self.0.traffic
+    }
+
+    /// The state of the scheduled backups.
+    pub fn backups(&self) -> &Arc<parking_lot::Mutex<quorate_alert::Backups>> {
+        &self.0.backups
     }
 
     /// The times of the active rollouts' steps.

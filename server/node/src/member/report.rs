@@ -78,6 +78,7 @@ impl Member {
             auto_compaction: self.options().auto_compaction,
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
             unix_ms: unix_ms(),
+            backups: self.backups().lock().report(Instant::now()),
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),

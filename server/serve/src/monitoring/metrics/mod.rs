@@ -3,6 +3,7 @@
 //! Nothing is counted here: a scrape reads each value from the component that keeps it. There is a file per subject,
 //! and `sheet` encodes.
 
+mod backups;
 mod clients;
 mod cluster;
 
@@ -78,6 +79,7 @@ impl Collector for Scrape {
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
         watched.quotas(self.user.as_ref(), &mut sheet)?;
+        watched.backups(&mut sheet)?;
 
         process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;

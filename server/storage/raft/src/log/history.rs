@@ -1,5 +1,7 @@
 //! What members compare of their logs: how much was written, and which entries are committed.
 
+mod archive;
+
 use quorate_proto::v1::CommittedEntry;
 use xxhash_rust::xxh3::xxh3_64;
 

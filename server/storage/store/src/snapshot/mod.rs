@@ -34,6 +34,7 @@ pub use file::{
 pub use parser::SnapshotSummary;
 pub use receive::{Incoming, Received};
 pub use source::SnapshotSource;
+pub use source::replay::Replay;
 pub(crate) use source::{CompactionHold, Receiver};
 
 /// What a snapshot begins with.

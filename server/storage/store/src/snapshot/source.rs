@@ -7,6 +7,8 @@
 //!
 //! One for another member is the same, and says besides where in the log the state is.
 
+pub(super) mod replay;
+
 use std::ops::Bound;
 use std::sync::Arc;
 

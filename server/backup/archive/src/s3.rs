@@ -30,6 +30,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// It also allows for a clock that is behind the storage's.
 const SIGNATURE_TTL: Duration = Duration::from_secs(3_600);
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
+/// More than any file of the log archive has.
+const MAX_READ_BYTES: usize = 1 << 30;
 /// Of 1,000 names each.
 const MAX_PAGES: usize = 1_000;
 
@@ -91,10 +93,11 @@ impl S3 {
         })
     }
 
-    /// The names of the files that start with `start`.
+    /// The names of the files that start with `start`, and have no slash after that.
     pub(crate) async fn list(&self, start: &str) -> anyhow::Result<Vec<String>> {
         let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
         action.with_prefix(self.key(start));
+        action.with_delimiter("/");
         let mut names = Vec::new();
         for _ in 0..MAX_PAGES {
             let page =
@@ -119,11 +122,7 @@ impl S3 {
             CreateMultipartUpload::parse_response(&self.text(create, Vec::new()).await?.1)?;
         let verified = async {
             let sent = self.upload_parts(path, &key, created.upload_id()).await?;
-            ensure!(
-                self.digest(&key).await?.as_ref() == sent.as_ref(),
-                "the stored file differs from the uploaded one"
-            );
-            Ok(())
+            self.verify(name, sent).await
         };
         let verified = verified.await;
         if verified.is_err() {
@@ -137,6 +136,34 @@ impl S3 {
             let _ = self.delete(name).await;
         }
         verified
+    }
+
+    /// Stores a small file, and reads it back. One that differs is deleted.
+    pub(crate) async fn put(&self, name: &str, bytes: Vec<u8>) -> anyhow::Result<()> {
+        let (sent, bytes) = blocking(|| Ok((digest::digest(&SHA256, &bytes), bytes))).await?;
+        let put = signed(
+            &self
+                .bucket
+                .put_object(Some(&self.credentials), &self.key(name)),
+        );
+        self.text(put, bytes).await?;
+        let verified = self.verify(name, sent).await;
+        if verified.is_err() {
+            // The first error is the one to report.
+            let _ = self.delete(name).await;
+        }
+        verified
+    }
+
+    pub(crate) async fn read(&self, name: &str) -> anyhow::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let append = |piece: &[u8]| {
+            bytes.extend_from_slice(piece);
+            ensure!(bytes.len() <= MAX_READ_BYTES, "it is too large");
+            Ok(())
+        };
+        self.get(name, append).await?;
+        Ok(bytes)
     }
 
     pub(crate) async fn delete(&self, name: &str) -> anyhow::Result<()> {
@@ -195,20 +222,40 @@ impl S3 {
         Ok(hash.finish())
     }
 
-    async fn digest(&self, key: &str) -> anyhow::Result<Digest> {
-        let get = signed(&self.bucket.get_object(Some(&self.credentials), key));
-        let (response, _connection) = self.send(get, Vec::new()).await?;
-        let (mut pieces, mut hash) = (
-            response.into_body().into_data_stream(),
-            digest::Context::new(&SHA256),
+    async fn verify(&self, name: &str, sent: Digest) -> anyhow::Result<()> {
+        let mut hash = digest::Context::new(&SHA256);
+        let add = |piece: &[u8]| {
+            hash.update(piece);
+            Ok(())
+        };
+        self.get(name, add).await?;
+        ensure!(
+            hash.finish().as_ref() == sent.as_ref(),
+            "the stored file differs from the uploaded one"
         );
+        Ok(())
+    }
+
+    /// Passes a file's content to `take`, piece by piece.
+    pub(crate) async fn get(
+        &self,
+        name: &str,
+        mut take: impl FnMut(&[u8]) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let get = signed(
+            &self
+                .bucket
+                .get_object(Some(&self.credentials), &self.key(name)),
+        );
+        let (response, _connection) = self.send(get, Vec::new()).await?;
+        let mut pieces = response.into_body().into_data_stream();
         while let Some(piece) = timeout(TIMEOUT, pieces.try_next())
             .await
             .context(NO_RESPONSE)??
         {
-            hash.update(&piece);
+            take(&piece)?;
         }
-        Ok(hash.finish())
+        Ok(())
     }
 
     async fn text(&self, request: Signed, body: Vec<u8>) -> anyhow::Result<(HeaderMap, String)> {

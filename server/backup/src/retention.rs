@@ -1,0 +1,49 @@
+//! Deletes the oldest backups, and the archived log that no remaining one needs.
+
+use quorate_server_archive::{Destination, LogName, Name};
+
+/// 23 days of steady writes at the default interval. It keeps a listing far below the limit for S3.
+const MAX_LOG_FILES: usize = 200_000;
+
+/// `stored` has the backups before `new`, oldest first.
+pub(crate) async fn apply(
+    destination: &Destination,
+    stored: Vec<Name>,
+    new: Name,
+    keep: usize,
+) -> anyhow::Result<()> {
+    // A cluster that starts again with empty disks can have its old id, and must not displace the backups of its data.
+    let (mut own, ahead): (Vec<_>, Vec<_>) =
+        stored.into_iter().partition(|old| old.index <= new.index);
+    own.push(new);
+    let (old, kept) = own.split_at(own.len().saturating_sub(keep));
+    for backup in old {
+        destination.delete(&backup.to_string()).await?;
+    }
+    let kept = [kept, &ahead[..]].concat();
+    for path in unneeded(&destination.archive(new.cluster_id).await?, &kept, &new) {
+        destination.delete(&path).await?;
+    }
+    match ahead.last() {
+        Some(old) => anyhow::bail!(
+            "{old} has more history than this cluster, which was emptied or restored; restore that backup, or move the earlier ones away"
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Never a file beyond `new`: that is of a history whose first backup is still to come, or of the cluster's lost data.
+fn unneeded(archive: &[String], kept: &[Name], new: &Name) -> Vec<String> {
+    let starts = archive.iter().filter_map(|path| Name::of_start(path));
+    let starts = starts.filter(|backup| backup.index <= new.index && !kept.contains(backup));
+    let logs = archive.iter().filter_map(|path| LogName::parse(path));
+    let (mut needed, mut logs): (Vec<_>, Vec<_>) = logs
+        .filter(|log| log.last <= new.index)
+        .partition(|log| kept.iter().any(|backup| log.follows(backup)));
+    needed.sort_by_key(|log| log.last);
+    logs.extend(&needed[..needed.len().saturating_sub(MAX_LOG_FILES)]);
+    starts
+        .map(|backup| backup.start())
+        .chain(logs.iter().map(LogName::to_string))
+        .collect()
+}

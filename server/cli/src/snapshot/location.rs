@@ -1,0 +1,174 @@
+//! A backup location on the command line, and `quorate snapshot list`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use quorate_server_archive::{Destination, LogName, Name, Range};
+use quorate_server_base::failure::{Exit, Failure};
+use serde_json::Value;
+
+use super::work;
+use crate::output::{Output, Printer};
+use crate::{Ending, progress};
+
+#[derive(Args, Clone, Copy, Debug)]
+pub(super) struct ClusterFlag {
+    /// ID of the cluster whose backups to use, in hexadecimal, if the location has those of several
+    #[arg(long, value_name = "ID", value_parser = parse_id)]
+    pub(super) cluster_id: Option<u64>,
+}
+
+fn parse_id(text: &str) -> Result<u64, &'static str> {
+    let digits = text.trim().trim_start_matches("0x");
+    u64::from_str_radix(digits, 16)
+        .map_err(|_| "expected an ID as 'quorate snapshot list' prints it")
+}
+
+#[derive(Args, Debug)]
+pub(super) struct ListArguments {
+    /// Directory or s3://BUCKET/PREFIX, as in the servers' --backup-to
+    location: PathBuf,
+    /// List each backup instead of the ranges
+    #[arg(long)]
+    backups: bool,
+    #[command(flatten)]
+    cluster: ClusterFlag,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// A directory or a prefix in S3, or one backup in it.
+pub(super) struct Location {
+    pub(super) destination: Destination,
+    pub(super) backup: Option<Name>,
+    cluster_id: Option<u64>,
+}
+
+/// Whether the path is more than a local file.
+pub(super) fn is_location(path: &Path) -> bool {
+    path.is_dir() || (!path.exists() && path.to_string_lossy().contains("://"))
+}
+
+impl Location {
+    pub(super) fn new(path: &Path, cluster: ClusterFlag) -> Result<Self, Failure> {
+        let backup = path
+            .file_name()
+            .and_then(|name| Name::parse(name.to_str()?));
+        let folder = path.parent().filter(|_| backup.is_some()).unwrap_or(path);
+        let destination = if folder.is_file() {
+            Err("only a scheduled backup under its own name has a log archive; give the location of --backup-to".to_owned())
+        } else if folder.as_os_str().is_empty() {
+            Ok(Destination::directory(Path::new(".")))
+        } else if folder.is_dir() {
+            Ok(Destination::directory(folder))
+        } else {
+            Destination::new(&folder.to_string_lossy())
+        };
+        let destination = destination
+            .map_err(|why| Failure::new(Exit::Usage, format!("invalid backup location: {why}")))?;
+        Ok(Self {
+            destination,
+            backup,
+            cluster_id: cluster.cluster_id,
+        })
+    }
+
+    /// What it can restore, which is never nothing.
+    pub(super) async fn ranges(&self, with_log: bool) -> Result<Vec<Range>, Failure> {
+        let listing = async {
+            let mut backups = self.destination.backups(self.cluster_id).await?;
+            backups.retain(|name| self.backup.is_none_or(|own| own == *name));
+            let mut logs = Vec::new();
+            for cluster in backups
+                .chunk_by(|one, other| one.cluster_id == other.cluster_id)
+                .filter(|_| with_log)
+            {
+                let paths = self.destination.archive(cluster[0].cluster_id).await?;
+                logs.extend(paths.iter().filter_map(|path| LogName::parse(path)));
+            }
+            Ok(Range::all(&backups, &logs))
+        };
+        let ranges = progress::during(|| work::describe("listing", None), Box::pin(listing)).await;
+        let ranges = ranges.map_err(|error| self.failure(&error))?;
+        if ranges.is_empty() {
+            let which = if self.backup.is_some() || self.cluster_id.is_some() {
+                "such"
+            } else {
+                "scheduled"
+            };
+            let message = format!(
+                "{} has no {which} backup; compare it with the servers' --backup-to",
+                self.destination
+            );
+            return Err(Failure::new(Exit::Storage, message));
+        }
+        Ok(ranges)
+    }
+
+    pub(super) fn failure(&self, error: &anyhow::Error) -> Failure {
+        Failure::new(
+            Exit::Storage,
+            format!(
+                "{}: {error:#}; check the location, and your access to it",
+                self.destination
+            ),
+        )
+    }
+}
+
+pub(super) async fn list(arguments: ListArguments) -> Ending {
+    let location = Location::new(&arguments.location, arguments.cluster)?;
+    let (ranges, printer) = (location.ranges(true).await?, Printer::new(arguments.output));
+    let owner = |name: &Name| {
+        [
+            format!("{:x}", name.cluster_id),
+            format!("{:016x}", name.history),
+        ]
+        .map(Value::from)
+    };
+    if arguments.backups {
+        let row = |name: &Name| {
+            [
+                &owner(name)[..],
+                &[
+                    name.revision.into(),
+                    name.unix_ms.into(),
+                    name.to_string().into(),
+                ],
+            ]
+            .concat()
+        };
+        let rows = ranges.iter().flat_map(|range| &range.backups).map(row);
+        printer.rows(
+            &["cluster", "history", "revision", "at_ms", "backup"],
+            rows.collect(),
+        )?;
+    } else {
+        let row = |range: &Range| {
+            let mut row = owner(range.first()).to_vec();
+            row.extend([range.first().revision, range.last_revision()].map(Value::from));
+            row.extend(
+                [
+                    range.first().unix_ms,
+                    range.until_ms(),
+                    range.backups.len() as u64,
+                ]
+                .map(Value::from),
+            );
+            row.push(range.ends_at_gap.into());
+            row
+        };
+        let columns = [
+            "cluster",
+            "history",
+            "first_revision",
+            "last_revision",
+            "first_at_ms",
+            "last_at_ms",
+            "backups",
+            "ends_at_gap",
+        ];
+        printer.rows(&columns, ranges.iter().map(row).collect())?;
+    }
+    Ok(0.into())
+}

@@ -1,0 +1,271 @@
+//! Makes the snapshot of a restore's target, from a backup and the archived log after it.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use anyhow::{Context as _, anyhow, ensure};
+use quorate_proto::snapshot::ArchiveFile;
+use quorate_server_archive::{
+    LogName, Name, Plan, Stop, Target, batch_of, blocking, create_private,
+};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::readable::size;
+use quorate_store::CommandWithTime;
+use quorate_store::snapshot::{HashCheck, Progress, Replay, RevisionBump, restore_snapshot};
+
+use super::location::Location;
+use super::{failure, work};
+use crate::progress;
+
+/// The state that a restore from a location has reached.
+#[derive(Clone, Copy)]
+pub(super) struct Reached {
+    pub(super) backup: Name,
+    /// The last entry that it has, in full or in part.
+    pub(super) index: u64,
+    pub(super) revision: i64,
+    /// The time of the last entry that it has, or else of the backup.
+    pub(super) unix_ms: u64,
+}
+
+struct Replaying {
+    replay: Replay,
+    reached: Reached,
+    max_index: u64,
+    has_ended: bool,
+}
+
+/// Returns a snapshot file, which may be in `scratch`.
+pub(super) async fn snapshot(
+    location: &Location,
+    target: Option<Target>,
+    scratch: &Path,
+) -> Result<(PathBuf, Reached), Failure> {
+    let ranges = location
+        .ranges(target.is_some() || location.backup.is_none())
+        .await?;
+    let plan = Plan::new(&ranges, target.unwrap_or(Target::Latest))?;
+    if plan.has_clock_stepped {
+        warn(
+            "the cluster's clock has stepped, and passed this time more than once; check the result, or use --to-revision",
+        );
+    }
+    let (max_index, max_revision) = match plan.stop {
+        Stop::Index(index) => (index, i64::MAX),
+        Stop::Revision(revision) => (plan.range.last_index(), revision),
+        Stop::Time {
+            log,
+            after,
+            unix_ms,
+        } => {
+            let index = last_index_until(location, &log, after, unix_ms).await;
+            (
+                index.map_err(|error| {
+                    stopped(&error, "use an intact copy of it, or choose another time")
+                })?,
+                i64::MAX,
+            )
+        }
+    };
+    let (backup, logs) = plan.files(max_index, max_revision);
+    let bytes = AtomicU64::new(0);
+    let fetching = location.destination.fetch(&backup, scratch, |done| {
+        bytes.store(done, Ordering::Relaxed)
+    });
+    let downloading = || format!("downloading: {}", size(bytes.load(Ordering::Relaxed)));
+    let file = progress::during(downloading, Box::pin(fetching))
+        .await
+        .map_err(|error| location.failure(&error))?;
+    let reached = Reached {
+        backup,
+        index: backup.index,
+        revision: backup.revision,
+        unix_ms: backup.unix_ms,
+    };
+    if logs.is_empty() {
+        return Ok((file, reached));
+    }
+
+    let store = scratch.join("store");
+    let replay = open(location, &backup, file, &store, max_revision).await?;
+    let replaying = Replaying {
+        replay,
+        reached,
+        max_index,
+        has_ended: false,
+    };
+    let Replaying {
+        replay, reached, ..
+    } = Box::pin(replaying.run(location, &logs, max_revision)).await?;
+    if matches!(plan.stop, Stop::Revision(_)) && reached.revision != max_revision {
+        let message = format!(
+            "revision {max_revision} was skipped, or is inside one write of a standby's mirror; the nearest before it is {}",
+            reached.revision
+        );
+        return Err(Failure::new(Exit::NotFound, message));
+    }
+    let file = scratch.join("replayed.db");
+    let path = file.clone();
+    let saved = work::blocking("saving", move |report| save(replay, &store, &path, report)).await;
+    saved.map_err(|error| stopped(&error, "check the free space in --data-dir"))?;
+    Ok((file, reached))
+}
+
+fn stopped(error: &anyhow::Error, next_step: &str) -> Failure {
+    Failure::new(Exit::Storage, format!("{error:#}; {next_step}"))
+}
+
+async fn last_index_until(
+    location: &Location,
+    log: &LogName,
+    after: u64,
+    unix_ms: u64,
+) -> anyhow::Result<u64> {
+    for entry in location.destination.read(&log.to_string()).await?.entries {
+        let (index, batch) = batch_of(entry)?;
+        if index > after && batch.proposed_at_ms > unix_ms {
+            return Ok(index - 1);
+        }
+    }
+    Ok(log.last)
+}
+
+/// Restores the backup in `file` into the scratch store.
+async fn open(
+    location: &Location,
+    backup: &Name,
+    file: PathBuf,
+    store: &Path,
+    max_revision: i64,
+) -> Result<Replay, Failure> {
+    const EARLIER: &str = "to replay from an earlier backup, give that one instead of the location";
+    let start = location.destination.read(&backup.start()).await;
+    let start = start.and_then(|file| file.start.context("the backup's start file is empty"));
+    let start = start.map_err(|error| stopped(&error, EARLIER))?;
+    let (store, backup) = (store.to_owned(), *backup);
+    work::blocking("loading the backup", move |report| {
+        let summary = restore_snapshot(
+            &file,
+            &store,
+            RevisionBump::default(),
+            HashCheck::Require,
+            report,
+        );
+        let summary = summary.map_err(|error| stopped(&anyhow!("{error}"), EARLIER))?;
+        if summary.revision != backup.revision {
+            return Err(stopped(
+                &anyhow!("{backup} has the content of another file"),
+                EARLIER,
+            ));
+        }
+        if file.parent() == store.parent() {
+            // A download. It also goes with the scratch directory.
+            let _ = fs::remove_file(file);
+        }
+        Replay::open(&store, start, max_revision).map_err(|fault| failure(&fault.into()))
+    })
+    .await
+}
+
+/// Writes the snapshot, and removes the scratch store.
+fn save(
+    replay: Replay,
+    store: &Path,
+    path: &Path,
+    report: &mut dyn FnMut(Progress),
+) -> anyhow::Result<()> {
+    let (mut source, mut file, mut done) = (replay.finish()?, create_private(path, 0)?, 0);
+    while let Some(piece) = source.next_piece()? {
+        file.write_all(&piece)?;
+        done += piece.len() as u64;
+        report(Progress {
+            done,
+            total: done + source.remaining(),
+        });
+    }
+    drop(source);
+    Ok(fs::remove_dir_all(store)?)
+}
+
+impl Replaying {
+    async fn run(
+        mut self,
+        location: &Location,
+        logs: &[LogName],
+        max_revision: i64,
+    ) -> Result<Self, Failure> {
+        let (done, total) = (AtomicU64::new(0), logs.len() as u64);
+        let whole = format!("{total} log files");
+        let describe = || {
+            format!(
+                "replaying: {}",
+                progress::share(done.load(Ordering::Relaxed), total, &whole)
+            )
+        };
+        let replaying = async {
+            for log in logs {
+                let revision = self.reached.revision;
+                let intact = format!(
+                    "the log is intact up to revision {revision}, which --to-revision {revision} restores"
+                );
+                let file = match location.destination.read(&log.to_string()).await {
+                    Ok(file) => file,
+                    Err(error) if revision == max_revision => {
+                        warn(format_args!(
+                            "{error:#}; stopping before it, at revision {revision}"
+                        ));
+                        break;
+                    }
+                    Err(error) => return Err(stopped(&error, &intact)),
+                };
+                let last = log.last;
+                let applied = blocking(move || self.apply(file, last).map(|()| self)).await;
+                self = applied.map_err(|error| {
+                    Failure::new(Exit::Storage, format!("cannot replay {log}: {error:#}"))
+                })?;
+                if self.has_ended {
+                    break;
+                }
+                done.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(self)
+        };
+        progress::during(describe, Box::pin(replaying)).await
+    }
+
+    /// Applies the entries of a file that ends at index `last`, but for those that it has already.
+    fn apply(&mut self, file: ArchiveFile, last: u64) -> anyhow::Result<()> {
+        for entry in file.entries {
+            let (entry, batch) = batch_of(entry)?;
+            if entry <= self.reached.index || entry > self.max_index {
+                continue;
+            }
+            self.reached.index = entry;
+            let proposed_at_ms = batch.proposed_at_ms;
+            for command in batch.commands {
+                let command = CommandWithTime {
+                    command,
+                    proposed_at_ms,
+                    entry,
+                    is_awaited: false,
+                };
+                if !self.replay.apply(command)? {
+                    self.has_ended = true;
+                    return Ok(());
+                }
+                (self.reached.revision, self.reached.unix_ms) =
+                    (self.replay.revision(), proposed_at_ms);
+            }
+        }
+        self.reached.index = last.min(self.max_index);
+        let revision = self.reached.revision;
+        ensure!(
+            last > self.max_index || [0, revision].contains(&file.revision),
+            "it leads to revision {revision}, but the cluster was at {}; restore with the release that wrote it",
+            file.revision
+        );
+        Ok(())
+    }
+}
