@@ -34,7 +34,7 @@ pub(crate) async fn queries(ours: &Path, theirs: &Path, plan: &Plan) -> Result<(
         register_natively(&server, &service, instances).await?;
         register(consul.http, &service, instances.into()).await?;
         for (name, kind) in [("A", A), ("SRV", SRV)] {
-            let query = encode(&service, kind);
+            let query = encode(&format!("{service}.service.consul"), kind);
             let (mut first, mut second) = (Vec::new(), Vec::new());
             for _ in 0..plan.turns {
                 second.push(run(consul.dns, &query, instances, load, || consul.cpu()).await?);
@@ -60,10 +60,10 @@ async fn register_natively(server: &Server, service: &str, instances: u16) -> Re
     Ok(())
 }
 
-/// A query for `SERVICE.service.consul`, with an OPT record.
-fn encode(service: &str, kind: u16) -> Vec<u8> {
+/// A query for a name, with an OPT record.
+pub(crate) fn encode(name: &str, kind: u16) -> Vec<u8> {
     let mut query = vec![0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1];
-    for label in [service, "service", "consul", ""] {
+    for label in name.split('.').chain([""]) {
         query.push(label.len() as u8);
         query.extend(label.as_bytes());
     }

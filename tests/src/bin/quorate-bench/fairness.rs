@@ -3,7 +3,6 @@
 //! The server has half of the cores. The teams share the others, where the flood runs at the lowest priority, as if it
 //! came from another machine.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +15,7 @@ use reqwest::header::{AUTHORIZATION, HeaderMap};
 use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_setaffinity};
 use tokio::time::sleep;
 
-use crate::floods::{FLOODS, Flood, ITEMS, Team};
+use crate::floods::{FLOODS, Flood, ITEMS, Ports, Team};
 use crate::generator::Generator;
 use crate::load::sequence;
 use crate::ports::free_addresses;
@@ -37,10 +36,15 @@ pub(crate) async fn beside_floods(binary: &Path, plan: &Plan) -> Result<()> {
     let cores = Vec::from_iter((0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)));
     ensure!(cores.len() > 1, "the part 'flood' needs two cores");
     let (servers, teams) = cores.split_at(cores.len() / 2);
-    let [consul] = free_addresses()?;
+    let [consul, dns] = free_addresses()?;
+    let ports = Ports { consul, dns };
+    let listeners = [
+        format!("--listen-consul={consul}"),
+        format!("--listen-dns={dns}"),
+    ];
     // The server inherits this thread's cores.
     confine(servers)?;
-    let server = Server::start_binary(binary, &["--listen-consul", &consul.to_string()]);
+    let server = Server::start_binary(binary, &[&listeners[0], &listeners[1], "--dns-user=flood"]);
     sched_setaffinity(None, &allowed)?;
     let mut server = server?;
     server.enable_auth().await?;
@@ -50,7 +54,7 @@ pub(crate) async fn beside_floods(binary: &Path, plan: &Plan) -> Result<()> {
             .await?;
         let rights = format!("role grant-service {name} discover,register,operate * -n {name}");
         server.command(&rights).await?;
-        let team = team(&server, consul, name, 1).await?;
+        let team = team(&server, ports, name, 1).await?;
         for number in 0..ITEMS {
             tokio::try_join!(team.put(number), team.register(number))?;
         }
@@ -66,12 +70,12 @@ pub(crate) async fn beside_floods(binary: &Path, plan: &Plan) -> Result<()> {
     );
     let duration = plan.duration * 5;
     for (name, flood) in FLOODS.iter().filter(|(name, _)| plan.wants(name)) {
-        let quiet = || on_cores(teams, quiet(&server, consul, duration));
+        let quiet = || on_cores(teams, quiet(&server, ports, duration));
         let (alone, _) = std::thread::scope(|scope| joined(scope.spawn(quiet)))?;
         let ((flooded, failed), [rate, rejected]) = std::thread::scope(|scope| {
             let flooding = scope.spawn(|| {
                 rustix::process::setpriority_process(Some(gettid()), 19)?;
-                on_cores(teams, flooding(&server, consul, *flood, duration))
+                on_cores(teams, flooding(&server, ports, *flood, duration))
             });
             anyhow::Ok((joined(scope.spawn(quiet))?, joined(flooding)?))
         })?;
@@ -105,7 +109,7 @@ fn joined<T>(thread: std::thread::ScopedJoinHandle<'_, Result<T>>) -> Result<T> 
 
 async fn team(
     server: &Server,
-    consul: SocketAddr,
+    ports: Ports,
     name: &'static str,
     connections: usize,
 ) -> Result<Team> {
@@ -127,14 +131,14 @@ async fn team(
             .default_headers(headers)
             .build()?,
         url,
-        consul,
+        ports,
         counts: Default::default(),
     })
 }
 
 /// The p99 of each of [`CALLS`] in milliseconds, and the number of calls that have failed.
-async fn quiet(server: &Server, consul: SocketAddr, duration: Duration) -> Result<([f64; 4], u64)> {
-    let team = team(server, consul, "quiet", 1).await?;
+async fn quiet(server: &Server, ports: Ports, duration: Duration) -> Result<([f64; 4], u64)> {
+    let team = team(server, ports, "quiet", 1).await?;
     let (mut latencies, mut failed) = (CALLS.map(|_| Vec::new()), 0);
     let counted_from = Instant::now() + WARM_UP;
     for number in (0..).take_while(|_| Instant::now() < counted_from + duration) {
@@ -158,11 +162,11 @@ async fn quiet(server: &Server, consul: SocketAddr, duration: Duration) -> Resul
 /// The calls that have succeeded in a second, and those that have failed.
 async fn flooding(
     server: &Server,
-    consul: SocketAddr,
+    ports: Ports,
     flood: Flood,
     duration: Duration,
 ) -> Result<[f64; 2]> {
-    let team = Arc::new(team(server, consul, "flood", CONNECTIONS).await?);
+    let team = Arc::new(team(server, ports, "flood", CONNECTIONS).await?);
     let callers = (0..CALLERS).map(|caller| tokio::spawn(flood(Arc::clone(&team), caller)));
     let callers = try_join_all(callers.map(|caller| async { caller.await? }));
     let duration = duration + 2 * WARM_UP;

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use quorate::Registration;
@@ -18,7 +19,9 @@ use quorate_proto::v3lockpb::{LockRequest, UnlockRequest};
 use quorate_xds::Kind;
 use quorate_xds::proto::core::Node;
 use quorate_xds::proto::discovery::{DiscoveryRequest, DiscoveryResponse};
+use tokio::net::UdpSocket;
 
+use crate::dns;
 use crate::generator::{Connection, Connections, Method};
 use crate::kv::put_request;
 use crate::registry::address;
@@ -27,6 +30,13 @@ use crate::registry::address;
 pub(crate) const ITEMS: u64 = 1_000;
 pub(crate) const SERVICES: u64 = 100;
 
+/// The addresses of the front ends that have their own.
+#[derive(Clone, Copy)]
+pub(crate) struct Ports {
+    pub(crate) consul: SocketAddr,
+    pub(crate) dns: SocketAddr,
+}
+
 /// A user with a range of keys and a namespace, both named like it.
 pub(crate) struct Team {
     pub(crate) name: &'static str,
@@ -34,7 +44,7 @@ pub(crate) struct Team {
     pub(crate) sdk: quorate::Client,
     pub(crate) http: reqwest::Client,
     pub(crate) url: String,
-    pub(crate) consul: SocketAddr,
+    pub(crate) ports: Ports,
     /// The calls that have succeeded, and those that have failed.
     pub(crate) counts: [AtomicU64; 2],
 }
@@ -176,9 +186,10 @@ pub(crate) const FLOODS: &[(&str, Flood)] = floods! { |team, caller|
         send(team.http.post(format!("{}/v3/kv/range", team.url)).body(r#"{"key":"Zmxvb2QvMQ=="}"#))
     });
     "Consul's health query" => team.repeat(caller, |n| {
-        send(team.http.get(format!("http://{}/v1/health/service/s{}?ns=flood", team.consul, n % SERVICES)))
+        send(team.http.get(format!("http://{}/v1/health/service/s{}?ns=flood", team.ports.consul, n % SERVICES)))
     });
     "xDS subscriptions" => subscriptions(team, caller);
+    "DNS" => queries(team, caller);
 };
 
 async fn renewals(team: &Team, caller: u64) -> Result<()> {
@@ -209,6 +220,25 @@ async fn watches(team: &Team, caller: u64) -> Result<()> {
     };
     team.converse(caller, request(None), |it| {
         request(it.created.then_some(it.watch_id))
+    })
+    .await
+}
+
+/// A query that the kernel has dropped counts as rejected.
+async fn queries(team: &Team, caller: u64) -> Result<()> {
+    let socket = &UdpSocket::bind("127.0.0.1:0").await?;
+    socket.connect(team.ports.dns).await?;
+    team.repeat(caller, |number| async move {
+        socket
+            .send(&dns::encode(
+                &format!("s{}.service.flood.ns.quorate", number % SERVICES),
+                1,
+            ))
+            .await?;
+        let mut header = [0; 12];
+        tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut header)).await??;
+        ensure!(header[6..8] != [0, 0], "no answer");
+        Ok(())
     })
     .await
 }
