@@ -1,14 +1,15 @@
 //! What it costs a quiet team that another floods each API in turn.
 //!
-//! The server has half of the cores. The teams share the others, where the flood runs at the lowest priority, as if it
+//! The server has half of the cores. The teams share the others, where the flood runs only when they are idle, as if it
 //! came from another machine.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::try_join_all;
 use quorate_tests::server::Server;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
@@ -74,7 +75,7 @@ pub(crate) async fn beside_floods(binary: &Path, plan: &Plan) -> Result<()> {
         let (alone, _) = std::thread::scope(|scope| joined(scope.spawn(quiet)))?;
         let ((flooded, failed), [rate, rejected]) = std::thread::scope(|scope| {
             let flooding = scope.spawn(|| {
-                rustix::process::setpriority_process(Some(gettid()), 19)?;
+                run_only_when_idle()?;
                 on_cores(teams, flooding(&server, ports, *flood, duration))
             });
             anyhow::Ok((joined(scope.spawn(quiet))?, joined(flooding)?))
@@ -85,6 +86,19 @@ pub(crate) async fn beside_floods(binary: &Path, plan: &Plan) -> Result<()> {
         let columns = String::from_iter(alone.into_iter().zip(flooded).map(column));
         println!("{name:<24} {rate:>9.0} {rejected:>8.0} {columns} {failed:>7}");
     }
+    Ok(())
+}
+
+/// A thread that is merely nice may finish its time slice before a woken one runs.
+fn run_only_when_idle() -> Result<()> {
+    let thread = gettid().as_raw_nonzero().to_string();
+    let status = Command::new("chrt")
+        .args(["--idle", "--pid", "0", &thread])
+        .status();
+    ensure!(
+        status.context("chrt, of util-linux")?.success(),
+        "chrt has failed"
+    );
     Ok(())
 }
 
