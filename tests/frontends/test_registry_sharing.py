@@ -83,7 +83,7 @@ def test_a_user_is_one_holder_on_all_members(servers):
     assert [flood(user, members[1]) for user in ("first", "second")] == [0, 2]
 
 
-def test_an_instance_without_a_session_goes_with_its_user_or_right(servers):
+def test_an_instance_goes_with_its_user_or_right_even_if_its_member_has_stopped(servers):
     members = servers.cluster("serve", 3, "--bcrypt-cost", 4)
     users = ["deleted", "revoked", "stranded", "operator", "rotated"]
     teams = Teams(members, **dict.fromkeys(users, "register"))
@@ -111,7 +111,9 @@ def test_an_instance_without_a_session_goes_with_its_user_or_right(servers):
     teams.call("root", "DELETE", "/v1/user?name=operator")
     teams.call("root", "DELETE", "/v1/user?name=deleted")
     teams.call("root", "PUT", "/v1/role/services?name=revoked", scope | {"rights": ["discover"]})
-    all_have("stranded", "operator", "rotated")
+    client = servers.enter_context(quorate.Client(members[2].client, user="stranded", password="password"))
+    client.register("web", "127.0.0.1:2", id="of-session", ttl=3600)
+    all_have("stranded", "of-session", "operator", "rotated")
     members.pop().stop()
     members[0].wait()
     teams.call("root", "DELETE", "/v1/user?name=stranded")

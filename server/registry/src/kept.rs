@@ -19,12 +19,13 @@ pub trait InstanceQuotas: Send + Sync + 'static {
     /// Whether there is any.
     fn are_set(&self) -> bool;
 
-    /// Admits an instance that this node does not know.
+    /// Admits an instance that this node does not know. With `is_resumed`, its client says that an earlier session had it.
     fn admit(
         &self,
         kept: KeptInstances<'_>,
         user: Option<&str>,
         namespace: &str,
+        is_resumed: bool,
     ) -> Result<(), Error>;
 }
 
@@ -98,11 +99,15 @@ impl Plane {
         requester: &dyn Requester,
         key: &ServiceKey,
         id: &str,
+        is_resumed: bool,
     ) -> Result<(), Error> {
         match self.slots.kept.quotas.get() {
-            Some(quotas) if quotas.are_set() && self.record(key, id).is_none() => {
-                quotas.admit(KeptInstances(self), requester.user(), key.namespace())
-            }
+            Some(quotas) if quotas.are_set() && self.record(key, id).is_none() => quotas.admit(
+                KeptInstances(self),
+                requester.user(),
+                key.namespace(),
+                is_resumed,
+            ),
             _ => Ok(()),
         }
     }

@@ -101,5 +101,5 @@ pub use policies::ServicePolicy;
 pub use registry::Registry;
 pub use replication::Replicator;
 pub use session::{Consumer, Feed, FeedEvent, Reporter, Rights, Session, SessionEnd, TrafficSink};
-pub use users::Users;
+pub use users::{STOPPED_AFTER, Users};
 pub use watch::ServiceWatch;

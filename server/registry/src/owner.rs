@@ -77,9 +77,10 @@ impl Owner {
         }
     }
 
-    /// See [`Users::bind`](crate::Users::bind). A session has rights of its own.
+    /// See [`Users::bind`](crate::Users::bind).
     pub(crate) fn bound_at(&self) -> u32 {
         match self {
+            Self::Session(session) => session.bound_at.load(Relaxed),
             Self::Lease(lease) => lease.bound_at,
             _ => self.elsewhere().map_or(0, |keeper| keeper.bound_at),
         }

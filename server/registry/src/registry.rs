@@ -117,7 +117,8 @@ impl Registry {
                 ttl_ms: record.ttl().as_millis(),
             });
         }
-        self.plane.check_quotas(requester, &key, &instance.id)?;
+        self.plane
+            .check_quotas(requester, &key, &instance.id, false)?;
         self.register_leased(
             requester,
             key,

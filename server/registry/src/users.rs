@@ -1,10 +1,15 @@
-//! Instances that live by their own heartbeats go with their user, or with its `register` right.
+//! Instances go with their user, or with its `register` right. A session removes its own, unless its node has stopped.
+
+use std::time::Duration;
 
 use quorate_types::{Error, RemovalReason, SLOTS, ServiceKey};
 
 use crate::holders::Requester;
 use crate::owner::Owner;
 use crate::plane::Plane;
+
+/// A node that was not heard from for this long counts as stopped.
+pub const STOPPED_AFTER: Duration = Duration::from_secs(2);
 
 /// This node's newest copy of the users and roles. Neither method may block.
 pub trait Users: Send + Sync + 'static {
@@ -33,8 +38,17 @@ impl Plane {
         let Some(users) = self.users.get() else {
             return;
         };
+        let now = self.lease.now();
         let has_lapsed = |key: &ServiceKey, owner: &Owner| {
-            let user = owner.user().filter(|_| owner.bound_at() > 0);
+            let has_session =
+                owner
+                    .elsewhere()
+                    .map_or(matches!(owner, Owner::Session(_)), |keeper| {
+                        !keeper.leased && keeper.run.silence(now) < STOPPED_AFTER.as_millis() as u64
+                    });
+            let user = owner
+                .user()
+                .filter(|_| !has_session && owner.bound_at() > 0);
             user.is_some_and(|user| users.has_lapsed(&user.name, key, owner.bound_at()))
         };
         for number in 0..SLOTS {

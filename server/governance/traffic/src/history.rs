@@ -21,6 +21,8 @@ pub(crate) struct Frame {
     pub(crate) wire: TrafficFrame,
     /// A Bloom filter of its callers, so that a search for one decodes few frames.
     callers: u128,
+    /// Whether it has series that any reader of the service can add: instances, and untrusted edges.
+    has_detail: bool,
 }
 
 impl Frame {
@@ -30,6 +32,8 @@ impl Frame {
         let callers = callers.map(bits).chain(refused.map(|caller| bits(&caller)));
         Self {
             callers: callers.fold(0, |filter, bits| filter | bits),
+            has_detail: traffic.edges.iter().any(|it| it.untrusted && !it.overflow)
+                || traffic.instances.iter().any(|it| !it.id.is_empty()),
             wire: TrafficFrame {
                 from_ms,
                 to_ms,
@@ -40,6 +44,15 @@ impl Frame {
 
     pub(crate) fn decode(&self) -> ServiceTraffic {
         decode(&self.wire)
+    }
+
+    /// The frame with its [detail](Self::has_detail) in overflow series.
+    fn condensed(&self) -> Self {
+        let (mut traffic, mut sums) = (self.decode(), Sums::default());
+        (traffic.edges.iter_mut()).for_each(|it| it.overflow |= it.untrusted);
+        traffic.instances.iter_mut().for_each(|it| it.id.clear());
+        sums.add(traffic, &mut { usize::MAX });
+        Self::new(self.wire.from_ms, self.wire.to_ms, &sums.take())
     }
 
     pub(crate) fn may_have(&self, caller: &TrafficName) -> bool {
@@ -104,9 +117,18 @@ impl History {
         self.frames.iter().map(Frame::bytes).sum()
     }
 
-    /// Drops the oldest frames beyond a size. Returns the end of the last one dropped.
+    /// Reduces it to a size, the oldest frames first. All lose their detail before one is dropped, so that a reader cannot
+    /// erase the evidence for a rollout. Returns the end of the last one dropped.
     pub(crate) fn trim(&mut self, max_bytes: usize) -> Option<u64> {
         let (mut bytes, mut end) = (self.bytes(), None);
+        for frame in self.frames.iter_mut().filter(|frame| frame.has_detail) {
+            if bytes <= max_bytes {
+                break;
+            }
+            let condensed = frame.condensed();
+            bytes = bytes - frame.bytes() + condensed.bytes();
+            *frame = condensed;
+        }
         while bytes > max_bytes {
             let frame = self.frames.pop_front()?;
             (bytes, end) = (bytes - frame.bytes(), Some(frame.wire.to_ms));

@@ -70,7 +70,7 @@ pub struct Service {
     pub rows: Vec<Row>,
     pub refusals: Vec<Refusal>,
     pub ejections: Vec<Ejection>,
-    /// Calls in the rows that are no evidence for ejections and rollouts, because an untrusted user reported them.
+    /// Calls in the rows that are no evidence for ejections, rollouts and alerts, because an untrusted user reported them.
     pub untrusted_calls: u64,
 }
 

@@ -127,15 +127,16 @@ impl Quotas {
         };
         self.admit_instance(Some(&user), namespace, |account| {
             let stored = quotas::persistent_instances(catalog, &account.subject);
-            live_instances(registry.kept_instances(), account).max(stored as u64)
+            Some(live_instances(registry.kept_instances(), account).max(stored as u64))
         })
     }
 
+    /// `used` returns `None` for an account that admits the instance whatever its limit.
     fn admit_instance(
         &self,
         user: Option<&str>,
         namespace: &str,
-        used: impl Fn(&Account) -> u64,
+        used: impl Fn(&Account) -> Option<u64>,
     ) -> Result<(), Error> {
         let table = self.0.table.load();
         let own = table
@@ -147,7 +148,9 @@ impl Quotas {
                 .of_namespace(namespace)
                 .filter(|_| !table.is_root(user)),
         );
-        accounts.try_for_each(|account| account.check(Instances, || used(account) + 1))
+        accounts.try_for_each(|account| {
+            account.check(Instances, || used(account).map_or(0, |used| used + 1))
+        })
     }
 }
 
@@ -161,12 +164,19 @@ impl InstanceQuotas for Quotas {
         kept: KeptInstances<'_>,
         user: Option<&str>,
         namespace: &str,
+        is_resumed: bool,
     ) -> Result<(), Error> {
-        self.admit_instance(user, namespace, |account| live_instances(kept, account))
+        self.admit_instance(user, namespace, |account| {
+            let used = live_instances(kept, account);
+            let limit = account.limit(Instances).unwrap_or(0);
+
+            (!is_resumed || !account.counts.earlier_instances.may_resume(used, limit))
+                .then_some(used)
+        })
     }
 }
 
-fn live_instances(kept: KeptInstances<'_>, account: &Account) -> u64 {
+pub(super) fn live_instances(kept: KeptInstances<'_>, account: &Account) -> u64 {
     report::instances(kept, &account.subject) + account.counts.elsewhere[Instances].load(Relaxed)
 }
 

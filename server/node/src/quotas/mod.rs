@@ -1,9 +1,11 @@
 //! The quotas of users and namespaces at one member. They are checked before a request has any effect, never on apply.
 //!
 //! - `table`: an account for each quota; `admit`: the checks; `rate`: the token bucket and the meter of requests;
+//! - `earlier`: the instances that may return beyond a quota;
 //! - `report`: the use at this member, and its exchange with the others.
 
 mod admit;
+mod earlier;
 mod rate;
 mod report;
 mod table;
@@ -87,6 +89,7 @@ pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + u
     let mut changes = member.store().catalog();
     member.quotas().refresh(member.store());
     registry.set_quotas(member.quotas().clone());
+    let registry = registry.clone();
     async move {
         let refresh = || {
             let member = member.clone();
@@ -108,7 +111,7 @@ pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + u
                 .has_caught_up
                 .store(true, Ordering::Relaxed);
         });
-        let exchanging = Box::pin(report::exchange_regularly(&member));
+        let exchanging = Box::pin(report::exchange_regularly(&member, &registry));
         tokio::join!(
             following,
             catching_up,

@@ -18,10 +18,11 @@ use quorate_server_catalog::quotas::{Coverage, KeyRanges};
 use quorate_store::Store;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::admit::live_instances;
 use super::table::Account;
 use crate::member::Member;
 
-/// How long clients have at least to resume their watches, after a member has started or the watches have ended.
+/// How long clients have at least to resume their watches and instances, after a member has started or the watches have ended.
 const RESUME_PERIOD: Duration = Duration::from_secs(60);
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 /// Between exchanges that rejected watches ask for.
@@ -268,15 +269,20 @@ pub(super) async fn exchange(member: &Member, since: Instant) {
     }
 }
 
-pub(super) async fn exchange_regularly(member: &Member) {
+pub(super) async fn exchange_regularly(member: &Member, registry: &Registry) {
     let mut period = Instant::now();
     loop {
         let table = member.quotas().0.table.load_full();
+        for account in table.accounts.values() {
+            let used = live_instances(registry.kept_instances(), account);
+            account.counts.earlier_instances.observe(used);
+        }
         if period.elapsed() >= RESUME_PERIOD {
             period = Instant::now();
             for account in table.accounts.values() {
                 let [current, previous] = &account.counts.peak_watches;
                 previous.store(current.swap(0, Relaxed), Relaxed);
+                account.counts.earlier_instances.end_period();
             }
         }
         let next = sleep(EXCHANGE_INTERVAL);

@@ -11,6 +11,7 @@ use quorate_server_catalog::quotas::{Coverage, KeyRanges};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
+use super::earlier::EarlierInstances;
 use super::rate::Bucket;
 
 #[derive(Default)]
@@ -45,6 +46,7 @@ pub(super) struct Counts {
     pub(super) elsewhere: PerResource,
     /// The most watches in the cluster in the current period, and in the one before.
     pub(super) peak_watches: [AtomicU64; 2],
+    pub(super) earlier_instances: EarlierInstances,
     pub(super) bucket: Bucket,
 }
 
@@ -68,7 +70,13 @@ impl Table {
             ..Self::default()
         };
         for (subject, quota) in &coverage.quotas {
-            let counts = previous.accounts.get(subject).map(|old| old.counts.clone());
+            let old = previous.accounts.get(subject);
+            if let Some(old) = old.filter(|old| {
+                old.limit(Resource::Instances) != Resource::Instances.of(quota.limits)
+            }) {
+                old.counts.earlier_instances.forget();
+            }
+            let counts = old.map(|old| old.counts.clone());
             let account = Arc::new(Account {
                 subject: subject.clone(),
                 limits: quota.limits,

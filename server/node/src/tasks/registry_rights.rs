@@ -2,7 +2,7 @@
 
 use quorate_auth::ServiceRight::{self, Operate, Register};
 use quorate_auth::{Actor, AuthError, AuthState};
-use quorate_registry::{Registry, Users};
+use quorate_registry::{Registry, STOPPED_AFTER, Users};
 use quorate_types::{Error, ServiceKey};
 
 use crate::auth::Auth;
@@ -12,14 +12,20 @@ pub fn enforce(auth: Auth, registry: Registry) -> impl Future<Output = ()> {
     registry.set_users(auth.clone());
     let mut changes = auth.changes();
     async move {
+        let mut is_repeat = false;
         loop {
             if auth.is_enabled() {
                 let registry = registry.clone();
                 drop(tokio::task::spawn_blocking(move || registry.enforce_rights()).await);
             }
-            if changes.changed().await.is_err() {
-                return;
-            }
+            // Once more, for the sessions of a node that has stopped just before the change.
+            is_repeat = tokio::select! {
+                changed = changes.changed() => match changed {
+                    Ok(()) => false,
+                    Err(_) => return,
+                },
+                () = tokio::time::sleep(2 * STOPPED_AFTER), if !is_repeat => true,
+            };
         }
     }
 }

@@ -67,7 +67,12 @@ impl Plane {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(&key);
         let owner = match tenure {
-            Tenure::Session(session) => Owner::Session(session.clone()),
+            Tenure::Session(session) => {
+                // The session itself sees to a right that has just gone.
+                let bound_at = self.bind(requester, &key).unwrap_or(0);
+                session.bound_at.fetch_max(bound_at, Ordering::Relaxed);
+                Owner::Session(session.clone())
+            }
             Tenure::Persistent => new_lease(moment, self.pools.user_of(requester), 0),
             Tenure::Heartbeats => {
                 // Under the slot's lock: a revocation is either seen here, or finds the instance.

@@ -193,10 +193,8 @@ impl Session {
                 format!("instance limit reached ({limit} per session)"),
             ));
         }
-        if register.resumes == 0 {
-            self.plane
-                .check_quotas(self.requester(), &key, &instance.id)?;
-        }
+        self.plane
+            .check_quotas(self.requester(), &key, &instance.id, register.resumes > 0)?;
         self.state.note_resumed(register.resumes);
         let standing = self.plane.register(
             key,

@@ -26,7 +26,7 @@ use crate::holders::{Charge, User};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use quorate_proto::v1;
@@ -62,6 +62,8 @@ pub(crate) struct SessionState {
     is_out_of_step: AtomicBool,
     /// The newest revision from an earlier session at which it has registered an instance again.
     resumed_up_to: AtomicU64,
+    /// The newest [`Users::bind`](crate::Users::bind) of its instances, for the other nodes.
+    pub(crate) bound_at: AtomicU32,
     /// Locked before any slot.
     held: Mutex<Held>,
 }

@@ -224,6 +224,7 @@ impl Session {
             attached: AtomicBool::new(true),
             is_out_of_step: AtomicBool::new(false),
             resumed_up_to: AtomicU64::new(0),
+            bound_at: 0.into(),
             held: Mutex::new(Held::new()),
         });
         known.by_token.insert(state.token, state.clone());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use quorate_server_base::service_error::{from_error, server_stopped};
 use quorate_server_catalog::Catalog;
-use quorate_server_service::{Caller, Requests};
+use quorate_server_service::{Caller, Charge, Requests};
 use quorate_types::{Error, ServiceKey};
 use quorate_xds::proxy::Role;
 use quorate_xds::stream::{Protocol, Request, Response, Supply};
@@ -80,6 +80,8 @@ struct Ads {
     is_proxy_stale: bool,
     is_retry_scheduled: bool,
     unsent: VecDeque<Response>,
+    /// The memory of the subscribed names.
+    names: Option<Charge>,
 }
 
 impl Ads {
@@ -152,6 +154,7 @@ impl Ads {
             is_proxy_stale: true,
             is_retry_scheduled: false,
             unsent: VecDeque::new(),
+            names: None,
         })
     }
 
@@ -185,7 +188,14 @@ impl Ads {
     fn handle(&mut self, event: Option<Event>) -> Result<(), Status> {
         match event {
             Some(Event::Request(request)) => {
-                let received = self.client.stream().receive(*request);
+                let mut stream = self.client.stream();
+                let before = stream.name_bytes();
+                let (received, bytes) = (stream.receive(*request), stream.name_bytes());
+                drop(stream);
+                if bytes != before {
+                    self.names = None;
+                    self.names = Some(self.services.account.charge(bytes).map_err(from_error)?);
+                }
                 if let Some(rejection) = received.map_err(from_error)? {
                     self.client.log_rejection(&rejection);
                     if rejection.kind == Kind::Secret && !self.is_retry_scheduled {

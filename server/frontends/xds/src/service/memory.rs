@@ -1,4 +1,4 @@
-//! The memory of a member's translations. Each is bounded, but their number grows with services and profiles.
+//! The memory of a member's translations and subscribed names. Each is bounded, but their number is not.
 
 use quorate_server_service::{Charge, Holder, Pool};
 use quorate_types::{Error, ErrorCode};

@@ -217,3 +217,23 @@ fn a_reader_who_swells_a_services_report_costs_it_no_evidence() {
         80
     );
 }
+
+#[test]
+fn a_readers_series_go_before_any_of_a_services_history() {
+    let (mut history, own) = (crate::history::History::default(), call("shop", "web", 0));
+    let mut flooded = call("shop", "web", 500);
+    flooded.edges.extend((0..500).map(|route| EdgeTraffic {
+        route: route.to_string(),
+        counts: Some(counts(0, 1, 1)),
+        untrusted: true,
+        ..EdgeTraffic::default()
+    }));
+    (0..20).for_each(|second| history.push(second * 1_000, second * 1_000 + 1_000, &flooded));
+    let max_bytes = history.bytes() / 5;
+    assert_eq!(history.trim(max_bytes), None);
+    assert!(history.bytes() <= max_bytes);
+    let [oldest, newest] = [0, 19].map(|index| history.frames[index].decode());
+    assert_eq!((oldest.edges.len(), newest.edges.len()), (2, 501));
+    assert_eq!(oldest.edges[0].counts, own.edges[0].counts);
+    assert_eq!(oldest.edges[1].counts.as_ref().unwrap().fail, 500);
+}

@@ -40,6 +40,7 @@ use crate::{Dialect, Kind};
 pub struct Stream {
     machine: Machine,
     view: View,
+    name_bytes: usize,
 }
 
 impl Stream {
@@ -49,6 +50,7 @@ impl Stream {
         Self {
             machine: Machine::new(protocol),
             view: View::new(dialect),
+            name_bytes: 0,
         }
     }
 
@@ -61,6 +63,15 @@ impl Stream {
             return Ok(None);
         };
         let received = self.machine.receive(kind, request)?;
+        // A name is kept in up to four sets.
+        let bytes = |names: &[String]| {
+            names
+                .iter()
+                .map(|it| 4 * (size_of::<String>() + it.len()))
+                .sum::<usize>()
+        };
+        self.name_bytes =
+            (self.name_bytes + bytes(&received.added)).saturating_sub(bytes(&received.dropped));
         for name in received.dropped {
             self.view.unsubscribe(kind, name, &mut self.machine);
         }
@@ -69,6 +80,12 @@ impl Stream {
         }
         self.view.check_size()?;
         Ok(received.rejection)
+    }
+
+    /// The memory that the subscribed names take, about.
+    #[must_use]
+    pub fn name_bytes(&self) -> usize {
+        self.name_bytes
     }
 
     /// Sets the services whose clusters the client gets without naming them.
