@@ -141,6 +141,17 @@ def test_a_restore_never_skips_a_damaged_or_missing_file(servers, backups, tmp_p
     assert restore(backups, data)["keys"] == 3
 
 
+def test_the_leader_replaces_files_that_have_gone(servers, backups, tmp_path):
+    server = start(servers, backups)
+    for key in "abc":
+        archived(backups, put(server, key))
+    next(file for file in logs(backups) if "-r3-" in file.name).unlink()
+    archived(backups, 4)
+    backups.rename(tmp_path / "away")
+    archived(backups, put(server, "d"))
+    assert restore(backups, tmp_path / "restored")["keys"] == 4
+
+
 def test_a_shutdown_archives_the_rest_and_a_restart_continues(servers, backups):
     server = servers.start("serve", "--backup-to", backups, "--backup-log-interval", "1h")
     for key in "ab":
@@ -164,15 +175,19 @@ def test_old_log_files_go_with_their_backups(servers, backups, tmp_path):
 
 
 def test_an_outage_is_reported_and_a_long_one_leads_to_a_new_backup(servers, backups, tmp_path):
+    def lead_to(target):
+        (tmp_path / "link").symlink_to(target)
+        (tmp_path / "link").replace(backups)
+
     def outage(write):
-        backups.rename(tmp_path / "away")
+        lead_to(os.devnull)
         put(server, "during")
         until("the alert fires", lambda: "log archive" in server.http("/v1/alerts")[1])
         assert "backup_failed" in server.quorate("doctor", "--output=json", check=False).stdout
         assert "log archive" in server.quorate("status").stderr
         write()
         revision = put(server, "last")
-        (tmp_path / "away").rename(backups)
+        lead_to("stored")
         found = archived(backups, revision)
         until("it resolves", lambda: "BackupFailed" not in server.http("/v1/alerts")[1])
         return found
@@ -183,6 +198,8 @@ def test_an_outage_is_reported_and_a_long_one_leads_to_a_new_backup(servers, bac
             server.quorate("put", "large", "-", stdin="x" * 1_000_000)
         until("the log is purged", lambda: put(server, "tick") and not first.exists())
 
+    (tmp_path / "stored").mkdir()
+    lead_to("stored")
     server = start(servers, backups)
     assert len(outage(lambda: None)) == 1
     assert metric(server, "log_failures_total") > 0 == metric(server, "log_gaps_total")

@@ -312,3 +312,16 @@ def test_a_promoted_standby_enforces_the_quotas_that_its_mirror_ignores(servers)
 def test_a_quota_needs_cluster_version_5(servers):
     anyone = User(servers.start("serve", "--max-cluster-version", 4))
     assert "cluster version 5" in anyone.quorate("quota", "set", "user", "ci", "--leases", 1, check=False).stderr
+
+
+def test_mistakes_are_named_and_a_rate_limit_is_no_outage(servers):
+    server = servers.start("serve", *FAST)
+    root = secure(server)
+    warnings = root.quorate("quota", "set", "namespace", "o", "--users", "shop/web", "--prefixes", "o/*").stderr
+    assert "no longer counts for its own namespace, shop" in warnings and "no wildcard" in warnings
+    passes(root.http("POST", "/v1/quotas", {"User": "ci", "requestsPerSecond": 0}))
+    assert root.http("POST", "/v1/quotas", {"user": "ci", "leases": 1, "Leases": 2})[0] == 400
+    ci = User(server, "ci")
+    for command in ("quota", "alerts", "top"):
+        said = ci.quorate(command, check=False).stderr
+        assert "quota of user ci" in said and "reachable" not in said, said

@@ -1,6 +1,6 @@
 //! Takes the backups and archives the log while this member leads.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_server_archive::{Destination, LogFile, NO_HISTORY};
@@ -25,6 +25,8 @@ pub(crate) struct Leader<'a> {
     term: u64,
     /// The history that the log is archived in. A new one needs a backup.
     pub(crate) history: AtomicU64,
+    /// Stored files have gone, so it must start again from those that are left.
+    pub(crate) has_lost_files: AtomicBool,
 }
 
 fn term(member: &Member) -> Option<u64> {
@@ -54,6 +56,7 @@ pub async fn run(member: Member, destination: Destination, settings: BackupSetti
             settings: &settings,
             term,
             history: AtomicU64::new(NO_HISTORY),
+            has_lost_files: AtomicBool::new(false),
         };
         Box::pin(leader.lead()).await;
     }
@@ -105,7 +108,7 @@ impl Leader<'_> {
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        term(self.member) != Some(self.term)
+        term(self.member) != Some(self.term) || self.has_lost_files.load(Ordering::Relaxed)
     }
 
     pub(crate) fn history(&self) -> u64 {

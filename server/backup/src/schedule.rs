@@ -1,8 +1,9 @@
-//! Takes a backup whenever one is due.
+//! Takes a backup whenever one is due, and notices when stored files have gone.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use quorate_server_archive::{NO_HISTORY, Name, blocking};
+use quorate_server_archive::{LogName, NO_HISTORY, Name, Range, blocking};
 use quorate_server_base::clock::now_ms;
 
 use crate::file::Saved;
@@ -11,9 +12,14 @@ use crate::leader::{Leader, TICK};
 /// The pause after a failed backup, and between the backups after gaps, unless the interval is shorter.
 const PAUSE: Duration = Duration::from_secs(60);
 
+/// The stored files are listed after so many intervals of the log archive, and at least this often.
+const CHECK_INTERVALS: u32 = 10;
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(300);
+
 pub(crate) struct Schedule<'a> {
     leader: &'a Leader<'a>,
     next: Instant,
+    newest: Option<Name>,
     /// The history of the newest backup.
     history: u64,
     /// The earliest time of a backup for a new history.
@@ -41,6 +47,7 @@ impl<'a> Schedule<'a> {
         let mut schedule = Self {
             leader,
             next: now,
+            newest: stored.last().copied(),
             history: leader.history(),
             next_for_history: now,
         };
@@ -70,7 +77,20 @@ impl<'a> Schedule<'a> {
     /// Returns when the term has ended.
     pub(crate) async fn run(mut self) {
         let pause = self.leader.settings.interval.min(PAUSE);
+        let check_interval = (self.leader.settings.log_interval).map_or(MAX_CHECK_INTERVAL, |it| {
+            (it.min(MAX_CHECK_INTERVAL) * CHECK_INTERVALS).min(MAX_CHECK_INTERVAL)
+        });
+        let mut next_check = Instant::now() + check_interval;
         while !self.leader.has_ended() {
+            if Instant::now() >= next_check {
+                // A location that cannot be listed fails the next write.
+                if let Ok(Some(lost)) = Box::pin(self.lost_file()).await {
+                    self.leader
+                        .record_backup(Err(anyhow::anyhow!("{lost} has gone, and is replaced")));
+                    return self.leader.has_lost_files.store(true, Ordering::Relaxed);
+                }
+                next_check = Instant::now() + check_interval;
+            }
             let began = Instant::now();
             let is_new = self.history != self.leader.history();
             if began >= self.next || (is_new && began >= self.next_for_history) {
@@ -86,6 +106,30 @@ impl<'a> Schedule<'a> {
             }
             tokio::time::sleep(TICK).await;
         }
+    }
+
+    /// What a restore of the newest state would lack.
+    async fn lost_file(&self) -> anyhow::Result<Option<String>> {
+        let (Some(newest), destination) = (self.newest, self.leader.destination) else {
+            return Ok(None);
+        };
+        if !destination
+            .backups(Some(newest.cluster_id))
+            .await?
+            .contains(&newest)
+        {
+            return Ok(Some(newest.to_string()));
+        }
+        if newest.history == NO_HISTORY || newest.history != self.leader.history() {
+            return Ok(None);
+        }
+        let paths = destination.archive(newest.cluster_id).await?;
+        let logs = paths.iter().filter_map(|path| LogName::parse(path));
+        let logs = Vec::from_iter(logs.filter(|log| log.follows(&newest)));
+        let range = Range::all(&[newest], &logs).remove(0);
+        Ok(range
+            .ends_at_gap
+            .then(|| format!("the log after index {}", range.last_index())))
     }
 
     /// Moves `next` once the backup is stored, even if deleting old ones fails afterwards.
@@ -119,6 +163,7 @@ impl<'a> Schedule<'a> {
             "stored the backup {name} in {destination}"
         );
         (self.next, self.history) = (began + settings.interval, history);
+        self.newest = Some(name);
         {
             let mut state = member.backups().lock();
             state.late_from = Some(began + 2 * settings.interval);

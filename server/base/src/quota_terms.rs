@@ -177,7 +177,7 @@ fn rate(text: &str) -> Result<u64, Error> {
     ) {
         (count, Some(seconds @ 1..)) if count % seconds == 0 => Ok(count / seconds),
         _ => Err(invalid(
-            "expected a whole number of requests per second, such as 500, 500/s or 6000/min",
+            "expected a rate that comes to a whole number of requests per second, such as 500, 500/s or 6000/min",
         )),
     }
 }

@@ -44,6 +44,7 @@ pub struct QuotaArguments {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// List users and namespaces with their use and their limits (the default)
+    #[command(alias = "get")]
     List {
         /// Only users, or only namespaces
         kind: Option<Kind>,

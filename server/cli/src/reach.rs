@@ -1,5 +1,6 @@
 //! Reaching a server for what the client library does not offer: the care for servers themselves.
 
+use quorate_server_base::service_error::to_error;
 use std::future::Future;
 use std::time::Duration;
 
@@ -83,6 +84,9 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, ServiceError>>
             // This member may not know of a new user yet.
             untrusted = Some(failure);
             continue;
+        }
+        if error.code() == ErrorCode::ResourceExhausted {
+            return Err(at_once(rejected_by(endpoint, &to_error(&error))));
         }
         // Every member of a standby would say the same.
         if error.is(EtcdError::Standby) {

@@ -122,6 +122,8 @@ impl Service {
         caller: &Caller,
         _: v1::SlotsRequest,
     ) -> Result<v1::SlotsResponse, ServiceError> {
+        // The command line chooses a member by it, before its real request.
+        caller.exempt();
         let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
         Ok(admin.placement())
     }
@@ -197,6 +199,8 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeSlotsRequest,
     ) -> Result<v1::SlotsResponse, ServiceError> {
+        // The command line chooses a member by it, before its real request.
+        caller.exempt();
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let change = request
             .change

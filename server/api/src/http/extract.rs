@@ -1,5 +1,6 @@
 //! What comes in, read strictly: who misspells a name is told so, with those there are.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::RequestPartsExt;
@@ -11,6 +12,7 @@ use quorate_server_service::{Caller, RegistryService};
 use quorate_types::ErrorCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use utoipa::IntoParams;
 
 use super::error::HttpError;
@@ -105,9 +107,32 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Given<T> {
     async fn from_request(request: Request, state: &S) -> Result<Self, HttpError> {
         let Text(text) = Text::<LARGEST_BODY>::from_request(request, state).await?;
         serde_json::from_str(if text.trim().is_empty() { "{}" } else { &text })
+            .or_else(|error| with_snake_case_names(&text).ok_or(error))
             .map(Self)
             .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))
     }
+}
+
+/// Reads an object whose fields are named like `storedBytes`, `stored-bytes` or `STORED_BYTES`.
+fn with_snake_case_names<T: DeserializeOwned>(text: &str) -> Option<T> {
+    let fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).ok()?;
+    let snake_case = |name: &str| {
+        let (mut snake, mut is_in_word) = (String::new(), false);
+        for letter in name.chars() {
+            snake.extend((is_in_word && letter.is_ascii_uppercase()).then_some('_'));
+            snake.push(if letter == '-' {
+                '_'
+            } else {
+                letter.to_ascii_lowercase()
+            });
+            is_in_word = letter.is_ascii_lowercase();
+        }
+        snake
+    };
+    let renamed = BTreeMap::from_iter(fields.iter().map(|(name, value)| (snake_case(name), value)));
+    // A field that is given twice stays an error.
+    let is_new = renamed.len() == fields.len() && !renamed.keys().eq(fields.keys());
+    serde_json::from_str(&serde_json::to_string(&renamed).ok().filter(|_| is_new)?).ok()
 }
 
 /// A body as text. `MAX` is the route's body limit, for the error message.

@@ -1,6 +1,7 @@
 //! Chooses the range and the place in it that a restore's target means.
 
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::readable;
 
 use crate::{LogName, Name, Range};
 
@@ -79,8 +80,19 @@ impl<'a> Plan<'a> {
         let found = Vec::from_iter(found);
         // A clock that jumps past the time leaves a wider interval than one that runs past it. Of equals, the last wins.
         let Some(&(_, range, stop)) = found.iter().rev().min_by_key(|(width, ..)| *width) else {
+            let target = match target {
+                Target::Time(ms) => readable::time(ms.cast_signed()).unwrap_or_default(),
+                Target::Revision(revision) => format!("revision {revision}"),
+                Target::Latest => "the end".to_owned(),
+            };
+            let advice = match newest.ends_at_gap {
+                true => {
+                    "the log archive lacks a file after that, so choose one inside or put the file back"
+                }
+                false => "choose one inside, or give none for the newest state",
+            };
             let message = format!(
-                "the target is outside what can be restored: {}; choose one inside, or give none for the newest state",
+                "the target, {target}, is outside what can be restored: {}; {advice}",
                 listed(ranges.iter())
             );
             return Err(Failure::new(Exit::NotFound, message));

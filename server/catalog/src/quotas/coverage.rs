@@ -38,15 +38,9 @@ pub struct Coverage<'a> {
 impl<'a> Coverage<'a> {
     pub fn new(catalog: &'a Catalog) -> Self {
         let (auth, quotas) = (&**catalog.auth(), BTreeMap::from_iter(super::all(catalog)));
-        let identities = auth.user_names().filter_map(|name| {
-            let namespace = name
-                .split_once('/')
-                .map_or(DEFAULT_NAMESPACE, |(namespace, _)| namespace);
-            let mut roles = auth.user(name)?.roles().iter();
-            roles
-                .any(|role| role.strip_prefix("service/") == Some(name))
-                .then_some((name, namespace))
-        });
+        let identities = auth
+            .user_names()
+            .filter_map(|name| Some((name, own_namespace(auth, name)?)));
         let named = quotas
             .iter()
             .flat_map(|(subject, quota)| quota.users.iter().map(|user| (&**user, subject.name())));
@@ -127,7 +121,18 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// Why limits of a quota have no effect at present.
+/// The namespace of a service identity.
+fn own_namespace<'a>(auth: &AuthState, user: &'a str) -> Option<&'a str> {
+    let mut roles = auth.user(user)?.roles().iter();
+    let namespace = user
+        .split_once('/')
+        .map_or(DEFAULT_NAMESPACE, |(namespace, _)| namespace);
+    roles
+        .any(|role| role.strip_prefix("service/") == Some(user))
+        .then_some(namespace)
+}
+
+/// Why limits of a quota have no effect at present, and whom it takes out of another's.
 pub fn warnings(catalog: &Catalog, subject: &Subject) -> Vec<String> {
     let coverage = Coverage::new(catalog);
     let (auth, users) = (coverage.auth, coverage.users(subject));
@@ -144,6 +149,15 @@ pub fn warnings(catalog: &Catalog, subject: &Subject) -> Vec<String> {
                 .then(|| format!("user {user} has the role root, which no quota limits")),
         }
     }));
+    for user in &quota.users {
+        let own = own_namespace(auth, user).filter(|own| *own != subject.name());
+        warnings.extend(
+            own.map(|own| format!("user {user} no longer counts for its own namespace, {own}")),
+        );
+    }
+    for prefix in quota.prefixes.iter().filter(|prefix| prefix.ends_with('*')) {
+        warnings.push(format!("the * of the prefix {prefix} is no wildcard; leave it out to cover all keys that start with the rest"));
+    }
     let is_namespace = matches!(subject, Subject::Namespace(_));
     let is_idle = |resource: &Resource| match resource {
         Resource::Instances => !is_namespace && users.is_empty(),

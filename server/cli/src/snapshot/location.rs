@@ -91,15 +91,13 @@ impl Location {
         let ranges = progress::during(|| work::describe("listing", None), Box::pin(listing)).await;
         let ranges = ranges.map_err(|error| self.failure(&error))?;
         if ranges.is_empty() {
-            let which = if self.backup.is_some() || self.cluster_id.is_some() {
-                "such"
-            } else {
-                "scheduled"
+            let lack = match (&self.backup, self.cluster_id) {
+                (None, None) => "scheduled backup; compare it with the servers' --backup-to",
+                _ => {
+                    "such backup; 'quorate snapshot list' shows the ids of its clusters, and with --backups the names"
+                }
             };
-            let message = format!(
-                "{} has no {which} backup; compare it with the servers' --backup-to",
-                self.destination
-            );
+            let message = format!("{} has no {lack}", self.destination);
             return Err(Failure::new(Exit::Storage, message));
         }
         Ok(ranges)

@@ -38,6 +38,8 @@ impl Service {
         caller: &Caller,
         _request: StatusRequest,
     ) -> Result<StatusResponse, ServiceError> {
+        // Clients choose a member by it.
+        caller.exempt();
         Ok(self.admit_user(caller).await?.0.status())
     }
 

@@ -54,8 +54,8 @@ struct QuotaList {
     unreachable: Vec<String>,
 }
 
-/// A change of the quota of either a `user` or a `namespace`. What is omitted stays. A limit is a number or a text, and
-/// `none` removes it.
+/// A change of the quota of either a `user` or a `namespace`. What is omitted or null stays. A limit is a number or a text,
+/// and `none` removes it.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schema(examples(json!({"namespace": "shop", "instances": "500", "stored_bytes": "1GiB", "prefixes": ["shop/"]})))]

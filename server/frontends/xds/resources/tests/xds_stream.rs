@@ -479,6 +479,18 @@ fn a_large_response_is_split() {
 }
 
 #[test]
+fn a_stream_counts_the_memory_of_its_names() {
+    let (protocol, long) = (Protocol::StateOfTheWorld, "n".repeat(1_000));
+    let mut stream = quorate_xds::stream::Stream::new(protocol, quorate_xds::Dialect::Envoy);
+    stream
+        .receive(request(protocol, &[&long, "a"], None))
+        .unwrap();
+    assert!((4_000..5_000).contains(&stream.name_bytes()));
+    stream.receive(request(protocol, &["a"], None)).unwrap();
+    assert!(stream.name_bytes() < 200);
+}
+
+#[test]
 fn subscriptions_are_bounded() {
     let many: Vec<_> = (0..=MAX_NAMES).map(|number| number.to_string()).collect();
     let many: Vec<_> = many.iter().map(String::as_str).collect();
