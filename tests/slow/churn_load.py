@@ -19,6 +19,8 @@ from servers import TIMEOUT, fetch
 PASSWORD = "password"
 #: Replaces the log's tail of 64 MiB, and with it the log's cache, every 12 minutes.
 VALUE_BYTES = 192 << 10
+#: The changes that the catalog remembers. The audit log holds fewer.
+CATALOG_JOURNAL = 4096
 
 
 def connect(address):
@@ -75,6 +77,10 @@ class Load(contextlib.ExitStack):
         rights = {"rights": ["discover", "register"], "namespace": "*", "service": "", "prefix": True}
         self.call("PUT", "/v1/role/services?name=team", rights)
         self.add_user("resident")
+        # The rounds alone would not fill the journal in an hour. Each override makes two changes.
+        for _ in range(CATALOG_JOURNAL // 2):
+            self.override()
+        self.token = self.login("root")
         # Connections that last for the whole run can leak too.
         self.residents = {member: self.enter_context(self.client("resident", member.client)) for member in members}
         self.users = [self.add_user(self.name()) for _ in range(2)]
@@ -116,6 +122,8 @@ class Load(contextlib.ExitStack):
         return quorate.Client(address, user=user, password=PASSWORD, **{"request_timeout": TIMEOUT} | options)
 
     def replace_user(self):
+        # A token expires on a member that has not seen it for two minutes.
+        self.token = self.login("root")
         name, token = self.users.pop(0)
         self.call("PUT", f"/v1/services/{self.name()}/instances/127.0.0.1:1", {"ttl": "5s"}, token)
         self.call("DELETE", f"/v1/user?name={name}")

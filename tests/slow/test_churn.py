@@ -15,6 +15,12 @@ SECONDS = int(os.environ.get("CHURN_SECONDS", "3600"))
 ROUND_SECONDS = 2
 SAMPLES = 60
 FLAGS = ("--quota", "16MiB", "--bcrypt-cost", 4, "--auth-token-ttl", "2m", "--registry-warm-up", "0s")
+#: Make resident memory follow what is allocated. A debug build has glibc's allocator, where large values would leave
+#: holes in the heap of each thread. A release build has jemalloc, which would cache freed pages.
+ALLOCATORS = {
+    "GLIBC_TUNABLES": "glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=32768",
+    "_RJEM_MALLOC_CONF": "dirty_decay_ms:0,narenas:1,tcache_max:1024",
+}
 
 GAUGES = {
     "sessions": "quorate_registry_sessions",
@@ -27,8 +33,8 @@ GAUGES = {
     "threads": "process_threads",
     "descriptors": "process_open_fds",
 }
-#: By how much the median of the last third may exceed that of the middle third. Policies and users leave records whose
-#: bounds an hour does not reach, but they take a small part of this.
+#: By how much the median of the last third may exceed that of the middle third. DNS queries, policies and traffic leave
+#: about 0.6 KiB a round, under bounds that an hour does not reach. The medians are 600 rounds apart.
 SLACK = {"memory KiB": 2048, "disk KiB": 4096} | dict.fromkeys(GAUGES, 10)
 
 
@@ -72,10 +78,8 @@ def growth(samples):
 
 
 def start(servers):
-    # Without its caches of freed pages, jemalloc's resident memory follows what is allocated.
-    env = {"_RJEM_MALLOC_CONF": "dirty_decay_ms:0,narenas:1,tcache_max:1024"}
     flags = (*FLAGS, "--listen-dns", "127.0.0.1:0", "--dns-user", "resident")
-    members = [servers.member("serve", *flags, env=env) for _ in range(3)]
+    members = [servers.member("serve", *flags, env=ALLOCATORS) for _ in range(3)]
     initial = ",".join(f"{member.name}={member.peer_url}" for member in members)
     for member in members:
         member.consul = servers.address()

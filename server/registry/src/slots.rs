@@ -184,6 +184,10 @@ impl Slots {
         if let Some(service) = slot.services.remove(key) {
             slot.floor = slot.floor.max(service.order());
             self.directory.lock().leave(key);
+            // Services are large, and each slot would keep room for the most that it ever had.
+            if slot.services.len() <= slot.services.capacity() / 4 {
+                slot.services.shrink_to(slot.services.len() * 2);
+            }
         }
         true
     }
@@ -252,5 +256,24 @@ impl Slot {
             mirror_age: (!self.is_kept() || mirror.is_some_and(|mirror| mirror.complete))
                 .then(|| now.saturating_sub(mirror.map_or(0, |mirror| mirror.confirmed))),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_frees_the_room_of_forgotten_services() {
+        let slots = Slots::new(0, false, Limits::default());
+        let slot = &mut *slots.lock_number(0);
+        let keys = (0..100).map(|n| ServiceKey::new("shop", &format!("s{n}")).unwrap());
+        for key in keys.clone() {
+            slots.open(slot, key);
+        }
+        for key in keys {
+            assert!(slots.reap(slot, &key));
+        }
+        assert_eq!(slot.services.capacity(), 0);
     }
 }

@@ -129,13 +129,27 @@ async fn follow_definitions(member: Member, registry: Registry) {
                 let before = std::mem::replace(&mut known, member.catalog());
                 for [old, new] in catalog::changed_instances(&before, &known) {
                     if let Some(name) = new.as_ref().or(old.as_ref()).and_then(name) {
-                        let slot = slots.entry(name.0.slot().number()).or_default();
-                        slot.set(name, new, &shared).await;
+                        set(&mut slots, name, new, &shared).await;
                     }
                 }
             }
             _ = ticks.tick() => slots.values_mut().for_each(|slot| slot.follow_leadership(&shared)),
         }
+    }
+}
+
+/// Passes a change to its slot. A slot without instances goes, because its empty map would keep 4 KiB.
+async fn set(
+    slots: &mut HashMap<u16, Slot>,
+    name: Name,
+    new: Option<v1::PersistentInstance>,
+    shared: &Arc<Shared>,
+) {
+    let number = name.0.slot().number();
+    let slot = slots.entry(number).or_default();
+    slot.set(name, new, shared).await;
+    if slot.instances.is_empty() {
+        slots.remove(&number);
     }
 }
 
@@ -260,4 +274,33 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         }
     };
     tokio::join!(probing, registering);
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_registry::{RegistryOptions, SystemClock};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slot_goes_with_its_last_instance() {
+        let shared = Arc::new(Shared {
+            registry: Registry::new(RegistryOptions::new(1, 1, 1), Arc::new(SystemClock::new())),
+            catalog: watch::channel(Catalog::default()).1,
+            probes: Pool::new(128),
+            connector: quorate_tls::Connector::default(),
+            extensions: Extensions::default(),
+            started: Instant::now(),
+        });
+        let name = |id: &str| (ServiceKey::new("shop", "web").unwrap(), id.to_owned());
+        let mut slots = HashMap::new();
+        for id in ["a", "b"] {
+            let new = v1::PersistentInstance::default();
+            set(&mut slots, name(id), Some(new), &shared).await;
+        }
+        set(&mut slots, name("a"), None, &shared).await;
+        assert_eq!(slots.len(), 1);
+        set(&mut slots, name("b"), None, &shared).await;
+        assert_eq!(slots.len(), 0);
+    }
 }
