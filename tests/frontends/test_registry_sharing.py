@@ -112,7 +112,7 @@ def test_an_instance_goes_with_its_user_or_right_even_if_its_member_has_stopped(
     teams.call("root", "DELETE", "/v1/user?name=deleted")
     teams.call("root", "PUT", "/v1/role/services?name=revoked", scope | {"rights": ["discover"]})
     client = servers.enter_context(quorate.Client(members[2].client, user="stranded", password="password"))
-    client.register("web", "127.0.0.1:2", id="of-session", ttl=3600)
+    _registration = client.register("web", "127.0.0.1:2", id="of-session", ttl=3600)
     all_have("stranded", "of-session", "operator", "rotated")
     members.pop().stop()
     members[0].wait()

@@ -482,11 +482,13 @@ fn a_large_response_is_split() {
 fn a_stream_counts_the_memory_of_its_names() {
     let (protocol, long) = (Protocol::StateOfTheWorld, "n".repeat(1_000));
     let mut stream = quorate_xds::stream::Stream::new(protocol, quorate_xds::Dialect::Envoy);
-    stream
-        .receive(request(protocol, &[&long, "a"], None))
-        .unwrap();
+    let routes = |names: &[&str]| Request {
+        kind: Some(Routes),
+        ..request(protocol, names, None)
+    };
+    stream.receive(routes(&[&long, "a"])).unwrap();
     assert!((4_000..5_000).contains(&stream.name_bytes()));
-    stream.receive(request(protocol, &["a"], None)).unwrap();
+    stream.receive(routes(&["a"])).unwrap();
     assert!(stream.name_bytes() < 200);
 }
 
