@@ -4,7 +4,7 @@ import json
 
 import quorate
 from ads_client import EDS, Ads, node
-from servers import until
+from servers import QUORATE, until
 
 
 def register(server, namespace, service, **options):
@@ -111,10 +111,11 @@ def test_an_instance_goes_with_its_user_or_right_even_if_its_member_has_stopped(
     teams.call("root", "DELETE", "/v1/user?name=operator")
     teams.call("root", "DELETE", "/v1/user?name=deleted")
     teams.call("root", "PUT", "/v1/role/services?name=revoked", scope | {"rights": ["discover"]})
-    client = servers.enter_context(quorate.Client(members[2].client, user="stranded", password="password"))
-    _registration = client.register("web", "127.0.0.1:2", id="of-session", ttl=3600)
+    line = ["register", "web", "127.0.0.1:2", "--id", "of-session", "--ttl", "1h", "--endpoints", members[2].client]
+    client = servers.spawn("client", QUORATE, *line, env={"QUORATE_USER": "stranded", "QUORATE_PASSWORD": "password"})
     all_have("stranded", "of-session", "operator", "rotated")
-    members.pop().stop()
+    client.kill()
+    members.pop().kill()
     members[0].wait()
     teams.call("root", "DELETE", "/v1/user?name=stranded")
     assert {one["reason"] for one in all_have("operator", "rotated")["removed"]} == {"operator"}
