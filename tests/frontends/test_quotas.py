@@ -322,6 +322,6 @@ def test_mistakes_are_named_and_a_rate_limit_is_no_outage(servers):
     passes(root.http("POST", "/v1/quotas", {"User": "ci", "requestsPerSecond": 0}))
     assert root.http("POST", "/v1/quotas", {"user": "ci", "leases": 1, "Leases": 2})[0] == 400
     ci = User(server, "ci")
-    for command in ("quota", "alerts", "top"):
-        said = ci.quorate(command, check=False).stderr
+    for command in ("quota", "alerts", "top", "slots replicas 1"):
+        said = ci.quorate(*command.split(), check=False).stderr
         assert "quota of user ci" in said and "reachable" not in said, said

@@ -199,8 +199,6 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeSlotsRequest,
     ) -> Result<v1::SlotsResponse, ServiceError> {
-        // The command line chooses a member by it, before its real request.
-        caller.exempt();
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let change = request
             .change
