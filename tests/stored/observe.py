@@ -7,6 +7,9 @@ import os
 import socket
 import ssl
 import subprocess
+import sys
+import tarfile
+import tempfile
 from pathlib import Path
 from unittest import mock
 
@@ -26,6 +29,22 @@ def serving(data, *flags, peer=None, quorum=True, tls=False):
         scheme = "https" if tls else "http"
         server = servers.member("serve", *flags, data=Path(data).absolute(), peer=peer, scheme=scheme)
         yield server.start().wait(context, quorum=quorum).client
+
+
+def extract(archive, directory="."):
+    with tarfile.open(archive) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)
+        files.extractall(directory)
+
+
+@contextlib.contextmanager
+def writing_fixture(*names):
+    """Runs the block in an empty directory, and packs these files into the archive that the command line names."""
+    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
+        os.chdir(scratch)
+        yield
+        for name in names:
+            output.add(name)
 
 
 def run(*command, stdin=""):

@@ -5,10 +5,6 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_alert_data.py a
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import observe
@@ -27,9 +23,7 @@ def describe(address):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_a_silence_and_the_history_open(archive, directory, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     expected = json.loads(Path("expected.json").read_text())
     with serving(directory) as address:
@@ -52,8 +46,5 @@ def write_alerts():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "backup.db", "expected.json"):
         Path("expected.json").write_text(json.dumps(write_alerts()))
-        for name in ("data", "backup.db", "expected.json"):
-            output.add(name)

@@ -6,14 +6,11 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_consul_data.py 
 
 import contextlib
 import json
-import os
 import socket
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import consul
+import observe
 import pytest
 from observe import serving
 
@@ -43,9 +40,7 @@ def describe(client):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_registrations_open(archive, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     with consul_client() as client:
         assert describe(client) == json.loads(Path("expected.json").read_text())
 
@@ -63,8 +58,5 @@ def write_registrations():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "expected.json"):
         Path("expected.json").write_text(json.dumps(write_registrations()))
-        for name in ("data", "expected.json"):
-            output.add(name)

@@ -5,10 +5,6 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_gateway_data.py
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import observe
@@ -41,12 +37,9 @@ def test_a_gateway_opens(archive, tmp_path, monkeypatch):
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "backup.db", "expected.json"):
         Path("edge.yaml").write_text(GATEWAY)
         with serving("data") as server:
             cli(server, "gateway", "apply", "edge.yaml", "--by", "ci")
             cli(server, "snapshot", "save", "backup.db")
             Path("expected.json").write_text(json.dumps(describe(server)))
-        for name in ("data", "backup.db", "expected.json"):
-            output.add(name)

@@ -5,12 +5,9 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_lease_data.py l
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
+import observe
 import pytest
 from servers import QUORATE, run, temporary_servers
 
@@ -27,9 +24,7 @@ def grant(server, user):
 @pytest.mark.parametrize("source", ["data", "backup.db", "etcd.db"])
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_leases_still_count_against_their_holder(archive, source, servers):
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall(servers.directory)
+    observe.extract(archive, servers.directory)
     data = servers.directory / ("data" if source == "data" else "restored")
     if source != "data":
         run(QUORATE, "snapshot", "restore", servers.directory / source, "--data-dir", data)
@@ -54,8 +49,5 @@ def write_leases():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "backup.db", "etcd.db"):
         write_leases()
-        for name in ("data", "backup.db", "etcd.db"):
-            output.add(name)

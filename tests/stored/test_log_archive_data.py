@@ -10,6 +10,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import observe
 import pytest
 from archives import ARCHIVING, archived, put, restore
 from observe import cli, serving
@@ -22,9 +23,7 @@ ROOT_USER = {"QUORATE_USER": "root", "QUORATE_PASSWORD": "password"}
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_the_log_still_replays(archive, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     assert restore("backups", "latest")["keys"] == 0
     reached = restore("backups", "data", "--to-revision", 3)
     assert (reached["keys"], reached["leases"]) == (2, 1)

@@ -5,12 +5,9 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_owner_data.py o
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
+import observe
 import pytest
 from observe import QUORATE, cli, run, serving
 from servers import fetch, temporary_servers, until
@@ -25,9 +22,7 @@ def test_an_instance_still_goes_with_its_user(archive, directory, tmp_path, monk
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("QUORATE_USER", "root")
     monkeypatch.setenv("QUORATE_PASSWORD", "password")
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     run(QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     with serving(directory) as address:
         assert {one["id"] for one in cli(address, "persistent")} == RIGHTS.keys()
@@ -55,8 +50,5 @@ def write_instances():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "backup.db"):
         write_instances()
-        for name in ("data", "backup.db"):
-            output.add(name)

@@ -36,9 +36,7 @@ def assert_in_force(client):
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_a_cached_policy_is_in_force(archive, tmp_path):
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall(tmp_path)
+    observe.extract(archive, tmp_path)
     with socket.socket() as unreachable:
         unreachable.bind(("127.0.0.1", 0))
         endpoint = f"127.0.0.1:{unreachable.getsockname()[1]}"

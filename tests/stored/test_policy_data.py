@@ -5,10 +5,6 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_policy_data.py 
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import observe
@@ -48,9 +44,7 @@ def apply(address, weight):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_policies_keep_their_history_and_their_revisions_go_on(archive, directory, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     expected = json.loads(Path("expected.json").read_text())
     observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
     with serving(directory) as address:
@@ -76,8 +70,5 @@ def write_policies():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "snapshot.db", "expected.json"):
         Path("expected.json").write_text(json.dumps(write_policies()))
-        for name in ("data", "snapshot.db", "expected.json"):
-            output.add(name)

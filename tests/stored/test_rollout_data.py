@@ -5,10 +5,6 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_rollout_data.py
 """
 
 import json
-import os
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import observe
@@ -47,9 +43,7 @@ def assert_has(found, expected):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_a_rollout_and_an_alert_open_and_the_split_still_matches_its_file(archive, directory, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     # The canary is a persistent instance, so the paused rollout stays as it is.
     with serving(directory) as address:
@@ -72,8 +66,5 @@ def write_rollout():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("data", "backup.db", "expected.json"):
         Path("expected.json").write_text(json.dumps(write_rollout()))
-        for name in ("data", "backup.db", "expected.json"):
-            output.add(name)

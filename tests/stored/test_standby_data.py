@@ -5,11 +5,7 @@ QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_standby_data.py
 """
 
 import json
-import os
 import subprocess
-import sys
-import tarfile
-import tempfile
 from pathlib import Path
 
 import observe
@@ -29,9 +25,7 @@ def describe(address):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_a_standby_stays_one_until_it_is_promoted(archive, directory, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall()
+    observe.extract(archive)
     expected = json.loads(Path("expected.json").read_text())
     observe.run(observe.QUORATE, "snapshot", "restore", "standby.db", "--data-dir", "restored")
     with serving(directory) as address:
@@ -61,8 +55,5 @@ def write_standby():
 
 
 if __name__ == "__main__":
-    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
+    with observe.writing_fixture("standby", "standby.db", "expected.json"):
         Path("expected.json").write_text(json.dumps(write_standby()))
-        for name in ("standby", "standby.db", "expected.json"):
-            output.add(name)
