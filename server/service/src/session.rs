@@ -110,19 +110,18 @@ async fn listen(session: Arc<Session>, mut requests: impl Requests<v1::SessionRe
 
 /// Handles a heavy sender's message in parts, so that other senders' requests can run between them.
 async fn handle(session: &Session, request: v1::SessionRequest) -> Result<(), SessionEnd> {
+    std::future::poll_fn(quorate_scheduler::poll_turn).await;
+    if !quorate_scheduler::has_turns() {
+        return session.handle(request);
+    }
     let mut commands = request.commands.into_iter();
     loop {
-        std::future::poll_fn(quorate_scheduler::poll_turn).await;
-        let part = match quorate_scheduler::has_turns() {
-            true => COMMANDS_IN_TURN,
-            false => usize::MAX,
-        };
         session.handle(v1::SessionRequest {
-            commands: commands.by_ref().take(part).collect(),
+            commands: commands.by_ref().take(COMMANDS_IN_TURN).collect(),
         })?;
-
         if commands.len() == 0 {
             return Ok(());
         }
+        std::future::poll_fn(quorate_scheduler::poll_turn).await;
     }
 }
