@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::Yielder;
 use crate::rounds::{Lane, Queue, Rounds, Sender};
 
 /// The length of a turn. A light sender's request waits for one or two; between two, the thread polls its sockets.
@@ -29,6 +30,8 @@ struct Shared {
     /// Whether time is measured and tasks are parked.
     is_active: AtomicBool,
     has_parked: Notify,
+    /// The number of [`Handoff`]s.
+    handoffs: AtomicUsize,
 }
 
 struct State {
@@ -85,6 +88,7 @@ impl Scheduler {
             }),
             is_active: AtomicBool::new(false),
             has_parked: Notify::new(),
+            handoffs: AtomicUsize::new(0),
         }));
         tokio::spawn(scheduler.clone().give_turns());
         tokio::spawn(scheduler.clone().measure_lag());
@@ -114,6 +118,7 @@ impl Scheduler {
 
     /// Releases the first task of each turn. A task that ends before its turn does releases the next.
     async fn give_turns(self) {
+        let mut yielder = Yielder::default();
         loop {
             let has_begun = self.change(|state| {
                 let next = state.rounds.next_turn();
@@ -129,12 +134,19 @@ impl Scheduler {
                 state.turn.is_some()
             });
             if has_begun {
+                if self.has_handoffs() {
+                    yielder.step();
+                }
                 // tokio resumes this after it has run the other ready tasks, or 61 of them, and polled the sockets.
                 tokio::task::yield_now().await;
             } else {
                 self.0.has_parked.notified().await;
             }
         }
+    }
+
+    pub(crate) fn has_handoffs(&self) -> bool {
+        self.0.handoffs.load(Relaxed) > 0
     }
 
     async fn measure_lag(self) {
@@ -148,6 +160,15 @@ impl Scheduler {
             };
             self.change(|state| state.is_behind = intervals_left > 0);
         }
+    }
+}
+
+/// A light sender's request that waits for other threads. While there is one, they get the core between turns.
+pub struct Handoff(Scheduler);
+
+impl Drop for Handoff {
+    fn drop(&mut self) {
+        self.0.0.handoffs.fetch_sub(1, Relaxed);
     }
 }
 
@@ -208,6 +229,12 @@ impl Client {
                 state.rounds.is_overloaded(share)
                     && !matches!(state.rounds.sender(share), Sender::User(_, true))
             })
+    }
+
+    pub(crate) fn hand_off(&self) -> Handoff {
+        let scheduler = self.0.scheduler.clone();
+        scheduler.0.handoffs.fetch_add(1, Relaxed);
+        Handoff(scheduler)
     }
 
     pub(crate) fn blocking(&self) -> Arc<tokio::sync::Semaphore> {

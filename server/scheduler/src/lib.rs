@@ -8,17 +8,20 @@
 //!
 //! - `rounds`: who is heavy, and whose turn it is. Pure.
 //! - `client`: a thread's scheduler, and a connection's place in it;
-//! - `task`: the wrapper around a connection's tasks, and the calls that they make.
+//! - `task`: the wrapper around a connection's tasks, and the calls that they make;
+//! - `yielder`: shares a busy thread's core with other threads.
 
 mod client;
 mod rounds;
 mod task;
 #[cfg(test)]
 mod tests;
+mod yielder;
 
-pub use client::{Client, Scheduler};
+pub use client::{Client, Handoff, Scheduler};
 pub use rounds::{Lane, Sender};
 pub use task::{
-    blocking_permit, has_turns, identified, inherit, is_overloaded, poll_read_limit, poll_turn,
-    prioritize,
+    blocking_permit, hand_off, has_turns, identified, inherit, is_overloaded, poll_read_limit,
+    poll_turn, prioritize,
 };
+pub use yielder::Yielder;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::{Client, Lane};
+use crate::{Client, Handoff, Lane};
 
 /// The bytes of one read from a heavy sender's socket: a few dozen small requests.
 const READ_IN_TURN: usize = 1 << 10;
@@ -117,6 +117,15 @@ pub fn prioritize() {
 #[must_use]
 pub fn has_turns() -> bool {
     current(|task| task.is_heavy).unwrap_or(false)
+}
+
+/// Keep the result while the current task waits for other threads, such as Raft's.
+///
+/// A heavy sender gets none: if those threads ran after each of its turns, its writes would form small batches.
+#[must_use]
+pub fn hand_off() -> Option<Handoff> {
+    current(|task| (task.deadline.is_some() && !task.is_heavy).then(|| task.client.hand_off()))
+        .flatten()
 }
 
 /// Whether the current sender's new requests should be rejected, because its tasks wait too long.

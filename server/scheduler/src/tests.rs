@@ -116,3 +116,22 @@ async fn another_users_call_and_a_heartbeat_pass_a_flood_even_if_tasks_are_abort
     }
     assert_eq!(order.lock().len(), 42);
 }
+
+#[tokio::test]
+async fn only_a_light_senders_wait_makes_the_thread_yield() {
+    let scheduler = Scheduler::start();
+    let [flood, quiet] = ["flood", "quiet"].map(|name| client(&scheduler, name));
+    let call = |client: &Client| {
+        let work = async {
+            std::thread::sleep(40 * MS);
+            crate::hand_off()
+        };
+        tokio::spawn(client.clone().schedule(Lane::Calls, Box::pin(work)))
+    };
+    let handoff = call(&quiet).await.unwrap();
+    assert!(scheduler.has_handoffs());
+    drop(handoff);
+    let [first, second] = [call(&flood), call(&flood)];
+    drop(first.await.unwrap());
+    assert!(second.await.unwrap().is_none() && !scheduler.has_handoffs());
+}

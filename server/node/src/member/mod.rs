@@ -364,6 +364,7 @@ impl Member {
         let is_bounded = matches!(op, Some(Op::Bounded(_)));
         let command = self.attribute(by, operates, Command { op });
         executor::gather_this_turn(&self.0.node);
+        let _handoff = quorate_scheduler::hand_off();
         if is_bounded {
             return Box::pin(self.propose_bounded(command)).await;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use quorate_dns::{MAX_QUERY, Query, Rejection, Response, Transport};
+use quorate_scheduler::Yielder;
 use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
 
@@ -17,9 +18,15 @@ const MAX_WAITING: usize = 1024;
 pub(super) async fn serve(socket: Arc<UdpSocket>, responder: Arc<Responder>) {
     let waiting = Arc::new(Semaphore::new(MAX_WAITING));
     let mut packet = vec![0; MAX_QUERY];
+    let mut yielder = Yielder::default();
     loop {
+        let received = match socket.recv_from(&mut packet).now_or_never() {
+            // Queries are queuing up, and the serving threads may need this core.
+            Some(received) => received.inspect(|_| yielder.step()),
+            None => socket.recv_from(&mut packet).await,
+        };
         // An error concerns one datagram.
-        let Ok((length, client)) = socket.recv_from(&mut packet).await else {
+        let Ok((length, client)) = received else {
             continue;
         };
         let Some(query) = Query::parse(&packet[..length], Transport::Udp) else {

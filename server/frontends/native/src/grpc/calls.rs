@@ -15,7 +15,7 @@ use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
-use quorate_scheduler::{Lane, poll_turn};
+use quorate_scheduler::{Lane, has_turns, poll_turn};
 use quorate_server_api::budget::{Held, Hold, Scope, read, written};
 use quorate_server_api::caller;
 use quorate_server_api::grpc_stream::{Placeholder, respond};
@@ -32,6 +32,8 @@ use super::Grpc;
 const MESSAGE_BYTES: usize = 256 << 10;
 /// A transaction with more operations than this may return many values.
 const FEW_OPERATIONS: usize = 4;
+/// The calls of a heavy sender that begin in one turn.
+const CALLS_IN_TURN: usize = 32;
 
 pub(crate) fn server(service: Service) -> CallsServer<impl Calls> {
     CallsServer::new(Grpc(service)).max_decoding_message_size(LARGEST_MESSAGE)
@@ -52,6 +54,7 @@ impl Calls for Grpc {
             service: self.0.clone(),
             caller,
             requests,
+            rest: Default::default(),
             begun: FuturesUnordered::new(),
             in_flight: HashMap::new(),
             takes_more: true,
@@ -70,6 +73,8 @@ struct Exchange {
     /// The sender of every call on the stream.
     caller: Caller,
     requests: Streaming<CallRequests>,
+    /// The calls of the last message that have not begun.
+    rest: std::vec::IntoIter<CallRequest>,
     end: BoxFuture<'static, ServiceError>,
     begun: FuturesUnordered<BoxFuture<'static, Held<CallAnswer>>>,
     /// By number.
@@ -85,7 +90,18 @@ impl Exchange {
         if let Poll::Ready(status) = self.end.poll_unpin(context) {
             return Poll::Ready(Err(status.into()));
         }
-        while let Some(message) = std::task::ready!(self.requests.poll_next_unpin(context)) {
+        loop {
+            if self.rest.len() > 0 {
+                self.begin_calls();
+                if self.rest.len() > 0 {
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                std::task::ready!(poll_turn(context));
+            }
+            let Some(message) = std::task::ready!(self.requests.poll_next_unpin(context)) else {
+                return Poll::Ready(Ok(()));
+            };
             let CallRequests {
                 requests,
                 withdrawn,
@@ -100,24 +116,31 @@ impl Exchange {
                 );
                 return Poll::Ready(Err(Status::resource_exhausted(why)));
             }
-            // The calls of a message share one reading of the clock, in both directions.
-            let now = Instant::now();
-            for request in requests {
-                let (withdrawal, withdrawn) = AbortHandle::new_pair();
-                let timer = Timer::start(method(&request), now);
-                self.in_flight.insert(request.number, (withdrawal, timer));
-                let (number, is_large) = (request.number, may_return_many(&request));
-                let (service, caller) = (self.service.clone(), self.caller.clone());
-                let call = answer(service, caller, request, withdrawn).boxed();
-                self.begun.push(if is_large {
-                    in_own_task(number, call).boxed()
-                } else {
-                    call
-                });
-            }
-            std::task::ready!(poll_turn(context));
+            self.rest = requests.into_iter();
         }
-        Poll::Ready(Ok(()))
+    }
+
+    fn begin_calls(&mut self) {
+        // They share one reading of the clock, in both directions.
+        let now = Instant::now();
+        let part = if has_turns() {
+            CALLS_IN_TURN
+        } else {
+            usize::MAX
+        };
+        for request in self.rest.by_ref().take(part) {
+            let (withdrawal, withdrawn) = AbortHandle::new_pair();
+            let timer = Timer::start(method(&request), now);
+            self.in_flight.insert(request.number, (withdrawal, timer));
+            let (number, is_large) = (request.number, may_return_many(&request));
+            let (service, caller) = (self.service.clone(), self.caller.clone());
+            let call = answer(service, caller, request, withdrawn).boxed();
+            self.begun.push(if is_large {
+                in_own_task(number, call).boxed()
+            } else {
+                call
+            });
+        }
     }
 }
 
