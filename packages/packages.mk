@@ -1,6 +1,6 @@
 # Builds and tests the packages. docs/internals/packaging.md describes the steps.
 
-.PHONY: package test-packages test-packages-quick package-binaries-dev
+.PHONY: package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
 
 # The Linux architectures to build for. The build machine is x86-64.
 ARCHES ?= x86_64 aarch64
@@ -41,6 +41,22 @@ package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
 	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
 	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)
 	cp target/cross/$*-unknown-linux-gnu/packaged/libquorate_jvm.so $(BINARIES)/$*
+
+# conda-forge has no standard library for musl, so it is compiled too, which cargo allows only with RUSTC_BOOTSTRAP.
+# The server is static. A shared library has to use the C library of the program that loads it.
+MUSL := x86_64-unknown-linux-musl
+MUSL_PROFILE ?= packaged
+MUSL_BUILD = MAKEFLAGS= $(WITH_TOOLS) RUSTC_BOOTSTRAP=1 \
+	cargo zigbuild -Zbuild-std=std --locked --profile $(MUSL_PROFILE) --target-dir target/cross --target $(MUSL)
+package-musl: $(TOOLS)/installed $(VENV)/package-tools $(NODE_MODULES) ## Build the packages for x86-64 Linux with musl (Alpine) into target/dist-musl
+	RUSTFLAGS="-C link-self-contained=no" $(MUSL_BUILD) -p quorate-server
+	RUSTFLAGS="-C target-feature=-crt-static" PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 \
+		$(MUSL_BUILD) -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
+	rm -rf target/dist-musl
+	$(WITH_TOOLS) $(ASSEMBLE).other_target $(MUSL) target/cross/$(MUSL)/$(MUSL_PROFILE:dev=debug) --out target/dist-musl
+
+test-packages-musl: package-musl
+	QUORATE_DIST=$(CURDIR)/target/dist-musl QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages/on_musl.py
 
 NFPM_VERSION := 2.48.0
 $(TOOLS)/installed: packages/tools.yml

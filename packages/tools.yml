@@ -3,6 +3,7 @@ channels: [conda-forge]
 dependencies:
   # A standard library works only with the compiler of its own version.
   - rust=1.94.0
+  - rust-src=1.94.0
   - rust-std-aarch64-unknown-linux-gnu=1.94.0
   - rust-std-aarch64-apple-darwin=1.94.0
   - kubernetes-helm=4.2.0

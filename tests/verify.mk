@@ -66,7 +66,7 @@ governance-simulation:
 	GOVERNANCE_SEEDS=$(GOVERNANCE_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} \
 		$(CARGO_TEST) --release -p quorate-rollout --test simulation -- --nocapture
 
-PARTS ?= properties conformance simulation governance alerts churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
+PARTS ?= properties conformance simulation governance alerts churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -114,3 +114,7 @@ part-packages:
 	$(call need,hash $(PACKAGE_TEST_TOOLS),install the packages that docs/internals/packaging.md lists)
 	$(MAKE) test-packages
 	@echo "Not covered: a Docker engine and ARM hardware. The image runs in a namespace, and ARM programs under qemu."
+
+part-musl:
+	$(call need,hash musl-gcc readelf apt-get,install musl-tools of Debian 13 or newer)
+	$(MAKE) test-packages-musl

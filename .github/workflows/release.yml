@@ -1,7 +1,7 @@
 # On a tag vVERSION, builds every package and attaches it to a draft release. Nothing goes to a package registry.
 #
 # UNTESTED: this workflow is linted (tests/packages/test_release_workflow.py) but has never run, and nothing has been
-# linked or run for macOS or musl.
+# linked or run for macOS, or for musl on ARM.
 name: release
 
 on:
