@@ -104,6 +104,19 @@ def test_grpcio_follows_instances_and_policies_and_reports_its_calls(servers, se
     )
 
 
+def test_grpcio_calls_a_tonic_server_in_another_namespace(servers, server):
+    """Quorate's health service is the provider. Like every tonic server, it rejects an authority with `/` or `%2F`."""
+    request(server, f"/v1/services/health/instances/{server.client}?namespace=shop", {"ttl": "1h"}, method="PUT")
+    # More than is encoded again for another spelling of a route configuration's name.
+    routes = [{"name": f"r{n}", "match": {"path": {"exact": f"/{n}" * 40}}} for n in range(50)]
+    request(server, "/v1/policies", {"service": "shop/health", "routes": routes})
+    bootstrap = re.search("```json\n(.*?)```", (ROOT / "docs/guides/proxyless-grpc.md").read_text(), re.DOTALL)[1]
+    environment = {"GRPC_XDS_BOOTSTRAP_CONFIG": bootstrap.replace("127.0.0.1:2379", server.client)}
+    program = CALLER.replace("/shop.Orders/Get", "/grpc.health.v1.Health/Check")
+    caller = servers.spawn("caller", sys.executable, "-c", program, "xds:///shop~health", env=environment)
+    caller.until("the response is SERVING", lambda: "\x08\x01" in caller.output())
+
+
 @both_protocols
 def test_a_change_is_translated_once_and_only_it_is_sent(servers, server, delta):
     service, other = f"stock-{delta:d}", f"idle-{delta:d}"

@@ -3,9 +3,7 @@ const readline = require('node:readline');
 const grpc = require('@grpc/grpc-js');
 require('@grpc/grpc-js-xds').register();
 
-const client = new grpc.Client(process.argv[2], grpc.credentials.createInsecure(), {
-  'grpc.default_authority': 'orders',
-});
+const client = new grpc.Client(process.argv[2], grpc.credentials.createInsecure());
 const same = (bytes) => bytes;
 
 readline.createInterface({ input: process.stdin }).on('line', (line) => {

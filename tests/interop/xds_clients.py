@@ -141,7 +141,7 @@ class Service:
             provider.calls.clear()
 
     def start_node(self):
-        command = ["node", ROOT / "tests/interop/grpc_js_client.cjs", f"xds:///shop/{self.name}"]
+        command = ["node", ROOT / "tests/interop/grpc_js_client.cjs", f"xds:///shop~{self.name}"]
         env = os.environ | {"NODE_PATH": str(TOOLS / "grpc-js/node_modules")}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         self.node = self.servers.enter_context(subprocess.Popen(command, env=env, text=True, **pipes))

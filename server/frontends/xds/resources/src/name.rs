@@ -3,6 +3,9 @@
 //! A listener or a route configuration is named `NAMESPACE/NAME` or `NAME`. A cluster and its endpoints are named
 //! `NAMESPACE/NAME`, with `|subset|SUBSET` or `|lane|LANE` after it for a part of the instances. A subset that
 //! several routes share is also named `|subset|SUBSET|route|ROUTE`.
+//!
+//! A listener may have `~` for each `/`. gRPC sends its listener's name as the `:authority` of each call, where strict
+//! servers accept neither `/` nor `%2F`. No service's name contains a `~`.
 
 use std::fmt;
 
@@ -18,7 +21,12 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'
 /// # Errors
 /// [`ErrorCode::InvalidArgument`] if the name has none of the forms above.
 pub fn service_of(name: &str) -> Result<ServiceKey, Error> {
-    ClusterName::parse(name).map(|name| name.service)
+    ClusterName::parse(&with_slashes(name)).map(|name| name.service)
+}
+
+/// The name of a listener's route configuration.
+pub(crate) fn with_slashes(listener: &str) -> String {
+    listener.replace('~', "/")
 }
 
 /// The instances of a service that form one cluster.
