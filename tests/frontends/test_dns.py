@@ -11,13 +11,16 @@ import dns.query
 import dns.rcode
 import listed
 import pytest
+from host_names import HostNames
 from listed import deregister, register
 from servers import QUORATE, TIMEOUT, run, until
 
 
 @pytest.fixture(scope="module")
 def server(module_servers):
-    return listed.start(module_servers)
+    names = {"db.example.test.": ["192.0.2.1", "192.0.2.2", "2001:db8::1"], "four.example.test.": ["192.0.2.4"]}
+    names = HostNames(module_servers, names | {"broken.example.test.": "SERVFAIL", "slow.example.test.": "silent"})
+    return listed.start(module_servers, "--dns-resolver", names.address)
 
 
 def send(server, query, tcp=False):
@@ -124,12 +127,45 @@ def test_a_negative_response_has_the_soa_record(server, name, kind, expected):
     assert response.authority == ask(server, "quorate", "SOA").answer != []
 
 
-def test_host_names_become_srv_targets_and_a_cname(server):
-    register(server, "db", "DB.example.com:5432")
-    assert answers(server, "db.service.quorate", "SRV") == ["1 65535 5432 db.example.com."]
-    assert answers(server, "db.service.quorate") == ["db.example.com."]
+def test_host_names_become_srv_targets_and_addresses_but_never_a_cname(server):
+    register(server, "db", "DB.example.test:5432")
+    assert answers(server, "db.service.quorate", "SRV") == ["1 65535 5432 db.example.test."]
+    for tcp in (False, True):
+        assert answers(server, "db.service.quorate", tcp=tcp) == ["192.0.2.1", "192.0.2.2"]
+    assert answers(server, "db.service.quorate", "AAAA") == ["2001:db8::1"]
+    assert answers(server, "db.service.quorate", "CNAME") == []
     register(server, "db", "localhost:5432")
     assert answers(server, "db.service.quorate") == ["127.0.0.1"]
+
+
+@pytest.mark.parametrize(
+    "service, hosts, kind, expected",
+    [
+        ("v4", ["four.example.test"], "AAAA", "NOERROR"),
+        ("gone", ["gone.example.test"], "A", "NOERROR"),
+        ("failing", ["broken.example.test", "gone.example.test"], "A", "SERVFAIL"),
+        ("timeout", ["slow.example.test"], "A", "SERVFAIL"),
+        ("spare", ["broken.example.test", "gone.example.test", "four.example.test"], "A", ["192.0.2.4"]),
+        ("alias", ["aliased.service.quorate"], "A", ["192.0.2.4"]),
+        ("hex", ["0a000005.addr.quorate"], "A", ["10.0.0.5"]),
+        ("cycle", ["cycle.service.quorate"], "A", "NOERROR"),
+    ],
+)
+def test_a_host_name_without_an_address_gives_way_to_the_next(server, service, hosts, kind, expected):
+    register(server, "aliased", "four.example.test:80")
+    for host in hosts:
+        register(server, service, f"{host}:80")
+    for _ in hosts * len(hosts):
+        response = ask(server, f"{service}.service.quorate", kind)
+        assert (texts(response.answer) or code(response)) == expected
+
+
+def test_the_parents_of_a_name_with_dots_exist(server):
+    register(server, "Books.eu.v7.metrics", "10.0.7.1:80", "deep")
+    parents = ["eu.v7.metrics", "v7.metrics", "metrics", "books.eu.v7", "eu.v7", "v7"]
+    until("they exist", lambda: {code(ask(server, f"{name}.deep.svc.quorate")) for name in parents} == {"NOERROR"})
+    for name in ["books.deep", "eu.deep", "7.deep", "v.deep", "v7.default", "_v7._tcp.deep", "_http._tcp.v7.deep"]:
+        assert code(ask(server, f"{name}.svc.quorate")) == "NXDOMAIN", name
 
 
 def test_only_instances_that_take_calls_are_listed_and_overrides_apply(server):
@@ -275,6 +311,7 @@ def test_unusable_settings_fail_before_anything_is_stored(tmp_path):
             ("--listen-dns", f"127.0.0.1:{taken.getsockname()[1]}", "cannot listen for DNS"),
             ("--listen-dns", "https://127.0.0.1:0", "expected HOST:PORT"),
             ("--dns-domain", "a..b", "expected a domain name"),
+            ("--dns-resolver", "resolver.test", "expected an IP address"),
             ("--dns-ttl", "1500ms", "expected whole seconds"),
         ]:
             ports = ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
@@ -294,6 +331,7 @@ def test_port_zero_has_an_address_but_is_no_srv_record_or_target(server):
     register(server, "noport", "10.0.6.1:0")
     assert answers(server, "noport.service.quorate") == ["10.0.6.1"]
     assert weights(server, "noport") == {}
+    assert answers(server, "noport.service.quorate", "ANY") == ["10.0.6.1"]
     assert listed.call(server, "GET", "/v1/prometheus/targets?service=noport").json() == []
 
 

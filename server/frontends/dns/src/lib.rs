@@ -42,7 +42,7 @@ impl FrontEnd for Dns {
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
         if self.settings.is_unused() {
             tracing::warn!(
-                "--dns-domain, --dns-user and --dns-ttl have no effect without --listen-dns"
+                "--dns-domain, --dns-user, --dns-ttl and --dns-resolver have no effect without --listen-dns"
             );
         }
         let caller = host.server.caller_named(self.settings.user());

@@ -1,5 +1,6 @@
 //! The settings of the DNS listener.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Args;
@@ -39,6 +40,12 @@ pub(crate) struct DnsArguments {
     #[arg(long, env = "QUORATE_DNS_TTL", value_name = "DURATION", value_parser = ttl,
           help_heading = "DNS", hide_env_values = true)]
     dns_ttl: Option<u32>,
+
+    /// Comma-separated DNS servers that resolve the host names of instances, for A and AAAA queries [default: the
+    /// system's]
+    #[arg(long, env = "QUORATE_DNS_RESOLVER", value_name = "IP:PORT", value_delimiter = ',', value_parser = resolver,
+          help_heading = "DNS", hide_env_values = true)]
+    dns_resolver: Option<Vec<SocketAddr>>,
 }
 
 impl DnsArguments {
@@ -49,11 +56,18 @@ impl DnsArguments {
     /// Whether there are settings, but no address to apply them to.
     pub(crate) fn is_unused(&self) -> bool {
         self.addresses().is_empty()
-            && (self.dns_domain.is_some() || self.dns_user.is_some() || self.dns_ttl.is_some())
+            && (self.dns_domain.is_some()
+                || self.dns_user.is_some()
+                || self.dns_ttl.is_some()
+                || self.dns_resolver.is_some())
     }
 
     pub(crate) fn user(&self) -> Option<&str> {
         self.dns_user.as_deref()
+    }
+
+    pub(crate) fn resolver(&self) -> &[SocketAddr] {
+        self.dns_resolver.as_deref().unwrap_or_default()
     }
 
     pub(crate) fn zone(&self) -> Zone {
@@ -69,6 +83,16 @@ fn address(text: &str) -> Result<ListenAddress, String> {
     address
         .filter(|one| one.socket_path().is_none() && one.transport() == Transport::Plaintext)
         .ok_or_else(|| "expected HOST:PORT, such as 127.0.0.1:8600 or [::1]:8600".to_owned())
+}
+
+fn resolver(text: &str) -> Result<SocketAddr, &'static str> {
+    let text = quorate_types::input::trim(text);
+    let address = text
+        .parse()
+        .or_else(|_| text.parse().map(|ip| SocketAddr::new(ip, 53)));
+    address.map_err(
+        |_| "expected an IP address with an optional port, such as 10.0.0.2 or 127.0.0.1:5353",
+    )
 }
 
 fn ttl(text: &str) -> Result<u32, String> {

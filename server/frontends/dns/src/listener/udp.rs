@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use crate::responder::{Responder, counters};
 
-/// Queries of one reader that wait for other nodes. Further ones get SERVFAIL.
+/// Queries of one reader that wait for other nodes, or for a resolver. Further ones get SERVFAIL.
 const MAX_WAITING: usize = 1024;
 
 /// Reads queries and responds to them. A query that has to wait gets a task, so that it delays no other.

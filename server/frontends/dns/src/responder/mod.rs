@@ -1,22 +1,28 @@
 //! DNS: looks the service of a query up with the rights of `--dns-user`. `quorate_dns` has the names and the wire format.
 //!
-//! - `cache`: the encoded records of each service; `counters`: the metrics.
+//! - `cache`: the encoded records of each service; `resolver`: the host names of instances; `counters`: the metrics.
 
 mod cache;
 pub(crate) mod counters;
+mod resolver;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use fastrand::Rng;
+use hickory_resolver::proto::rr::RecordType;
 use parking_lot::Mutex;
-use quorate_dns::{Query, Records, Rejection, Response, Route, Zone};
+use quorate_dns::{Host, Lookup, Query, Records, Rejection, Response, Route, Zone};
 use quorate_server_service::{Caller, RegistryService, Spellings};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use self::cache::Cache;
+use self::resolver::Resolver;
 use crate::settings::DnsArguments;
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The host names that one query tries. It also ends a cycle of services that name each other.
+const MAX_HOSTS: usize = 4;
 
 /// Responds to the queries of all DNS sockets.
 pub(crate) struct Responder {
@@ -25,6 +31,7 @@ pub(crate) struct Responder {
     caller: Caller,
     spellings: Spellings,
     cache: Cache,
+    resolver: Resolver,
     user: Option<String>,
     last_warning: Mutex<Option<Instant>>,
 }
@@ -37,25 +44,87 @@ impl Responder {
             registry,
             caller,
             cache: Cache::default(),
+            resolver: Resolver::new(settings.resolver()),
             user: settings.user().map(str::to_owned),
             last_warning: Mutex::new(None),
         }
     }
 
-    /// Completes at once, unless this node must first request a service, or the list of them, from other nodes.
+    /// Completes at once, unless this node must resolve a host name, or request a service or the list of them from
+    /// other nodes.
     pub(crate) async fn respond(&self, query: &Query) -> Response {
-        let (service, of_port) = match self.zone.route(query) {
+        let lookup = match self.zone.route(query) {
             Route::Respond(response) => return response,
-            Route::Lookup(service, of_port) => (service, of_port),
+            Route::Lookup(lookup) => lookup,
         };
-        match self.find(&service, of_port.as_ref()).await {
-            Ok(records) => self.zone.answer(query, &records, &mut fastrand::Rng::new()),
-            Err(error) => query.reject(match error.code() {
-                ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => self.denial(&service),
+        let response = self.respond_about(query, &lookup).await;
+        response.unwrap_or_else(|error| {
+            query.reject(match error.code() {
+                ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => {
+                    self.denial(&lookup.service)
+                }
                 ErrorCode::ResourceExhausted => Rejection::Overloaded,
                 _ => Rejection::Incomplete,
-            }),
+            })
+        })
+    }
+
+    async fn respond_about(&self, query: &Query, lookup: &Lookup) -> Result<Response, Error> {
+        let found = self.find(lookup).await;
+        // A resolver that minimizes its queries (RFC 9156) asks for `v2.service` on its way to `ledger.v2.service`.
+        if is_absent(&found) && !lookup.is_leaf && self.spellings.is_parent(&lookup.service).await?
+        {
+            return Ok(self.zone.no_data(query));
         }
+        let mut records = found?;
+        if let Some(kind) = query.address_type() {
+            let hosts = self.hosts(&records);
+            if !hosts.is_empty() {
+                match Box::pin(self.resolve(hosts, kind, lookup.service.namespace())).await {
+                    Ok(addresses) => records = addresses.unwrap_or(records),
+                    Err(rejection) => return Ok(query.reject(rejection)),
+                }
+            }
+        }
+        Ok(self.zone.answer(query, &records, &mut Rng::new()))
+    }
+
+    /// The host names to try, the first of them last.
+    fn hosts(&self, records: &Records) -> Vec<Host> {
+        let mut hosts = Vec::from_iter(self.zone.hosts(records, &mut Rng::new()).take(MAX_HOSTS));
+        hosts.reverse();
+        hosts
+    }
+
+    /// The addresses of the first host that has some of this type. After a failed lookup the result is never `None`,
+    /// because resolvers would cache that.
+    async fn resolve(
+        &self,
+        mut hosts: Vec<Host>,
+        kind: RecordType,
+        namespace: &str,
+    ) -> Result<Option<Arc<Records>>, Rejection> {
+        let mut outcome = Ok(None);
+        for _ in 0..MAX_HOSTS {
+            let found = match hosts.pop() {
+                None => break,
+                Some(Host::Address(address)) => Ok(Arc::new(Records::of_addresses([address]))),
+                Some(Host::Service(lookup)) => {
+                    self.find(&lookup).await.map_err(|_| Rejection::Unresolved)
+                }
+                Some(Host::Foreign(name)) => self
+                    .resolver
+                    .lookup(&name, kind, namespace)
+                    .await
+                    .map(Arc::new),
+            };
+            match found {
+                Ok(records) if records.has(kind) => return Ok(Some(records)),
+                Ok(records) => hosts.extend(self.hosts(&records)),
+                Err(rejection) => outcome = Err(rejection),
+            }
+        }
+        outcome
     }
 
     /// Logs the denial at most once in `WARNING_INTERVAL`, because most DNS clients do not show its reason.
@@ -80,19 +149,14 @@ impl Responder {
         Rejection::Denied
     }
 
-    async fn find(
-        &self,
-        service: &ServiceKey,
-        of_port: Option<&ServiceKey>,
-    ) -> Result<Arc<Records>, Error> {
-        if let Some(of_port) = of_port {
-            match self.in_any_case(of_port).await {
-                Ok(records) if records.is_empty() => {}
-                Err(error) if error.code() == ErrorCode::PermissionDenied => {}
-                found => return found,
+    async fn find(&self, lookup: &Lookup) -> Result<Arc<Records>, Error> {
+        if let Some(of_port) = &lookup.of_port {
+            let found = self.in_any_case(of_port).await;
+            if !is_absent(&found) {
+                return found;
             }
         }
-        self.in_any_case(service).await
+        self.in_any_case(&lookup.service).await
     }
 
     /// The query's letter case never matters, because resolvers randomize it. A name in lower case takes precedence.
@@ -107,11 +171,9 @@ impl Responder {
             }
         }
         let found = self.records(lower_case).await;
-        let may_differ = match &found {
-            Ok(records) => records.is_empty(),
-            Err(error) => error.code() == ErrorCode::PermissionDenied,
-        };
-        if may_differ && let Some(service) = self.spellings.find(lower_case).await? {
+        if is_absent(&found)
+            && let Some(service) = self.spellings.find(lower_case).await?
+        {
             return self.records(&service).await;
         }
         found
@@ -127,5 +189,13 @@ impl Responder {
         let records = Arc::new(Records::new(&self.zone.domain, shares));
         self.cache.put(service, version, &records);
         Ok(records)
+    }
+}
+
+/// Whether a service has no records, or none that the user may see.
+fn is_absent(found: &Result<Arc<Records>, Error>) -> bool {
+    match found {
+        Ok(records) => records.is_empty(),
+        Err(error) => error.code() == ErrorCode::PermissionDenied,
     }
 }

@@ -5,6 +5,9 @@
 //!                                          └──> a service ── its Records ── Zone::answer ──> Response
 //! ```
 //!
+//! No response has a CNAME record, because a name that has one can have no SRV records (RFC 1034, section 3.6.2). The
+//! server resolves the host names of `Zone::hosts` instead, and responds with their addresses.
+//!
 //! hickory parses queries. Responses are written here, from record data that is encoded once per version of a service,
 //! so that their size is known exactly when they are truncated.
 //!
@@ -22,8 +25,8 @@ mod records;
 mod response;
 mod zone;
 
-pub use name::Domain;
+pub use name::{Domain, Lookup};
 pub use query::{MAX_QUERY, Query, Transport};
 pub use records::Records;
 pub use response::{Code, Rejection, Response};
-pub use zone::{Route, Zone};
+pub use zone::{Host, Route, Zone};

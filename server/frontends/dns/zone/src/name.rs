@@ -20,10 +20,20 @@ pub(crate) enum Subject {
     Apex,
     /// A name without records that can have names below it. NXDOMAIN would deny those too (RFC 8020).
     Interior,
-    /// A service, and the service `SERVICE.PORT` if the name has a port.
-    Service(ServiceKey, Option<ServiceKey>),
+    Service(Lookup),
     Address(IpAddr),
     Nothing,
+}
+
+/// The service that a name stands for. The keys are in lower case, and match in any letter case.
+#[derive(Debug)]
+pub struct Lookup {
+    /// The service.
+    pub service: ServiceKey,
+    /// The service `SERVICE.PORT`, if the name has a port. It takes precedence if it has records.
+    pub of_port: Option<ServiceKey>,
+    /// Whether the name is in the form of RFC 2782, and so has no other service's name below it.
+    pub is_leaf: bool,
 }
 
 impl Default for Domain {
@@ -84,6 +94,7 @@ impl Domain {
 }
 
 fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
+    let is_leaf = matches!(name, [[b'_', ..], b"_tcp" | b"_udp", ..]);
     let (name, port) = match name {
         [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
         // RFC 2782: `_web._tcp`.
@@ -102,7 +113,11 @@ fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
         let name = format!("{}.{}", key.name(), str::from_utf8(port).ok()?);
         ServiceKey::new(key.namespace(), &name).ok()
     });
-    Subject::Service(key, of_port)
+    Subject::Service(Lookup {
+        service: key,
+        of_port,
+        is_leaf,
+    })
 }
 
 fn address(hex: &[u8]) -> Option<IpAddr> {

@@ -83,6 +83,13 @@ impl Query {
         })
     }
 
+    /// The query's type, if that is A or AAAA.
+    #[must_use]
+    pub fn address_type(&self) -> Option<RecordType> {
+        let kind = self.question.as_ref()?.kind;
+        matches!(kind, RecordType::A | RecordType::AAAA).then_some(kind)
+    }
+
     /// An error response.
     #[must_use]
     pub fn reject(&self, rejection: Rejection) -> Response {

@@ -1,6 +1,6 @@
 //! The records of one service, and their weighted order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use fastrand::Rng;
@@ -19,7 +19,7 @@ pub struct Records {
     pub(crate) aaaa: RecordSet,
     pub(crate) srv: RecordSet,
     /// The instances that are registered by host name.
-    pub(crate) cname: RecordSet,
+    pub(crate) names: RecordSet,
 }
 
 #[derive(Debug, Default)]
@@ -57,16 +57,11 @@ impl Records {
             let share = ports.values().sum();
             let (target, address) = match host {
                 Host::Address(address) => {
-                    let (kind, data) = address_record(address);
-                    let set = match kind {
-                        RecordType::A => &mut records.a,
-                        _ => &mut records.aaaa,
-                    };
-                    set.push(data, None, share);
+                    records.push_address(address, share);
                     (domain.name_of(address), Some(address))
                 }
                 Host::Name(name) => {
-                    records.cname.push(name.clone(), None, share);
+                    records.names.push(name.clone(), None, share);
                     (Some(name), None)
                 }
             };
@@ -82,14 +77,48 @@ impl Records {
         records
     }
 
+    /// Addresses without ports, with equal shares.
+    pub fn of_addresses(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        let mut records = Self::default();
+        for address in BTreeSet::from_iter(addresses) {
+            records.push_address(address, 1.0);
+        }
+        records
+    }
+
+    fn push_address(&mut self, address: IpAddr, share: f64) {
+        let set = match address {
+            IpAddr::V4(_) => &mut self.a,
+            IpAddr::V6(_) => &mut self.aaaa,
+        };
+        set.push(address_record(address).1, None, share);
+    }
+
+    /// The records of a type, if there are any.
+    pub(crate) fn set(&self, kind: RecordType) -> Option<&RecordSet> {
+        let set = match kind {
+            RecordType::A => &self.a,
+            RecordType::AAAA => &self.aaaa,
+            RecordType::SRV => &self.srv,
+            _ => return None,
+        };
+        (!set.is_empty()).then_some(set)
+    }
+
+    /// Whether there are records of a type.
+    #[must_use]
+    pub fn has(&self, kind: RecordType) -> bool {
+        self.set(kind).is_some()
+    }
+
     /// The number of distinct hosts, or of SRV records if that is larger.
     #[must_use]
     pub fn len(&self) -> usize {
-        let hosts = self.a.0.len() + self.aaaa.0.len() + self.cname.0.len();
+        let hosts = self.a.0.len() + self.aaaa.0.len() + self.names.0.len();
         hosts.max(self.srv.0.len())
     }
 
-    /// Whether the service's name does not exist.
+    /// Whether no instance takes calls.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

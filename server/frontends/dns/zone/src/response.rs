@@ -56,6 +56,8 @@ pub enum Rejection {
     Denied,
     /// The server's view is incomplete.
     Incomplete,
+    /// The lookup of an instance's host name failed.
+    Unresolved,
     /// A limit of the server is reached.
     Overloaded,
 }
@@ -112,6 +114,7 @@ impl Rejection {
             Self::NoUser => (Code::Refused, 18, "authentication is enabled; start the server with --dns-user"),
             Self::Denied => (Code::Refused, 18, "the user of --dns-user does not exist, or lacks the discover right"),
             Self::Incomplete => (Code::ServFail, 14, "this server's view is incomplete; try again, or use another server"),
+            Self::Unresolved => (Code::ServFail, 0, "cannot resolve the host names of the instances; check --dns-resolver"),
             Self::Overloaded => (Code::ServFail, 0, "this server is at one of its limits; try again, or use another server"),
         }
     }

@@ -1,10 +1,11 @@
 //! Which response a query gets.
 
+use std::net::IpAddr;
+
 use fastrand::Rng;
 use hickory_proto::rr::{DNSClass, RecordType};
-use quorate_types::ServiceKey;
 
-use crate::name::{self, Domain, Subject};
+use crate::name::{self, Domain, Lookup, Subject};
 use crate::query::{Query, Question};
 use crate::records::{Records, SRV_FIELDS, address_record};
 use crate::response::{Code, HEADER, Rejection, Response, Section, Writer, pointer};
@@ -28,9 +29,19 @@ pub struct Zone {
 pub enum Route {
     /// The response needs no service.
     Respond(Response),
-    /// Look this service up, in any letter case, and call [`Zone::answer`]. The keys are in lower case. The second
-    /// is the service of the port that the query names, and takes precedence if it has records.
-    Lookup(ServiceKey, Option<ServiceKey>),
+    /// Look this service up, and call [`Zone::answer`].
+    Lookup(Lookup),
+}
+
+/// The meaning of an instance's host name.
+#[derive(Debug)]
+pub enum Host {
+    /// A name outside the zone, with a final dot.
+    Foreign(String),
+    /// The name of a service of the zone.
+    Service(Lookup),
+    /// The zone's name of an address.
+    Address(IpAddr),
 }
 
 impl Zone {
@@ -53,7 +64,7 @@ impl Zone {
         let mut writer = Writer::new(query);
         Route::Respond(match self.domain.subject(&labels) {
             None => writer.reject(Rejection::Foreign),
-            Some(Subject::Service(key, of_port)) => return Route::Lookup(key, of_port),
+            Some(Subject::Service(lookup)) => return Route::Lookup(lookup),
             Some(Subject::Nothing) => {
                 self.with_soa(writer, question, Section::Authority, Code::NxDomain)
             }
@@ -69,6 +80,41 @@ impl Zone {
         })
     }
 
+    /// The host names that stand in for the addresses of a service that has none. The first is drawn by its share.
+    pub fn hosts<'a>(
+        &'a self,
+        records: &'a Records,
+        rng: &mut Rng,
+    ) -> impl Iterator<Item = Host> + use<'a> {
+        let has_address = records.has(RecordType::A) || records.has(RecordType::AAAA);
+        let names = (!has_address).then(|| records.names.rotated(rng));
+        names.into_iter().flatten().filter_map(|entry| {
+            let labels: Vec<&[u8]> = name::split(&entry.data).collect();
+            match self.domain.subject(&labels) {
+                None => Some(Host::Foreign(
+                    String::from_utf8(labels.join(&b'.')).ok()? + ".",
+                )),
+                Some(Subject::Service(lookup)) => Some(Host::Service(lookup)),
+                Some(Subject::Address(address)) => Some(Host::Address(address)),
+                Some(_) => None,
+            }
+        })
+    }
+
+    /// The response for a name that has no records, but names below it. NXDOMAIN would deny those too (RFC 8020).
+    #[must_use]
+    pub fn no_data(&self, query: &Query) -> Response {
+        match query.checked() {
+            Ok(question) => self.with_soa(
+                Writer::new(query),
+                question,
+                Section::Authority,
+                Code::NoError,
+            ),
+            Err(response) => response,
+        }
+    }
+
     /// The response to a query about a service.
     #[must_use]
     pub fn answer(&self, query: &Query, records: &Records, rng: &mut Rng) -> Response {
@@ -80,22 +126,19 @@ impl Zone {
         if records.is_empty() {
             return self.with_soa(writer, question, Section::Authority, Code::NxDomain);
         }
-        let has_address = !records.a.is_empty() || !records.aaaa.is_empty();
-        // ANY gets one set of records (RFC 8482). A name has at most one CNAME.
-        let (kind, set, most) = match question.kind {
-            RecordType::SRV | RecordType::ANY => (RecordType::SRV, &records.srv, usize::MAX),
-            RecordType::A | RecordType::AAAA | RecordType::CNAME if !has_address => {
-                (RecordType::CNAME, &records.cname, 1)
-            }
-            RecordType::A => (RecordType::A, &records.a, usize::MAX),
-            RecordType::AAAA => (RecordType::AAAA, &records.aaaa, usize::MAX),
-            other => (other, &records.a, 0),
+        let kinds = match question.kind {
+            // One set of records is enough (RFC 8482).
+            RecordType::ANY => &[RecordType::SRV, RecordType::A, RecordType::AAAA],
+            _ => std::slice::from_ref(&question.kind),
         };
-        if most == 0 || set.is_empty() {
-            return self.with_soa(writer, question, Section::Authority, Code::NoError);
-        }
+        let Some((kind, set)) = kinds
+            .iter()
+            .find_map(|&kind| Some((kind, records.set(kind)?)))
+        else {
+            return self.no_data(query);
+        };
         let mut targets = Vec::new();
-        for entry in set.rotated(rng).take(most) {
+        for entry in set.rotated(rng) {
             let written = writer.record(Section::Answer, QUESTION, kind, self.ttl, &entry.data);
             let Some(offset) = written else { break };
             if let Some(address) = entry.address {
