@@ -71,11 +71,14 @@ pub(crate) struct Reference {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Port {
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) name: String,
     /// Absent if the slice stands for all ports. The API server does not check its range.
     pub(crate) port: Option<i32>,
+    #[serde(default, deserialize_with = "nullable")]
+    pub(crate) app_protocol: String,
 }
 
 impl Endpoint {

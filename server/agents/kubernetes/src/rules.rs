@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
 
-use crate::objects::{Endpoint, EndpointSlice, Pod, Reference};
+use crate::objects::{Endpoint, EndpointSlice, Pod, Port, Reference};
 
 /// The metadata key that marks an instance as one cluster's. The sync removes no instance without its mark.
 pub const CLUSTER_KEY: &str = "kubernetes.cluster";
 const POD_KEY: &str = "kubernetes.pod";
+/// The xDS front end makes Envoy speak HTTP/2 to instances that have the value `grpc` or `http2`.
+const PROTOCOL_KEY: &str = "protocol";
 /// The label that names the port whose service has the Service's own name. Slices inherit their Service's labels.
 const MAIN_PORT_LABEL: &str = "quorate/port";
 const DEFAULT_MAIN_PORT: &str = "http";
@@ -85,7 +87,7 @@ impl Rules {
     ) -> Wanted {
         let mut chosen = BTreeMap::new();
         for slice in self.of_one_family(slices) {
-            for (name, port) in ports(service, slice) {
+            for (name, port, protocol) in ports(service, slice) {
                 let Ok(key) = ServiceKey::new(namespace, &name) else {
                     continue;
                 };
@@ -94,15 +96,17 @@ impl Rules {
                         continue;
                     };
                     // An endpoint that moves is in two slices for a moment, and an address may be reused.
-                    let best = chosen.entry((key.clone(), address)).or_insert(endpoint);
-                    if rank(endpoint) < rank(best) {
-                        *best = endpoint;
+                    let best = chosen
+                        .entry((key.clone(), address))
+                        .or_insert((endpoint, protocol));
+                    if rank(endpoint) < rank(best.0) {
+                        *best = (endpoint, protocol);
                     }
                 }
             }
         }
         let mut wanted = Wanted::default();
-        for ((key, address), endpoint) in chosen {
+        for ((key, address), (endpoint, protocol)) in chosen {
             let name = (key, format!("{address}@{}", self.cluster));
             let mut instance = Instance {
                 id: name.1.clone(),
@@ -127,6 +131,13 @@ impl Rules {
                     (instance.version, instance.metadata) = (version.clone(), metadata.clone());
                 }
                 instance.metadata.insert(POD_KEY.into(), pod.name.clone());
+            }
+            // A copied label of the pod takes precedence.
+            if let Some(protocol) = protocol {
+                instance
+                    .metadata
+                    .entry(PROTOCOL_KEY.into())
+                    .or_insert_with(|| protocol.into());
             }
             let mark = self.cluster.clone();
             instance.metadata.insert(CLUSTER_KEY.into(), mark);
@@ -153,8 +164,12 @@ impl Rules {
     }
 }
 
-/// The service and number of each port. The name does not depend on the other ports, so adding one renames nothing.
-fn ports<'a>(service: &'a str, slice: &'a EndpointSlice) -> impl Iterator<Item = (String, u16)> {
+/// The service, number and protocol of each port. The name does not depend on the other ports, so adding one renames
+/// nothing.
+fn ports<'a>(
+    service: &'a str,
+    slice: &'a EndpointSlice,
+) -> impl Iterator<Item = (String, u16, Option<&'a str>)> {
     let main = slice.metadata.labels.get(MAIN_PORT_LABEL);
     let main = main.map_or(DEFAULT_MAIN_PORT, String::as_str);
     slice.ports.iter().filter_map(move |port| {
@@ -164,8 +179,19 @@ fn ports<'a>(service: &'a str, slice: &'a EndpointSlice) -> impl Iterator<Item =
         } else {
             format!("{service}{PORT_SEPARATOR}{}", port.name)
         };
-        Some((name, number))
+        Some((name, number, protocol(port)))
     })
+}
+
+/// The `appProtocol`, with the spellings of cleartext HTTP/2 unified. Without one, only a name that is exactly such a
+/// spelling counts: `grpc-web` and `grpc-gateway` are HTTP/1.1.
+fn protocol(port: &Port) -> Option<&str> {
+    let declared = Some(&*port.app_protocol).filter(|text| !text.is_empty());
+    match &*declared.unwrap_or(&port.name).to_ascii_lowercase() {
+        "grpc" => Some("grpc"),
+        "kubernetes.io/h2c" | "h2c" | "http2" => Some("http2"),
+        _ => declared,
+    }
 }
 
 /// Kubernetes defines no meaning for an endpoint's further addresses.
