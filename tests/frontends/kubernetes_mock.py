@@ -2,16 +2,48 @@
 
 import contextlib
 import json
+import socket
 import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
+import pytest
+from servers import run
+
 PAGE_SIZE = 2
 
 
+@pytest.fixture(scope="module")
+def pki(module_servers):
+    def issue(name, *options):
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
+        files = ["-out", f"{name}.crt", "-subj", f"/CN={name}"]
+        run("openssl", "req", "-x509", *key, *files, *options, cwd=module_servers.directory)
+
+    issue("ca")
+    issue("stranger")
+    leaf = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
+    issue("server", *leaf, "-addext", "subjectAltName=IP:127.0.0.1")
+    issue("client", *leaf)
+    # X.509 version 1, which OpenSSL 3.2 and later make only on request.
+    directory = module_servers.directory
+    run("openssl", "req", "-new", "-key", "client.key", "-subj", "/CN=old", "-out", "old.csr", cwd=directory)
+    sign = ["-in", "old.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-out", "old.crt"]
+    if run("openssl", "req", "-x509v1", *sign, cwd=directory, check=False).returncode != 0:
+        run("openssl", "x509", "-req", *sign, cwd=directory)
+    assert "Version: 1 " in run("openssl", "x509", "-in", directory / "old.crt", "-text").stdout
+    return directory
+
+
+def accept(request, context):
+    """The connection, with TLS if the client begins with a handshake."""
+    is_tls = request.recv(1, socket.MSG_PEEK) == b"\x16"
+    return context.wrap_socket(request, server_side=True) if is_tls else request
+
+
 class MockApi(ThreadingHTTPServer):
-    """Serves TLS with the files ca.crt, server.crt and server.key of a directory."""
+    """Serves plain HTTP, and TLS with the files of `pki`. Without a `token`, it accepts anybody."""
 
     def __init__(self, directory):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -26,12 +58,14 @@ class MockApi(ThreadingHTTPServer):
         self.token, self.oldest, self.connection = "first", 0, 0
         #: Each request's kind and query.
         self.requests = []
-        #: Takes a request's kind and query, and may return a status and a body to send instead.
+        #: The credentials and the impersonation headers of the last request.
+        self.identity = None
+        #: Takes a request's kind and query, and may return a status, a body and headers to send instead.
         self.fault = lambda kind, query: None
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
     def finish_request(self, request, address):
-        with contextlib.suppress(OSError), self.context.wrap_socket(request, server_side=True) as secure:
+        with contextlib.suppress(OSError), accept(request, self.context) as secure:
             Handler(secure, address, self)
 
     def close(self):
@@ -63,6 +97,14 @@ class MockApi(ThreadingHTTPServer):
             self.connection += 1
             self.changed.notify_all()
 
+    def restore(self, version):
+        """Goes back to a version. As with a real server, a watch from a later one then waits in silence."""
+        with self.changed:
+            events, self.events, self.objects = self.events[:version], [], {}
+            for key, event in events:
+                self.emit(key[0], event["type"], event["object"])
+            self.disconnect()
+
     def count(self, kind, **wanted):
         """The number of requests whose query has these values. `None` stands for an absent parameter."""
         queries = [query for found, query in self.requests if found == kind]
@@ -77,10 +119,13 @@ class Handler(BaseHTTPRequestHandler):
         api, url = self.server, urlsplit(self.path)
         *parents, kind = url.path.split("/")
         query = dict(parse_qsl(url.query))
+        if self.command == "POST":
+            query["body"] = self.rfile.read(int(self.headers["Content-Length"])).decode()
         self.selects = lambda key: key[0] == kind and (parents[-2] != "namespaces" or key[1] in (parents[-1], None))
         connection = api.connection
         api.requests.append((kind, query))
-        if self.headers["Authorization"] != f"Bearer {api.token}" and not self.connection.getpeercert():
+        api.identity = identity = self.identity()
+        if api.token and identity.get("authorization") != f"Bearer {api.token}" and "certificate" not in identity:
             self.respond(401, {"message": "Unauthorized"})
         elif fault := api.fault(kind, query):
             self.respond(*fault)
@@ -89,8 +134,19 @@ class Handler(BaseHTTPRequestHandler):
         else:
             self.list(int(query.get("continue", 0)))
 
-    def respond(self, status, body=None):
+    do_POST = do_GET
+
+    def identity(self):
+        names = {name.lower() for name in self.headers if name.lower().startswith(("authorization", "impersonate-"))}
+        found = {name: ",".join(self.headers.get_all(name)).encode("latin-1").decode() for name in names}
+        if isinstance(self.connection, ssl.SSLSocket) and (certificate := self.connection.getpeercert()):
+            found["certificate"] = certificate["subject"][0][0][1]
+        return found
+
+    def respond(self, status, body=None, headers=None):
         self.send_response(status)
+        for name, value in {"Content-Type": "application/json", **(headers or {})}.items():
+            self.send_header(name, value)
         self.end_headers()
         if body is not None:
             self.wfile.write(json.dumps(body).encode())
@@ -118,5 +174,5 @@ class Handler(BaseHTTPRequestHandler):
                         line = json.dumps(event).encode() + b"\n"
                         self.wfile.write(line[:20])
                         self.wfile.write(line[20:])
-                version = len(api.events)
+                version = max(version, len(api.events))
                 api.changed.wait()

@@ -63,10 +63,10 @@ def expect(server, namespace, service, *numbers):
 class Sync:
     """A running copy. `config` is the value of KUBECONFIG."""
 
-    def __init__(self, servers, server, config, *flags):
+    def __init__(self, servers, server, config, *flags, env=None):
         self.address = servers.address()
         own = ["--endpoints", server.url, "--metrics-listen", self.address]
-        name, env = f"sync-{self.address.split(':')[1]}", {"KUBECONFIG": str(config)}
+        name, env = f"sync-{self.address.split(':')[1]}", {"KUBECONFIG": str(config)} | (env or {})
         self.program = servers.spawn(name, QUORATE, "sync", "kubernetes", *flags, *own, env=env)
         self.program.until("it serves its probes", lambda: self.http("/livez")[0] == 200)
 

@@ -1,14 +1,18 @@
 """`quorate sync kubernetes` against a mock API server. tests/interop/test_kubernetes_sync.py uses a real one."""
 
 import base64
+import itertools
 import json
 import signal
+import time
 
 import listed
 import pytest
-from kubernetes_mock import MockApi
+from kubernetes_mock import MockApi, pki
 from kubernetes_support import Sync, endpoint, endpoint_slice, expect, instances, kubeconfig, pod
 from servers import QUORATE, run, until
+
+__all__ = ["pki"]
 
 SLICES = "endpointslices"
 
@@ -16,21 +20,6 @@ SLICES = "endpointslices"
 @pytest.fixture(scope="module")
 def server(module_servers):
     return module_servers.start("serve")
-
-
-@pytest.fixture(scope="module")
-def pki(module_servers):
-    def issue(name, *options):
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
-        files = ["-out", f"{name}.crt", "-subj", f"/CN={name}"]
-        run("openssl", "req", "-x509", *key, *files, *options, cwd=module_servers.directory)
-
-    issue("ca")
-    issue("stranger")
-    leaf = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
-    issue("server", *leaf, "-addext", "subjectAltName=IP:127.0.0.1")
-    issue("client", *leaf)
-    return module_servers.directory
 
 
 @pytest.fixture
@@ -152,6 +141,7 @@ def test_watches_survive_outages_rotated_tokens_and_expired_versions(server, api
 
     api.emit(SLICES, "BOOKMARK", {"metadata": {}})
     until("a watch starts at the bookmark", lambda: api.disconnect() or api.count(SLICES, resourceVersion="3"))
+    assert running.metric("lists_total") == 1
 
     api.fault, api.token = lambda kind, query: (503, {"message": "starting"}), "second"
     api.disconnect()
@@ -162,15 +152,16 @@ def test_watches_survive_outages_rotated_tokens_and_expired_versions(server, api
     expect(server, name, "web", 2)
     api.fault = lambda kind, query: None
     expect(server, name, "web", 3)
-    assert running.until_synced().metric("lists_total") == 1
+    assert running.until_synced().metric("lists_total") == 2
 
     with api.changed:
         api.disconnect()
         api.delete(endpoint_slice(name, "web"))
         api.oldest = len(api.events)
     expect(server, name, "web")
-    assert running.metric("lists_total") == 2
-    assert api.count(SLICES, labelSelector="kubernetes.io/service-name,tier in (a, b)") == len(api.requests)
+    assert running.metric("lists_total") == 3
+    selected = api.count(SLICES, labelSelector="kubernetes.io/service-name,tier in (a, b)")
+    assert selected + api.count(SLICES, limit="1") == len(api.requests)
     assert "second" not in running.program.output()
 
 
@@ -244,8 +235,9 @@ def test_kubeconfigs_as_tools_write_them(server, api, sync, name, pki, tmp_path,
         (["--namespace", "a", "--remove"], {}, "covers all namespaces"),
         (["--context", "absent"], {}, 'no context named "absent"'),
         (["--selector", "("], {"token": "first"}, "unable to parse"),
-        ([], {"token": "first", "as": "admin"}, "as is not supported"),
-        ([], {"client-key-data": "c2VjcmV0"}, "the client certificate has no certificate"),
+        ([], {"auth-provider": {"name": "gcp"}}, "use an exec plugin"),
+        ([], {"exec": {"command": "login", "interactiveMode": "Always"}}, "run the sync in a terminal"),
+        ([], {"client-certificate-data": "c2VjcmV0"}, "the client certificate has no certificate"),
     ],
 )
 def test_settings_that_cannot_work_are_rejected(server, api, tmp_path, name, flags, user, error):
@@ -283,3 +275,60 @@ def test_missing_rights_are_named(servers, config, sync, name):
     assert "'readwrite' on the key prefix /_quorate/sync/" in denied.stderr
     as_root("role", "grant-permission", "sync", "readwrite", "/_quorate/sync/", "--prefix")
     sync(*login, server=server).until_logged("needs the right 'operate'")
+
+
+def test_a_ports_protocol_becomes_metadata(server, api, sync, name):
+    cases = {
+        "rpc": ("kubernetes.io/h2c", "http2"),
+        "api": ("GRPC", "grpc"),
+        "grpc": (None, "grpc"),
+        "grpc-web": (None, None),
+        "http2": ("https", "https"),
+    }
+    found = endpoint_slice(name, "web", endpoint(1), endpoint(2, "own"))
+    found["ports"] = [{"name": port, "port": 80, "appProtocol": declared} for port, (declared, _) in cases.items()]
+    api.put(pod(name, "own", {"protocol": "label"}), found)
+    sync("--copy-label", "protocol").until_synced()
+    for port, (_, expected) in cases.items():
+        web = expect(server, name, f"web.{port}", 1, 2)
+        assert [web[f"192.0.2.{number}:80"]["metadata"].get("protocol") for number in (1, 2)] == [expected, "label"]
+
+
+def test_a_throttled_page_is_requested_again_after_the_wait(server, api, sync, name):
+    api.put(*(endpoint_slice(name, f"web-{number}", endpoint(number)) for number in range(1, 8)))
+    numbers, times = itertools.count(), []
+
+    def throttle(kind, query):
+        times.append(time.monotonic())
+        number = next(numbers)
+        return (429, {"message": "slow down"}, {"Retry-After": int(number == 1)}) if number % 2 else None
+
+    api.fault = throttle
+    sync("--no-pods").until_synced()
+    expect(server, name, "web", *range(1, 8))
+    assert api.count(SLICES, **{"continue": None, "watch": None}) == 1
+    assert times[2] - times[1] >= 1
+
+
+def test_a_list_that_expires_is_repeated_with_larger_pages(server, api, sync, name):
+    api.put(*(endpoint_slice(name, f"web-{number}", endpoint(number)) for number in range(1, 4)))
+    api.fault = lambda kind, query: (410, {}) if "continue" in query and int(query["limit"]) < 1000 else None
+    sync("--no-pods").until_synced()
+    expect(server, name, "web", 1, 2, 3)
+
+
+@pytest.mark.parametrize("outage", [False, True], ids=["behind", "overtaken"])
+def test_a_restored_cluster_is_listed_again(server, api, sync, name, outage):
+    api.put(*(endpoint_slice(name, f"web-{number}", endpoint(number)) for number in range(1, 4)))
+    running = sync("--no-pods").until_synced()
+    until("it watches", lambda: api.count(SLICES, watch="true"))
+    if outage:
+        api.fault = lambda kind, query: (503, {"message": "restoring"})
+    api.restore(1)
+    if outage:
+        running.until_logged("restoring")
+        api.put(*[endpoint_slice(name, "web-1", endpoint(1))] * 5)
+        api.fault = lambda kind, query: None
+    expect(server, name, "web", 1)
+    api.put(endpoint_slice(name, "web-4", endpoint(4)))
+    expect(server, name, "web", 1, 4)

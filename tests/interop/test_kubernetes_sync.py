@@ -3,6 +3,8 @@
 import json
 import re
 import shlex
+import shutil
+import signal
 
 from kubernetes_support import Sync, endpoint, endpoint_slice, expect, instances, kubeconfig, pod
 from servers import ROOT, TOOLS, fetch, run, until
@@ -119,3 +121,32 @@ def test_slices_appear_and_outlast_restarts_of_both_sides(servers, tls):
     assert "192.0.2.2:8080@east" in server.quorate(*show).stdout
     by_hand.program.stop()
     assert server.quorate(*remove).stdout == "263 removed\n"
+
+
+def test_a_cluster_that_is_restored_from_a_backup_is_followed(servers, tls):
+    flags = ["--cert-file=server.crt", "--key-file=server.key", "--trusted-ca-file=ca.crt", "--client-cert-auth"]
+    (storage,) = servers.cluster("quorate-etcd", 1, *flags, "--watch-progress-notify-interval=5s", context=tls)
+    api = ApiServer(servers, [storage], tls)
+    api.wait()
+    put(api, endpoint_slice("default", "web", endpoint(1)))
+    storage.pause()
+    backup = shutil.copytree(storage.data, servers.directory / "backup")
+    storage.process.send_signal(signal.SIGCONT)
+    # Far more versions than the restored cluster reaches during the test.
+    put(api, *(endpoint_slice("default", "web", endpoint(number)) for number in range(2, 251)))
+    cluster = {"server": api.url, "certificate-authority": "ca.crt"}
+    config = kubeconfig(servers.directory / "kubeconfig", cluster, {"token": "test-token"})
+    server = servers.start("serve")
+    Sync(servers, server, config, "--cluster=east", "--ttl=100").until_synced()
+    expect(server, "default", "web", 250)
+
+    api.program.kill()
+    storage.kill()
+    shutil.rmtree(storage.data)
+    backup.rename(storage.data)
+    storage.start().wait()
+    api.program.start()
+    api.wait()
+    expect(server, "default", "web", 1)
+    put(api, endpoint_slice("default", "web", endpoint(2)))
+    expect(server, "default", "web", 2)

@@ -1,35 +1,36 @@
-//! GET requests to a Kubernetes API server, each on a connection of its own.
+//! GET requests to a Kubernetes API server, and what their errors mean.
 
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::StatusCode;
-use http::header::{ACCEPT, AUTHORIZATION, HOST, USER_AGENT};
-use quorate_server_base::http_client;
-use quorate_server_base::http_client::Target;
+use futures::TryFutureExt as _;
+use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
+use http::{HeaderMap, StatusCode};
 use quorate_tls::Connector;
 use serde::Deserialize;
-use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
 use url::{Position, Url};
 
-use super::credentials::Token;
+use super::credentials::Credentials;
+use super::transport::{self, Connection, Proxy};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// For a response's head, and again for its body.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 pub(super) struct ApiServer {
-    url: Url,
-    target: Target,
-    tls: Connector,
-    token: Option<Token>,
+    pub(super) url: Url,
+    pub(super) proxy: Option<Proxy>,
+    pub(super) tls: Connector,
+    pub(super) credentials: Credentials,
+    pub(super) impersonation: HeaderMap,
 }
 
 /// The body of a successful response.
 pub(super) struct Response {
     pub(super) body: Body,
-    _connection: AbortOnDropHandle<hyper::Result<()>>,
+    _connection: Connection,
 }
 
 /// The body of an error response, or the object of a watch's `ERROR` event.
@@ -42,32 +43,23 @@ pub(super) struct ApiStatus {
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiError {
-    /// The request could not be sent, or its response broke off.
+    /// The request could not be sent, or timed out.
     #[error("{0}")]
     Connection(String),
+    /// The response broke off, as when a load balancer closes an idle connection.
+    #[error("cannot read the API server's response: {0}")]
+    Interrupted(axum::Error),
+    /// With the response's `Retry-After`.
     #[error("the API server responded with {0}: {1}{advice}", advice = advice(*.0))]
-    Status(StatusCode, String),
+    Status(StatusCode, String, Option<Duration>),
     /// The response cannot be used.
     #[error("{0}")]
     Invalid(String),
+    #[error("the resource version went back, as after a restore of the cluster")]
+    Restored,
 }
 
 impl ApiServer {
-    /// # Errors
-    /// `server` is no HTTP URL.
-    pub(super) fn new(server: &str, tls: Connector, token: Option<Token>) -> Result<Self, String> {
-        let invalid = "the API server's address must be a URL such as https://HOST:6443";
-        let url = Url::parse(server).map_err(|_| invalid)?;
-        let target = Target::of(&url).ok_or(invalid)?;
-        Ok(Self {
-            // As kubectl does, send no credentials in clear text.
-            token: token.filter(|_| target.is_tls),
-            tls: tls.for_http1(),
-            url,
-            target,
-        })
-    }
-
     /// Parameters without a value are left out.
     pub(super) async fn get(
         &self,
@@ -78,80 +70,95 @@ impl ApiServer {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/{path}", self.url.path().trim_end_matches('/')));
         let query = query.iter().filter(|(_, value)| !value.is_empty());
-        url.query_pairs_mut().extend_pairs(query);
-        let mut request = http::Request::get(&url[Position::BeforePath..Position::AfterQuery])
-            .header(HOST, &self.target.authority)
-            .header(ACCEPT, accept)
-            .header(
-                USER_AGENT,
-                concat!("quorate-sync/", env!("CARGO_PKG_VERSION")),
-            );
-        if let Some(token) = &self.token {
-            let header = token.header().await.map_err(ApiError::Connection)?;
-            request = request.header(AUTHORIZATION, header);
+        url.query_pairs_mut().clear().extend_pairs(query);
+        let login = self
+            .credentials
+            .login(&self.tls)
+            .await
+            .map_err(ApiError::Connection)?;
+        let mut request = http::Request::builder().header(ACCEPT, accept);
+        for (name, value) in &self.impersonation {
+            request = request.header(name, value);
         }
-        let address = &self.target.address;
-        let send = async {
-            let socket =
-                tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
-            let tls = self.target.is_tls.then_some(&self.tls);
-            http_client::send(socket, address, tls, request.body(String::new())?).await
-        };
-        let (response, connection) = send.await.map_err(|error| {
+        if let Some(authorization) = login.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let send = transport::send(
+            &url,
+            self.proxy.as_ref(),
+            &login.tls,
+            request,
+            String::new(),
+        );
+        let (response, connection) = timed(send).await?.map_err(|error| {
+            let address = &url[Position::BeforeHost..Position::AfterPort];
             ApiError::Connection(format!(
                 "cannot reach the API server at {address}: {error:#}"
             ))
         })?;
-        let status = response.status();
+        let (head, body) = response.into_parts();
         let response = Response {
-            body: response.into_body(),
+            body,
             _connection: connection,
         };
-        if status == StatusCode::OK {
+        if head.status == StatusCode::OK {
             return Ok(response);
         }
-        if let (StatusCode::UNAUTHORIZED, Some(token)) = (status, &self.token) {
-            token.forget().await;
+        if head.status == StatusCode::UNAUTHORIZED {
+            self.credentials.forget().await;
         }
+        let seconds = head
+            .headers
+            .get(RETRY_AFTER)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let retry_after = seconds.map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER));
         let body = response.bytes(MAX_ERROR_BYTES).await.unwrap_or_default();
         let body: ApiStatus = serde_json::from_slice(&body).unwrap_or_default();
-        Err(ApiError::Status(status, body.message))
+        Err(ApiError::Status(head.status, body.message, retry_after))
     }
 }
 
 impl Response {
     pub(super) async fn bytes(self, limit: usize) -> Result<Bytes, ApiError> {
-        let bytes = axum::body::to_bytes(self.body, limit).await;
-        bytes.map_err(|error| ApiError::connection(&error))
+        timed(axum::body::to_bytes(self.body, limit))
+            .await?
+            .map_err(ApiError::Interrupted)
     }
 }
 
 impl ApiError {
-    pub(super) fn connection(error: &axum::Error) -> Self {
-        Self::Connection(format!("cannot read the API server's response: {error}"))
+    pub(super) fn status(&self) -> Option<StatusCode> {
+        match self {
+            Self::Status(status, ..) => Some(*status),
+            _ => None,
+        }
     }
 
-    /// Whether a watch cannot continue: its version has expired, or is ahead of a restored cluster's (504).
-    pub(super) fn needs_list(&self) -> bool {
-        matches!(
-            self,
-            Self::Invalid(_) | Self::Status(StatusCode::GONE | StatusCode::GATEWAY_TIMEOUT, _)
-        )
+    pub(super) fn retry_after(&self) -> Option<Duration> {
+        match self {
+            Self::Status(.., retry_after) => *retry_after,
+            _ => None,
+        }
     }
 
     /// A proxy, or a TLS port that gets plain HTTP, also responds with 400, but without a message.
     pub(super) fn is_bad_request(&self) -> bool {
-        matches!(self, Self::Status(StatusCode::BAD_REQUEST, message) if !message.is_empty())
+        matches!(self, Self::Status(StatusCode::BAD_REQUEST, message, _) if !message.is_empty())
     }
 }
 
 impl From<ApiStatus> for ApiError {
     fn from(ApiStatus { code, message }: ApiStatus) -> Self {
         match StatusCode::from_u16(code) {
-            Ok(status) => Self::Status(status, message),
+            Ok(status) => Self::Status(status, message, None),
             Err(_) => Self::Invalid("the watch has an event of an unknown type".to_owned()),
         }
     }
+}
+
+pub(super) fn timed<T>(step: impl Future<Output = T>) -> impl Future<Output = Result<T, ApiError>> {
+    let step = tokio::time::timeout(TIMEOUT, Box::pin(step));
+    step.map_err(|_| ApiError::Connection(format!("no response within {TIMEOUT:?}")))
 }
 
 fn advice(status: StatusCode) -> &'static str {

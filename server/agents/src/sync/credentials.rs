@@ -1,103 +1,82 @@
-//! The bearer token for the API server. No error quotes it.
+//! What a request presents to the API server. No error quotes a secret.
 
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use http::HeaderValue;
-use serde::Deserialize;
-use serde_json::json;
-use tokio::process::Command;
-use tokio::sync::Mutex;
+use quorate_server_base::http_client::basic;
+use quorate_tls::Connector;
 
-/// A plugin's token is replaced this many seconds before it expires.
+use super::exec_plugin::Plugin;
+use super::oidc::Oidc;
+
+/// Credentials are replaced this many seconds before they expire.
 const EXPIRY_MARGIN_SECONDS: i64 = 10;
 
-pub(super) enum Token {
-    Fixed(String),
-    /// Read for each request, because the kubelet replaces it before it expires.
-    File(PathBuf),
-    /// With its last token, and that token's expiry in Unix seconds.
-    Plugin(Plugin, Mutex<Option<(String, i64)>>),
+pub(super) enum Credentials {
+    /// At most the connector's client certificate.
+    None,
+    Token(String),
+    /// Read for each request, because the kubelet replaces it before it expires. The token applies if that fails.
+    TokenFile(PathBuf, Option<String>),
+    Password((String, String)),
+    Plugin(Box<Plugin>),
+    Oidc(Box<Oidc>),
 }
 
-/// A client-go credential plugin, such as `aws eks get-token`.
-pub(super) struct Plugin {
-    pub(super) api_version: String,
-    pub(super) command: PathBuf,
-    pub(super) arguments: Vec<String>,
-    pub(super) environment: Vec<(String, String)>,
+/// The credentials of one request.
+#[derive(Clone)]
+pub(super) struct Login {
+    pub(super) authorization: Option<HeaderValue>,
+    pub(super) tls: Connector,
 }
 
-#[derive(Deserialize)]
-struct ExecCredential {
-    status: ExecStatus,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ExecStatus {
-    token: String,
-    expiration_timestamp: Option<String>,
-}
-
-impl Token {
-    /// The value of the `Authorization` header.
-    pub(super) async fn header(&self) -> Result<HeaderValue, String> {
-        let token = match self {
-            Self::Fixed(token) => token.clone(),
-            Self::File(path) => tokio::fs::read(path)
-                .await
-                .map_err(|error| error.to_string())
-                .and_then(|bytes| quorate_server_config::decode(&bytes))
-                .map_err(|error| format!("cannot read the token in {}: {error}", path.display()))?,
-            Self::Plugin(plugin, cached) => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH);
-                let soon = now.unwrap_or_default().as_secs() as i64 + EXPIRY_MARGIN_SECONDS;
-                let mut cached = cached.lock().await;
-                match &*cached {
-                    Some((token, expiry)) if *expiry > soon => token.clone(),
-                    _ => cached.insert(plugin.run().await?).0.clone(),
-                }
+impl Credentials {
+    /// `tls` is the cluster's connector, to which a plugin may add a client certificate.
+    pub(super) async fn login(&self, tls: &Connector) -> Result<Login, String> {
+        let authorization = match self {
+            Self::None => None,
+            Self::Token(token) => Some(bearer(token)?),
+            Self::TokenFile(path, fallback) => {
+                let token = tokio::fs::read(path)
+                    .await
+                    .map_err(|error| error.to_string())
+                    .and_then(|bytes| quorate_server_config::decode(&bytes))
+                    .or_else(|error| fallback.clone().ok_or(error))
+                    .map_err(|error| {
+                        format!("cannot read the token in {}: {error}", path.display())
+                    })?;
+                Some(bearer(&token)?)
             }
+            Self::Password(login) => Some(sensitive(basic(login))?),
+            Self::Plugin(plugin) => return Box::pin(plugin.login(tls)).await,
+            Self::Oidc(oidc) => Some(bearer(&Box::pin(oidc.token()).await?)?),
         };
-        let header = HeaderValue::try_from(format!("Bearer {}", token.trim()));
-        let mut header = header.map_err(|_| "the token has a line break or a control character")?;
-        header.set_sensitive(true);
-        Ok(header)
+        let tls = tls.clone();
+        Ok(Login { authorization, tls })
     }
 
-    /// Drops a plugin's token that the API server has rejected.
+    /// Drops a plugin's credentials after the API server has rejected them.
     pub(super) async fn forget(&self) {
-        if let Self::Plugin(_, cached) = self {
-            *cached.lock().await = None;
+        if let Self::Plugin(plugin) = self {
+            plugin.forget().await;
         }
     }
 }
 
-impl Plugin {
-    async fn run(&self) -> Result<(String, i64), String> {
-        let failed =
-            |why: String| format!("the credential plugin {} {why}", self.command.display());
-        let info = json!({"apiVersion": self.api_version, "kind": "ExecCredential", "spec": {"interactive": false}});
-        let mut command = Command::new(&self.command);
-        command
-            .args(&self.arguments)
-            .envs(self.environment.iter().cloned())
-            .env("KUBERNETES_EXEC_INFO", info.to_string())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true);
-        let output = async { command.spawn()?.wait_with_output().await }.await;
-        let output = output.map_err(|error| failed(format!("cannot run: {error}")))?;
-        if !output.status.success() {
-            return Err(failed(format!("failed with {}", output.status)));
-        }
-        let ExecCredential { status } = serde_json::from_slice(&output.stdout).map_err(|_| {
-            failed("printed no token; its client certificates are not supported".to_owned())
-        })?;
-        let expiry = status.expiration_timestamp.unwrap_or_default();
-        let expiry = chrono::DateTime::parse_from_rfc3339(&expiry);
-        Ok((status.token, expiry.map_or(i64::MAX, |at| at.timestamp())))
-    }
+pub(super) fn bearer(token: &str) -> Result<HeaderValue, String> {
+    sensitive(format!("Bearer {}", token.trim()))
+}
+
+fn sensitive(text: String) -> Result<HeaderValue, String> {
+    let header = HeaderValue::try_from(text);
+    let mut header = header.map_err(|_| "the token has a line break or a control character")?;
+    header.set_sensitive(true);
+    Ok(header)
+}
+
+/// Whether credentials that expire at this Unix time last for another request.
+pub(super) fn is_fresh(expiry: i64) -> bool {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    expiry > now.unwrap_or_default().as_secs() as i64 + EXPIRY_MARGIN_SECONDS
 }

@@ -3,21 +3,30 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_cli::input_file::read_text;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::http_client::Target;
 use quorate_tls::{ClientOptions, Connector};
-use yaml_rust2::{Yaml, YamlLoader};
+use url::Url;
 
 use super::api_server::ApiServer;
-use super::credentials::{Plugin, Token};
+use super::credentials::Credentials;
+use super::exec_plugin::Plugin;
+use super::kubeconfig_file::{Entry, File};
+use super::oidc::Oidc;
+use super::transport::Proxy;
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const MAX_FILE_BYTES: usize = 8 << 20;
+const CA: &str = "certificate-authority";
+const CERTIFICATE: &str = "client-certificate";
+const KEY: &str = "client-key";
+/// In the name of an `Impersonate-Extra-` header.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
 
 /// Looks at the flags, `KUBECONFIG`, the pod's environment and `~/.kube/config`, in that order.
 pub(super) fn locate(flag: Option<&Path>, context: Option<&str>) -> Result<ApiServer, Failure> {
+    let context = context.filter(|name| !name.is_empty());
     let listed = env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
     let host = env::var("KUBERNETES_SERVICE_HOST").unwrap_or_default();
     let mut paths: Vec<PathBuf> = match (flag, listed) {
@@ -34,10 +43,9 @@ pub(super) fn locate(flag: Option<&Path>, context: Option<&str>) -> Result<ApiSe
             "no kubeconfig found, and this is not a pod; pass --kubeconfig, or set KUBECONFIG";
         return Err(Failure::new(Exit::Usage, why));
     }
-    let files: Result<_, _> = paths.into_iter().map(read).collect();
-    Files(files?)
-        .api_server(context)
-        .map_err(|why| invalid("the kubeconfig", &why))
+    let files: Result<Vec<_>, _> = paths.into_iter().map(File::read).collect();
+    let api = files.and_then(|files| api_server(&files, context));
+    api.map_err(|why| invalid("the kubeconfig", &why))
 }
 
 fn invalid(what: &str, why: &str) -> Failure {
@@ -60,151 +68,187 @@ fn in_cluster(host: &str) -> Result<ApiServer, String> {
         ..ClientOptions::default()
     });
     let tls = tls.map_err(|error| format!("{error}, and automountServiceAccountToken"))?;
-    ApiServer::new(&server, tls, Some(Token::File(directory.join("token"))))
-}
-
-fn read(path: PathBuf) -> Result<(PathBuf, Yaml), Failure> {
-    let text = read_text(&path, "kubeconfig", MAX_FILE_BYTES)?;
-    let documents = YamlLoader::load_from_str(&text)
-        .map_err(|error| invalid(&path.display().to_string(), &error.to_string()))?;
-    Ok((path, documents.into_iter().next().unwrap_or(Yaml::Null)))
+    Ok(ApiServer {
+        url: server_url(&server)?,
+        proxy: None,
+        tls: tls.for_http1(),
+        credentials: Credentials::TokenFile(directory.join("token"), None),
+        impersonation: HeaderMap::new(),
+    })
 }
 
 /// Of several files, the first that has a name or a setting counts.
-struct Files(Vec<(PathBuf, Yaml)>);
-
-/// A cluster, a context or a user, with the file that its paths are relative to.
-#[derive(Clone, Copy)]
-struct Entry<'a>(&'a Path, &'a Yaml);
-
-impl Files {
-    fn api_server(&self, context: Option<&str>) -> Result<ApiServer, String> {
-        let mut roots = self.0.iter().map(|(path, root)| Entry(path, root));
-        let context = context.or_else(|| roots.find_map(|root| root.text("current-context")));
-        let context = context.ok_or("it has no current-context; pass --context")?;
-        let context = self.find("context", context)?;
-        let cluster = self.find("cluster", context.text("cluster").unwrap_or_default())?;
-        let user = match context.text("user") {
-            Some(name) => self.find("user", name)?,
-            None => Entry(context.0, &Yaml::Null),
-        };
-        cluster.reject(&["proxy-url"])?;
-        user.reject(&["auth-provider", "username", "as"])?;
-        let server = cluster.text("server").unwrap_or_default();
-        ApiServer::new(server, connector(cluster, user)?, token(user))
-    }
-
-    fn find(&self, kind: &str, name: &str) -> Result<Entry<'_>, String> {
-        let list = format!("{kind}s");
-        let found = self.0.iter().find_map(|(path, root)| {
-            let mut entries = Entry(path, root).list(&list);
-            let entry = entries.find(|entry| entry.text("name") == Some(name))?;
-            Some(entry.child(kind))
-        });
+fn api_server(files: &[File], context: Option<&str>) -> Result<ApiServer, String> {
+    let find = |kind: &str, name: &str| {
+        let found = files.iter().find_map(|file| file.find(kind, name));
         found.ok_or_else(|| format!("it has no {kind} named {name:?}; see 'kubectl config view'"))
-    }
+    };
+    let context = context.or_else(|| {
+        files
+            .iter()
+            .find_map(|file| file.root().text("current-context"))
+    });
+    let context = find(
+        "context",
+        context.ok_or("it has no current-context; pass --context")?,
+    )?;
+    let cluster = find("cluster", &context.child("cluster").scalar())?;
+    let name = context.child("user").scalar();
+    let user = find("user", &name).unwrap_or_else(|why| {
+        if !name.is_empty() {
+            warn(format_args!(
+                "sending no credentials for the kubeconfig's context: {why}"
+            ));
+        }
+        Entry::null()
+    });
+    let url = server_url(cluster.text("server").unwrap_or_default())?;
+    let proxy = match cluster.text("proxy-url") {
+        Some(proxy) => Some(Proxy::parse(proxy)?),
+        None => Proxy::from_environment(&url),
+    };
+    // As kubectl does, send no user's credentials in clear text.
+    let (tls, credentials) = if url.scheme() == "https" {
+        let credentials = credentials(&name, user, cluster)?;
+        (connector(cluster, user, &credentials)?, credentials)
+    } else {
+        (Connector::default(), Credentials::None)
+    };
+    let credentials = match (
+        credentials,
+        Target::of(&url).and_then(|target| target.login),
+    ) {
+        (Credentials::None, Some(login)) => Credentials::Password(login),
+        (credentials, _) => credentials,
+    };
+    Ok(ApiServer {
+        url,
+        proxy,
+        tls: tls.for_http1(),
+        credentials,
+        impersonation: impersonation(user)
+            .ok_or("a setting of impersonation has a control character")?,
+    })
 }
 
-impl<'a> Entry<'a> {
-    fn child(self, key: &str) -> Self {
-        let value = self
-            .1
-            .as_hash()
-            .and_then(|all| all.get(&Yaml::String(key.into())));
-        Self(self.0, value.unwrap_or(&Yaml::Null))
-    }
+/// Without a scheme, kubectl uses plain HTTP.
+fn server_url(server: &str) -> Result<Url, &'static str> {
+    let scheme = if server.contains("://") {
+        ""
+    } else {
+        "http://"
+    };
+    let url = Url::parse(&format!("{scheme}{server}")).ok();
+    let url = url.filter(|url| Target::of(url).is_some());
+    url.ok_or("the API server's address must be a URL such as https://HOST:6443")
+}
 
-    fn list(self, key: &str) -> impl Iterator<Item = Self> + use<'a> {
-        let items = self.child(key).1.as_vec().into_iter().flatten();
-        items.map(move |item| Self(self.0, item))
-    }
+fn has_certificate(user: Entry<'_>) -> bool {
+    user.is_inline(CERTIFICATE) || user.text(CERTIFICATE).is_some()
+}
 
-    fn text(self, key: &str) -> Option<&'a str> {
-        self.child(key).1.as_str().filter(|text| !text.is_empty())
-    }
-
-    fn path(self, key: &str) -> Option<PathBuf> {
-        Some(self.0.parent()?.join(self.text(key)?))
-    }
-
-    /// The contents of `KEY-data`, or else of the file that `KEY` names.
-    fn pem(self, key: &str) -> Result<Option<Vec<u8>>, String> {
-        if let Some(data) = self.text(&format!("{key}-data")) {
-            let data = BASE64_STANDARD.decode(data.split_whitespace().collect::<String>());
-            return data
-                .map(Some)
-                .map_err(|_| format!("{key}-data is not base64"));
-        }
-        let text = self
-            .path(key)
-            .map(|path| read_text(&path, key, MAX_FILE_BYTES));
-        let text = text.transpose().map_err(|failure| failure.to_string())?;
-        Ok(text.map(String::into_bytes))
-    }
-
-    /// Ignoring one of these settings would connect by another route, or as another user.
-    fn reject(self, keys: &[&str]) -> Result<(), String> {
-        match keys.iter().find(|key| !self.child(key).1.is_null()) {
-            Some(key) => Err(format!(
-                "{key} is not supported; use a token, a client certificate or an exec plugin, or the address of \
-                 'kubectl proxy'"
-            )),
-            None => Ok(()),
-        }
-    }
+/// In kubectl's order of precedence.
+fn credentials(name: &str, user: Entry<'_>, cluster: Entry<'_>) -> Result<Credentials, String> {
+    let token = user.text("token").map(str::to_owned);
+    let [username, password] = ["username", "password"].map(|key| user.child(key).scalar());
+    Ok(
+        match (
+            user.path("tokenFile"),
+            token,
+            user.child("auth-provider").text("name"),
+        ) {
+            (Some(path), token, _) => Credentials::TokenFile(path, token),
+            (None, Some(token), _) => Credentials::Token(token),
+            _ if !username.is_empty() => Credentials::Password((username, password)),
+            (.., Some("oidc")) => Credentials::Oidc(Box::new(Oidc::of(name, user)?)),
+            (.., Some(provider)) => {
+                return Err(format!(
+                    "kubectl has no auth-provider {provider:?} either; use an exec plugin, such as \
+                 gke-gcloud-auth-plugin or kubelogin"
+                ));
+            }
+            _ if has_certificate(user) => Credentials::None,
+            _ => match Plugin::of(user.child("exec"), cluster)? {
+                Some(plugin) => Credentials::Plugin(Box::new(plugin)),
+                None => Credentials::None,
+            },
+        },
+    )
 }
 
 /// Files are named to the connector where possible, because it follows their rotation.
-fn connector(cluster: Entry<'_>, user: Entry<'_>) -> Result<Connector, String> {
-    let is_inline = |entry: Entry<'_>, key: &str| entry.text(&format!("{key}-data")).is_some();
-    let (ca, cert, key) = ("certificate-authority", "client-certificate", "client-key");
-    let has_inline_identity = is_inline(user, cert) || is_inline(user, key);
+fn connector(
+    cluster: Entry<'_>,
+    user: Entry<'_>,
+    credentials: &Credentials,
+) -> Result<Connector, String> {
     let text = |error: quorate::Error| error.to_string();
-    let mut tls = Connector::new(&ClientOptions {
-        ca: cluster.path(ca).filter(|_| !is_inline(cluster, ca)),
-        cert: user.path(cert).filter(|_| !has_inline_identity),
-        key: user.path(key).filter(|_| !has_inline_identity),
-        server_name: cluster.text("tls-server-name").map(str::to_owned),
-        insecure_skip_verify: cluster.child("insecure-skip-tls-verify").1.as_bool() == Some(true),
-    })
-    .map_err(text)?;
-    if is_inline(cluster, ca) {
-        let pem = cluster.pem(ca)?.unwrap_or_default();
-        tls = tls.with_ca_pem(&pem).map_err(text)?;
-    }
-    if has_inline_identity {
-        let (cert, key) = (user.pem(cert)?, user.pem(key)?);
-        let identity = tls.with_identity_pem(&cert.unwrap_or_default(), &key.unwrap_or_default());
-        tls = identity.map_err(text)?;
-    }
-    Ok(tls)
-}
-
-fn token(user: Entry<'_>) -> Option<Token> {
-    let file = user.path("tokenFile").map(Token::File);
-    let fixed = || user.text("token").map(|token| Token::Fixed(token.into()));
-    let plugin = || plugin(user.child("exec")).map(|one| Token::Plugin(one, None.into()));
-    file.or_else(fixed).or_else(plugin)
-}
-
-fn plugin(exec: Entry<'_>) -> Option<Plugin> {
-    let command = exec.text("command")?;
-    let text = |entry: Entry<'_>| match entry.1 {
-        Yaml::Integer(number) => number.to_string(),
-        Yaml::Boolean(value) => value.to_string(),
-        Yaml::Real(text) | Yaml::String(text) => text.clone(),
-        _ => String::new(),
+    let with_files = |cert, key| -> Result<Connector, String> {
+        let tls = Connector::new(&ClientOptions {
+            ca: cluster.path(CA).filter(|_| !cluster.is_inline(CA)),
+            cert,
+            key,
+            server_name: cluster.text("tls-server-name").map(str::to_owned),
+            insecure_skip_verify: cluster.flag("insecure-skip-tls-verify"),
+        })
+        .map_err(text)?;
+        if cluster.is_inline(CA) {
+            return tls
+                .with_ca_pem(&cluster.pem(CA)?.unwrap_or_default())
+                .map_err(text);
+        }
+        Ok(tls)
     };
-    let variable = |entry: Entry<'_>| (text(entry.child("name")), text(entry.child("value")));
-    Some(Plugin {
-        api_version: text(exec.child("apiVersion")),
-        // A bare name is looked up in PATH.
-        command: if command.contains('/') {
-            exec.path("command")?
-        } else {
-            command.into()
-        },
-        arguments: exec.list("args").map(text).collect(),
-        environment: exec.list("env").map(variable).collect(),
-    })
+    let anonymous = with_files(None, None)?;
+    if !has_certificate(user) {
+        return Ok(anonymous);
+    }
+    let identified = if user.is_inline(CERTIFICATE) || user.is_inline(KEY) {
+        let [cert, key] = [user.pem(CERTIFICATE)?, user.pem(KEY)?].map(Option::unwrap_or_default);
+        anonymous
+            .clone()
+            .with_identity_pem(&cert, &key)
+            .map_err(text)
+    } else {
+        with_files(user.path(CERTIFICATE), user.path(KEY))
+    };
+    match identified {
+        // The API server, too, goes on to the token if the certificate has expired.
+        Err(why) if !matches!(credentials, Credentials::None) => {
+            warn(format_args!(
+                "using only the user's other credentials: {why}"
+            ));
+            Ok(anonymous)
+        }
+        identified => identified,
+    }
+}
+
+/// `None` if a value cannot be sent.
+fn impersonation(user: Entry<'_>) -> Option<HeaderMap> {
+    let mut headers = HeaderMap::new();
+    let mut add = |name: &str, value: &str| {
+        let name = HeaderName::try_from(format!("impersonate-{name}")).ok()?;
+        headers
+            .try_append(name, HeaderValue::from_bytes(value.as_bytes()).ok()?)
+            .ok()
+    };
+    for (name, key) in [("user", "as"), ("uid", "as-uid")] {
+        if let Some(value) = user.text(key) {
+            add(name, value)?;
+        }
+    }
+    for group in user.list("as-groups") {
+        add("group", &group.scalar())?;
+    }
+    let extra = user.child("as-user-extra");
+    for key in extra.keys() {
+        for value in extra.list(key) {
+            add(
+                &format!("extra-{}", utf8_percent_encode(key, ESCAPED)),
+                &value.scalar(),
+            )?;
+        }
+    }
+    Some(headers)
 }

@@ -3,7 +3,8 @@
 //! The instances are persistent, so they do not depend on this process. Only the elected copy reads Kubernetes, and it
 //! starts each term with new lists: a standby's old view could remove what the previous leader registered.
 //!
-//! - `arguments`: the flags; `kubeconfig`, `credentials`, `api_server`: requests to Kubernetes;
+//! - `arguments`: the flags; `kubeconfig`, `kubeconfig_file`: the settings for Kubernetes;
+//! - `credentials`, `exec_plugin`, `oidc`: the login; `transport`, `api_server`: the requests;
 //! - `reflector`: one list and watch; `writer`: the changes in Quorate; `health`: problems and metrics.
 //!
 //! `quorate_kubernetes` decides what changes.
@@ -11,9 +12,13 @@
 mod api_server;
 mod arguments;
 mod credentials;
+mod exec_plugin;
 mod health;
 mod kubeconfig;
+mod kubeconfig_file;
+mod oidc;
 mod reflector;
+mod transport;
 mod writer;
 
 use std::convert::Infallible;

@@ -1,4 +1,7 @@
 //! Lists one kind of object, then watches it, as client-go's reflector does.
+//!
+//! A watch does not report that its cluster was restored from a backup: it waits for the versions to reach its own
+//! again. So each further watch is preceded by a check of the current version, and each outage is followed by a list.
 
 use std::time::Duration;
 
@@ -9,20 +12,20 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use tokio::time::timeout;
 
-use super::api_server::{ApiError, ApiServer, ApiStatus};
+use super::api_server::{ApiError, ApiServer, ApiStatus, Response, timed};
 use super::{Backoff, Term};
 
 const SLICES: &str = "endpointslices";
-const PAGE_SIZE: &str = "250";
+const PAGE_SIZE: usize = 250;
+/// Pages grow to this size while lists expire before they end, as they do under heavy throttling.
+const MAX_PAGE_SIZE: usize = 4000;
 /// Of a page, or of an event.
 const MAX_BYTES: usize = 128 << 20;
 /// Slices and pods together.
 const MAX_OBJECTS: usize = 500_000;
-/// The API server ends a watch after this many seconds, so a connection that outlasts `REQUEST_TIMEOUT` is dead.
+/// The API server ends a watch after this many seconds, so a connection that outlasts [`timed`] is dead.
 const WATCH_SECONDS: &str = "50";
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A kind of object.
 pub(super) struct Resource<T> {
@@ -92,6 +95,16 @@ struct Event<'a> {
     object: &'a RawValue,
 }
 
+/// The next request.
+enum Step<T> {
+    /// The objects of the pages so far, and the token of the next.
+    List(Vec<T>, String),
+    /// From this version.
+    Watch(String),
+    /// Whether the cluster still has this version.
+    Check(String),
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Reflector<'a> {
     pub(super) api: &'a ApiServer,
@@ -110,88 +123,143 @@ impl Reflector<'_> {
         self,
         resource: Resource<T>,
     ) -> Result<(), Failure> {
-        let (mut version, mut backoff) = (None, Backoff::new());
+        let (subject, health) = (self.subject(&resource), &self.term.health);
+        let new_list = || Step::List(Vec::new(), String::new());
+        let (mut step, mut page_size, mut backoff) = (new_list(), PAGE_SIZE, Backoff::new());
+        let mut is_repeated_page = false;
         loop {
-            let attempt = async {
-                let version = match &mut version {
-                    Some(version) => version,
-                    None => version.insert(self.list(&resource).await?),
-                };
-                timed(self.watch(&resource, version)).await
+            let is_list = matches!(step, Step::List(..));
+            let Err(error) = Box::pin(self.advance(&resource, &mut step, page_size)).await else {
+                if std::mem::take(&mut is_repeated_page) {
+                    health.recover(&subject);
+                    backoff = Backoff::new();
+                }
+                if matches!(step, Step::Check(_)) {
+                    backoff.wait().await;
+                }
+                continue;
             };
-            if let Err(error) = attempt.await {
-                if error.is_bad_request() {
-                    let why = format!("{error} (invalid_argument); check --selector");
-                    return Err(Failure::new(Exit::Usage, why));
-                }
-                if error.needs_list() {
-                    version = None;
-                }
-                // An expired version is routine.
-                if !matches!(error, ApiError::Status(StatusCode::GONE, _)) {
-                    let subject = self.subject(&resource);
-                    if self.term.health.fail(&subject, error.to_string()) >= self.outage_timeout {
-                        return Ok(());
-                    }
-                }
+            if error.is_bad_request() {
+                let why = format!("{error} (invalid_argument); check --selector");
+                return Err(Failure::new(Exit::Usage, why));
             }
-            backoff.wait().await;
+            let is_throttled = error.status() == Some(StatusCode::TOO_MANY_REQUESTS);
+            let is_busy = error.status() == Some(StatusCode::SERVICE_UNAVAILABLE)
+                && error.retry_after().is_some();
+            let can_resume =
+                is_throttled || (is_busy && is_list) || matches!(error, ApiError::Interrupted(_));
+            is_repeated_page = can_resume && is_list;
+            if !can_resume {
+                step = new_list();
+            }
+            match error {
+                ApiError::Status(StatusCode::GONE, ..) if is_list => {
+                    page_size = (page_size * 2).min(MAX_PAGE_SIZE)
+                }
+                // An expired watch is routine.
+                ApiError::Status(StatusCode::GONE, ..) => {}
+                ApiError::Restored => warn(format_args!("{subject}: {error}; listing again")),
+                // Another copy would be throttled too, and would begin with new lists.
+                _ if health.fail(&subject, error.to_string()) >= self.outage_timeout
+                    && !is_throttled =>
+                {
+                    return Ok(());
+                }
+                _ => {}
+            }
+            let retry_after = tokio::time::sleep(error.retry_after().unwrap_or_default());
+            tokio::join!(retry_after, backoff.wait());
         }
     }
 
-    /// Reads all pages of a consistent list before it applies any. Returns its version.
-    async fn list<T: DeserializeOwned>(&self, resource: &Resource<T>) -> Result<String, ApiError> {
-        let (path, mut objects, mut token) = (self.path(resource), Vec::new(), String::new());
-        loop {
-            let query = [
-                ("labelSelector", &*resource.selector),
-                ("limit", PAGE_SIZE),
-                ("continue", &token),
-            ];
-            let read = async {
-                let response = self.api.get(&path, &query, resource.list_type).await?;
-                response.bytes(MAX_BYTES).await
-            };
-            let page: Page<T> = parse(&timed(read).await?)?;
-            objects.extend(page.items.into_iter().flatten());
-            check_count(objects.len())?;
-            token = page.metadata.r#continue;
-            if token.is_empty() {
-                self.term.health.lists.inc();
-                if let Some(namespace) = self.namespace
-                    && objects.is_empty()
-                    && resource.name == SLICES
-                {
-                    warn(format_args!(
-                        "the namespace {namespace} has no matching EndpointSlices; check --namespace and --selector"
-                    ));
+    /// Makes one request, and leaves in `step` the request to continue with.
+    async fn advance<T: DeserializeOwned>(
+        &self,
+        resource: &Resource<T>,
+        step: &mut Step<T>,
+        page_size: usize,
+    ) -> Result<(), ApiError> {
+        match step {
+            Step::List(objects, token) => {
+                let limit = page_size.to_string();
+                let query = [
+                    ("labelSelector", &*resource.selector),
+                    ("limit", &limit),
+                    ("continue", token),
+                ];
+                let page: Page<T> = self.read(resource, &query).await?;
+                objects.extend(page.items.into_iter().flatten());
+                check_count(objects.len())?;
+                *token = page.metadata.r#continue;
+                if token.is_empty() {
+                    self.apply_list(resource, std::mem::take(objects))?;
+                    *step = Step::Watch(page.metadata.resource_version);
                 }
-                let namespace = self.namespace.map(str::to_owned);
-                self.apply(resource, Update::Listed(namespace, objects))?;
-                return Ok(page.metadata.resource_version);
+            }
+            Step::Watch(version) => {
+                let query = [
+                    ("labelSelector", &*resource.selector),
+                    ("watch", "true"),
+                    ("allowWatchBookmarks", "true"),
+                    ("timeoutSeconds", WATCH_SECONDS),
+                    ("resourceVersion", version),
+                ];
+                let response = self
+                    .api
+                    .get(&self.path(resource), &query, resource.watch_type)
+                    .await?;
+                self.term.health.recover(&self.subject(resource));
+                let ended = timed(self.watch(resource, response, version)).await;
+                *step = Step::Check(std::mem::take(version));
+                ended??;
+            }
+            Step::Check(version) => {
+                // Without the selector, the API server reads only one object.
+                let current: Versioned = self.read(resource, &[("limit", "1")]).await?;
+                check_order(version, &current.metadata.resource_version)?;
+                *step = Step::Watch(std::mem::take(version));
             }
         }
+        Ok(())
+    }
+
+    async fn read<T, P: DeserializeOwned>(
+        &self,
+        resource: &Resource<T>,
+        query: &[(&str, &str)],
+    ) -> Result<P, ApiError> {
+        let response = self
+            .api
+            .get(&self.path(resource), query, resource.list_type)
+            .await?;
+        parse(&response.bytes(MAX_BYTES).await?)
+    }
+
+    /// Takes the objects of all pages of a consistent list.
+    fn apply_list<T>(&self, resource: &Resource<T>, objects: Vec<T>) -> Result<(), ApiError> {
+        self.term.health.lists.inc();
+        if let Some(namespace) = self.namespace
+            && objects.is_empty()
+            && resource.name == SLICES
+        {
+            warn(format_args!(
+                "the namespace {namespace} has no matching EndpointSlices; check --namespace and --selector"
+            ));
+        }
+        let namespace = self.namespace.map(str::to_owned);
+        self.apply(resource, Update::Listed(namespace, objects))
     }
 
     /// Applies the events after `version`, and advances it, until the API server ends the watch.
     async fn watch<T: DeserializeOwned>(
         &self,
         resource: &Resource<T>,
+        response: Response,
         version: &mut String,
     ) -> Result<(), ApiError> {
-        let query = [
-            ("labelSelector", &*resource.selector),
-            ("watch", "true"),
-            ("allowWatchBookmarks", "true"),
-            ("timeoutSeconds", WATCH_SECONDS),
-            ("resourceVersion", version),
-        ];
-        let path = self.path(resource);
-        let response = self.api.get(&path, &query, resource.watch_type).await?;
-        self.term.health.recover(&self.subject(resource));
         let (mut chunks, mut line) = (response.body.into_data_stream(), Vec::new());
         while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|error| ApiError::connection(&error))?;
+            let chunk = chunk.map_err(ApiError::Interrupted)?;
             for part in chunk.split_inclusive(|&byte| byte == b'\n') {
                 line.extend_from_slice(part);
                 if line.len() > MAX_BYTES {
@@ -242,9 +310,12 @@ impl Reflector<'_> {
     }
 }
 
-async fn timed<T>(request: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
-    let response = timeout(REQUEST_TIMEOUT, Box::pin(request)).await;
-    response.map_err(|_| ApiError::Connection(format!("no response within {REQUEST_TIMEOUT:?}")))?
+/// Versions that are not numbers have no order.
+fn check_order(known: &str, current: &str) -> Result<(), ApiError> {
+    match (known.parse::<u128>(), current.parse::<u128>()) {
+        (Ok(known), Ok(current)) if current < known => Err(ApiError::Restored),
+        _ => Ok(()),
+    }
 }
 
 fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, ApiError> {

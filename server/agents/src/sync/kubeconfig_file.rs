@@ -1,0 +1,268 @@
+//! One kubeconfig file, read by the rules of kubectl's YAML parser.
+//!
+//! Unlike yaml-rust2's loader, that parser knows merge keys and YAML 1.1's booleans, and takes the last of equal keys.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::str::Chars;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use quorate_server_cli::input_file::read_text;
+use serde_json::Value;
+use yaml_rust2::parser::Parser;
+use yaml_rust2::scanner::TScalarStyle;
+use yaml_rust2::yaml::Hash;
+use yaml_rust2::{Event, Yaml, YamlEmitter};
+
+const MAX_FILE_BYTES: usize = 8 << 20;
+/// Of the values and their copies for anchors and aliases.
+const MAX_EXPANDED_BYTES: usize = 64 << 20;
+const MAX_DEPTH: usize = 64;
+
+pub(super) struct File {
+    path: PathBuf,
+    root: Yaml,
+}
+
+/// A part of a file, with the file's path. A missing part is null.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'a>(&'a Path, &'a Yaml);
+
+impl File {
+    pub(super) fn read(path: PathBuf) -> Result<Self, String> {
+        let text = read_text(&path, "kubeconfig", MAX_FILE_BYTES)
+            .map_err(|failure| failure.to_string())?;
+        let mut loader = Loader {
+            parser: Parser::new_from_str(&text),
+            anchors: HashMap::new(),
+            bytes: 0,
+        };
+        let root = loader
+            .value(0)
+            .map_err(|why| format!("{}: {why}", path.display()))?;
+        Ok(Self {
+            path,
+            root: root.unwrap_or(Yaml::Null),
+        })
+    }
+
+    pub(super) fn root(&self) -> Entry<'_> {
+        Entry(&self.path, &self.root)
+    }
+
+    /// `kind` is `cluster`, `context` or `user`.
+    pub(super) fn find(&self, kind: &str, name: &str) -> Option<Entry<'_>> {
+        let mut entries = self.root().list(&format!("{kind}s"));
+        Some(
+            entries
+                .find(|entry| entry.child("name").scalar() == name)?
+                .child(kind),
+        )
+    }
+
+    /// Changes settings of a user's `auth-provider`, under kubectl's lock. The file is written in place, so it keeps
+    /// its links, owner and mode.
+    pub(super) fn update_auth_provider(
+        path: &Path,
+        user: &str,
+        settings: &[(&str, &str)],
+    ) -> Result<(), String> {
+        let mut lock = path.as_os_str().to_owned();
+        lock.push(".lock");
+        std::fs::File::create_new(&lock)
+            .map_err(|error| format!("cannot create {}: {error}", lock.display()))?;
+        let written = Self::read(path.to_owned()).and_then(|mut file| {
+            let config = file
+                .auth_provider(user)
+                .ok_or("the user has no auth-provider now")?;
+            for (key, value) in settings {
+                config.replace(Yaml::String((*key).into()), Yaml::String((*value).into()));
+            }
+            let mut text = String::new();
+            YamlEmitter::new(&mut text)
+                .dump(&file.root)
+                .map_err(|error| error.to_string())?;
+            std::fs::write(path, text + "\n").map_err(|error| error.to_string())
+        });
+        drop(std::fs::remove_file(lock));
+        written
+    }
+
+    fn auth_provider(&mut self, user: &str) -> Option<&mut Hash> {
+        fn child<'a>(parent: &'a mut Yaml, key: &str) -> Option<&'a mut Yaml> {
+            parent.as_mut_hash()?.get_mut(&Yaml::String(key.into()))
+        }
+        let mut users = child(&mut self.root, "users")?.as_mut_vec()?.iter_mut();
+        let user = users.find(|entry| Entry(&self.path, entry).child("name").scalar() == user)?;
+        ["user", "auth-provider", "config"]
+            .into_iter()
+            .try_fold(user, child)?
+            .as_mut_hash()
+    }
+}
+
+impl<'a> Entry<'a> {
+    pub(super) fn null() -> Self {
+        Self(Path::new(""), &Yaml::Null)
+    }
+
+    pub(super) fn file(self) -> &'a Path {
+        self.0
+    }
+
+    pub(super) fn child(self, key: &str) -> Self {
+        let value = self
+            .1
+            .as_hash()
+            .and_then(|all| all.get(&Yaml::String(key.into())));
+        Self(self.0, value.unwrap_or(&Yaml::Null))
+    }
+
+    pub(super) fn list(self, key: &str) -> impl Iterator<Item = Self> + use<'a> {
+        let items = self.child(key).1.as_vec().into_iter().flatten();
+        items.map(move |item| Self(self.0, item))
+    }
+
+    pub(super) fn keys(self) -> impl Iterator<Item = &'a str> {
+        self.1
+            .as_hash()
+            .into_iter()
+            .flat_map(|all| all.keys().filter_map(Yaml::as_str))
+    }
+
+    /// An empty setting is an absent one.
+    pub(super) fn text(self, key: &str) -> Option<&'a str> {
+        self.child(key).1.as_str().filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn flag(self, key: &str) -> bool {
+        match self.child(key).1 {
+            Yaml::Boolean(value) => *value,
+            Yaml::String(text) => matches!(&*text.to_ascii_lowercase(), "y" | "yes" | "on"),
+            _ => false,
+        }
+    }
+
+    /// Empty unless this is a string, a number or a boolean.
+    pub(super) fn scalar(self) -> String {
+        match self.1 {
+            Yaml::Integer(number) => number.to_string(),
+            Yaml::Boolean(value) => value.to_string(),
+            Yaml::Real(text) | Yaml::String(text) => text.clone(),
+            _ => String::new(),
+        }
+    }
+
+    pub(super) fn json(self) -> Value {
+        let at = |value| Self(self.0, value);
+        match self.1 {
+            Yaml::Hash(all) => all
+                .iter()
+                .map(|(key, value)| (at(key).scalar(), at(value).json()))
+                .collect(),
+            Yaml::Array(all) => all.iter().map(|item| at(item).json()).collect(),
+            Yaml::String(text) => text.as_str().into(),
+            _ => self.scalar().parse().unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn path(self, key: &str) -> Option<PathBuf> {
+        Some(self.0.parent()?.join(self.text(key)?))
+    }
+
+    pub(super) fn is_inline(self, key: &str) -> bool {
+        self.text(&format!("{key}-data")).is_some()
+    }
+
+    /// The contents of `KEY-data`, or else of the file that `KEY` names.
+    pub(super) fn pem(self, key: &str) -> Result<Option<Vec<u8>>, String> {
+        if let Some(data) = self.text(&format!("{key}-data")) {
+            let data = BASE64_STANDARD.decode(data.split_whitespace().collect::<String>());
+            return data
+                .map(Some)
+                .map_err(|_| format!("{key}-data is not base64"));
+        }
+        let text = self
+            .path(key)
+            .map(|path| read_text(&path, key, MAX_FILE_BYTES));
+        let text = text.transpose().map_err(|failure| failure.to_string())?;
+        Ok(text.map(String::into_bytes))
+    }
+}
+
+struct Loader<'a> {
+    parser: Parser<Chars<'a>>,
+    /// Each with its size.
+    anchors: HashMap<usize, (Yaml, usize)>,
+    bytes: usize,
+}
+
+impl Loader<'_> {
+    /// The next value; `None` at the end of a collection or of the text.
+    fn value(&mut self, depth: usize) -> Result<Option<Yaml>, String> {
+        if depth > MAX_DEPTH || self.bytes > MAX_EXPANDED_BYTES {
+            return Err("it is nested too deeply, or its aliases make it too large".to_owned());
+        }
+        let before = self.bytes;
+        self.bytes += size_of::<Yaml>();
+        let (value, anchor) = match self
+            .parser
+            .next_token()
+            .map_err(|error| error.to_string())?
+            .0
+        {
+            Event::Nothing | Event::StreamStart | Event::DocumentStart => return self.value(depth),
+            Event::StreamEnd | Event::DocumentEnd | Event::SequenceEnd | Event::MappingEnd => {
+                return Ok(None);
+            }
+            Event::Alias(anchor) => {
+                let (value, bytes) = self
+                    .anchors
+                    .get(&anchor)
+                    .ok_or("an alias is inside its own anchor")?;
+                self.bytes += bytes;
+                (value.clone(), 0)
+            }
+            Event::Scalar(text, style, anchor, tag) => {
+                self.bytes += text.len();
+                let is_text =
+                    style != TScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str");
+                match &*text {
+                    _ if is_text => (Yaml::String(text), anchor),
+                    "Null" | "NULL" => (Yaml::Null, anchor),
+                    _ => (Yaml::from_str(&text), anchor),
+                }
+            }
+            Event::SequenceStart(anchor, _) => {
+                let items = std::iter::from_fn(|| self.value(depth + 1).transpose());
+                (Yaml::Array(items.collect::<Result<_, _>>()?), anchor)
+            }
+            Event::MappingStart(anchor, _) => (Yaml::Hash(self.mapping(depth + 1)?), anchor),
+        };
+        if anchor > 0 {
+            let bytes = self.bytes - before;
+            self.bytes += bytes;
+            self.anchors.insert(anchor, (value.clone(), bytes));
+        }
+        Ok(Some(value))
+    }
+
+    fn mapping(&mut self, depth: usize) -> Result<Hash, String> {
+        let mut all = Hash::new();
+        while let Some(key) = self.value(depth)? {
+            match (
+                key.as_str() == Some("<<"),
+                self.value(depth)?.unwrap_or(Yaml::Null),
+            ) {
+                (true, Yaml::Hash(merged)) => all.extend(merged),
+                // The first of a list takes precedence.
+                (true, Yaml::Array(list)) => {
+                    all.extend(list.into_iter().rev().filter_map(Yaml::into_hash).flatten())
+                }
+                (_, value) => drop(all.insert(key, value)),
+            }
+        }
+        Ok(all)
+    }
+}
