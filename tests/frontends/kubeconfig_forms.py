@@ -108,7 +108,10 @@ FORMS = {
         TOKEN,
     ),
     "valid ID token": (text(OIDC % id_token(3_000_000_000)), {"authorization": f"Bearer {id_token(3_000_000_000)}"}),
-    "expired ID token": (text(OIDC % EXPIRED), {"authorization": f"Bearer {VALID}"}),
+    "expired ID token": (
+        text(OIDC % EXPIRED, f"{CLUSTER}, disable-compression: yes"),
+        {"authorization": f"Bearer {VALID}"},
+    ),
     "HTTP proxy": (proxied("http"), PROXIED),
     "HTTPS proxy": (proxied("https"), PROXIED),
     "SOCKS proxy": (proxied("socks5"), PROXIED),

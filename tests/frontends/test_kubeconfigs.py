@@ -55,6 +55,13 @@ def test_a_locked_kubeconfig_is_left_alone(servers, pki, sync):
     assert (setup.config.read_text(), lock.exists(), len(setup.refreshes)) == (before, True, 1)
 
 
+def test_an_unusable_certificate_gives_way_to_the_token(servers, pki, sync):
+    setup = Setup(servers, pki, "certificate and token")
+    setup.config.write_text(setup.config.read_text().replace("client.key", "stranger.key"))
+    assert "using only the user's other credentials" in sync(setup)
+    assert setup.seen() == TOKEN
+
+
 def test_the_environments_proxy_is_optional(servers, pki, sync):
     setup = Setup(servers, pki, "HTTPS_PROXY")
     setup.env["https_proxy"] = servers.address()

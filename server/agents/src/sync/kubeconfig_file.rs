@@ -133,15 +133,14 @@ impl<'a> Entry<'a> {
 
     /// An empty setting is an absent one.
     pub(super) fn text(self, key: &str) -> Option<&'a str> {
-        self.child(key).1.as_str().filter(|text| !text.is_empty())
+        match self.child(key).1 {
+            Yaml::Real(text) | Yaml::String(text) if !text.is_empty() => Some(text),
+            _ => None,
+        }
     }
 
     pub(super) fn flag(self, key: &str) -> bool {
-        match self.child(key).1 {
-            Yaml::Boolean(value) => *value,
-            Yaml::String(text) => matches!(&*text.to_ascii_lowercase(), "y" | "yes" | "on"),
-            _ => false,
-        }
+        self.child(key).json() == true
     }
 
     /// Empty unless this is a string, a number or a boolean.
@@ -163,6 +162,7 @@ impl<'a> Entry<'a> {
                 .collect(),
             Yaml::Array(all) => all.iter().map(|item| at(item).json()).collect(),
             Yaml::String(text) => text.as_str().into(),
+            Yaml::Real(text) if old_boolean(text).is_some() => old_boolean(text).into(),
             _ => self.scalar().parse().unwrap_or_default(),
         }
     }
@@ -188,6 +188,15 @@ impl<'a> Entry<'a> {
             .map(|path| read_text(&path, key, MAX_FILE_BYTES));
         let text = text.transpose().map_err(|failure| failure.to_string())?;
         Ok(text.map(String::into_bytes))
+    }
+}
+
+/// The booleans that only YAML 1.1 has.
+fn old_boolean(text: &str) -> Option<bool> {
+    match text {
+        "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" => Some(true),
+        "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" => Some(false),
+        _ => None,
     }
 }
 
@@ -231,6 +240,8 @@ impl Loader<'_> {
                 match &*text {
                     _ if is_text => (Yaml::String(text), anchor),
                     "Null" | "NULL" => (Yaml::Null, anchor),
+                    // A real keeps its spelling, and is written back without quotes.
+                    _ if old_boolean(&text).is_some() => (Yaml::Real(text), anchor),
                     _ => (Yaml::from_str(&text), anchor),
                 }
             }
