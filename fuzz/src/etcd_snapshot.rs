@@ -68,7 +68,7 @@ struct Patch {
 }
 
 fn export(store: &Store) -> Vec<u8> {
-    let mut source = store.snapshot().unwrap().in_etcd_format();
+    let mut source = store.snapshot().unwrap().in_etcd_format(None);
     let pieces = std::iter::from_fn(|| source.next_piece().unwrap());
     pieces.flatten().collect()
 }

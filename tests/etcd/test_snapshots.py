@@ -95,6 +95,13 @@ def test_etcd_mode_sends_etcds_format_to_etcdctl_unless_an_upgrade_is_held(serve
     assert status(tmp_path / "etcdctl.db")["hash"] == status(tmp_path / "native.db")["hash"]
 
 
+def test_only_the_first_message_of_a_snapshot_has_a_header(servers):
+    lines = servers.start("quorate-etcd").http("/v3/maintenance/snapshot", "{}")[1].splitlines()
+    first, *_, last = results = [json.loads(line)["result"] for line in lines]
+    assert [result for result in results if "header" in result] == [first]
+    assert list(last) == ["blob", "version"]
+
+
 @pytest.mark.parametrize(("agent", "is_native"), [("curl/8", False), ("tonic/0.14.6", True)])
 def test_the_first_releases_command_line_gets_the_format_that_it_reads(servers, agent, is_native):
     lines = servers.start("quorate-etcd").http("/v3/maintenance/snapshot", "{}", headers={"User-Agent": agent})[1]

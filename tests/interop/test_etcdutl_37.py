@@ -22,6 +22,18 @@ def test_status_counts_the_keys(source):
     assert (status["revision"], status["totalKey"]) == (revision, len(expected))
 
 
+def test_a_snapshot_has_the_storage_version_unless_it_is_saved_for_any_etcd(servers, tmp_path):
+    def version(save, name, *flags):
+        save("snapshot", "save", tmp_path / name, *flags)
+        return json.loads(run(ETCDUTL, "snapshot", "status", tmp_path / name, "-w=json").stdout)["version"]
+
+    server = servers.start("quorate-etcd")
+    assert version(server.etcdctl, "current.db") == "3.7.0"
+    assert version(server.quorate, "any.db", "--format=etcd") == ""
+    server.etcdctl("downgrade", "enable", "3.6")
+    assert version(server.etcdctl, "downgraded.db") == "3.6.0"
+
+
 def test_a_bumped_restore_starts_compacted_at_the_new_revision(servers, source):
     file, revision, expected = source
     members = restore_etcd(servers, file, "quorate-etcd", 3, "--bump-revision=1000000000", "--mark-compacted")

@@ -8,7 +8,6 @@ use quorate_proto::etcdserverpb::SnapshotResponse;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, refused, server_stopped};
 use quorate_server_base::version;
-use quorate_server_base::version::ETCD_VERSION;
 use quorate_server_node::member::Member;
 use quorate_store::snapshot::SnapshotSource;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -51,8 +50,9 @@ impl Snapshots {
         let is_for_etcd = !caller.wants_native_snapshot && uses_etcd_format(member).await;
         let store = member.store().clone();
         let mut source = away(move || store.snapshot().map_err(refused)).await?;
+        let storage_version = member.etcd_cluster_version();
         if is_for_etcd {
-            source = source.in_etcd_format();
+            source = source.in_etcd_format(Some(storage_version));
         }
         let (pieces, taken) = mpsc::channel(AHEAD);
         let (end, ended) = oneshot::channel();
@@ -60,7 +60,7 @@ impl Snapshots {
         tokio::spawn(async move {
             let _turn = turn;
             // Nobody listens any more if this fails.
-            let _ = end.send(produce(&member, source, pieces).await);
+            let _ = end.send(produce(&member, source, storage_version, pieces).await);
         });
         Ok(responses(taken, ended).boxed())
     }
@@ -100,9 +100,12 @@ fn responses(
 async fn produce(
     member: &Member,
     mut source: SnapshotSource,
+    storage_version: &str,
     pieces: mpsc::Sender<SnapshotResponse>,
 ) -> Result<(), ServiceError> {
     let stopping = member.stopping();
+    // etcd's API defines a header only for the first message.
+    let mut header = Some(member.header_at(source.revision()));
     loop {
         let (next, piece) = away(move || {
             let piece = source.next_piece().map_err(refused)?;
@@ -120,11 +123,11 @@ async fn produce(
         let mut blobs = piece.chunks(LARGEST_BLOB).peekable();
         while let Some(blob) = blobs.next() {
             let response = SnapshotResponse {
-                header: Some(member.header_at(source.revision())),
+                header: header.take(),
                 // Some clients take none for the end.
                 remaining_bytes: source.remaining().max(u64::from(blobs.peek().is_some())),
                 blob: blob.to_vec(),
-                version: ETCD_VERSION.to_owned(),
+                version: storage_version.to_owned(),
             };
             let sent = tokio::select! {
                 sent = tokio::time::timeout(PATIENCE, pieces.send(response)) => sent,

@@ -112,10 +112,10 @@ impl SnapshotSource {
     }
 
     /// Makes it a snapshot in etcd's format; call it before the first piece. The rows are then read twice, and the
-    /// pieces are empty during the first reading.
+    /// pieces are empty during the first reading. etcd 3.6 and later open no file with a newer `storage_version` than theirs.
     #[must_use]
-    pub fn in_etcd_format(mut self) -> Self {
-        self.export = Some(Box::default());
+    pub fn in_etcd_format(mut self, storage_version: Option<&'static str>) -> Self {
+        self.export = Some(Box::new(Export::new(storage_version)));
         self
     }
 

@@ -14,7 +14,8 @@ use sha2::{Digest, Sha256};
 
 use super::{
     AUTH, AUTH_ENABLED, AUTH_REVISION, CLUSTER, FINISHED_COMPACTION, HEAD, HEAD_SLICE, KEYS,
-    LEASES, META, QUORATE, ROLES, SCHEDULED_COMPACTION, StoredLease, USERS, encode_revision,
+    LEASES, META, QUORATE, ROLES, SCHEDULED_COMPACTION, STORAGE_VERSION, StoredLease, USERS,
+    encode_revision,
 };
 use crate::catalog::Catalog;
 use crate::error::StoreFault;
@@ -28,6 +29,7 @@ const EMPTY_BUCKETS: [&[u8]; 4] = [b"alarm", CLUSTER, b"members", b"members_remo
 /// A conversion in progress.
 #[derive(Default)]
 pub(in crate::snapshot) struct Export {
+    storage_version: Option<&'static str>,
     pass: Pass,
     /// The result of the first pass.
     header: Option<Vec<u8>>,
@@ -37,11 +39,18 @@ pub(in crate::snapshot) struct Export {
 }
 
 impl Export {
+    pub(in crate::snapshot) fn new(storage_version: Option<&'static str>) -> Self {
+        Self {
+            storage_version,
+            ..Self::default()
+        }
+    }
+
     /// Takes the next part, and returns the next bytes of the file. After the end marker, the caller starts again with
     /// the head until nothing [remains](Self::remaining).
     pub(in crate::snapshot) fn take(&mut self, part: Kind) -> Result<Vec<u8>, StoreFault> {
         let (header, mut pages) = if let Kind::End(_) = part {
-            let (header, pages) = mem::take(&mut self.pass).finish()?;
+            let (header, pages) = mem::take(&mut self.pass).finish(self.storage_version)?;
             (Some(header), pages)
         } else {
             self.pass.take(part)?;
@@ -117,7 +126,7 @@ impl Pass {
     }
 
     /// Writes all that is not history. Returns the file's header and its last pages.
-    fn finish(mut self) -> Result<(Vec<u8>, Vec<u8>), StoreFault> {
+    fn finish(mut self, storage_version: Option<&str>) -> Result<(Vec<u8>, Vec<u8>), StoreFault> {
         let (head, mut writer) = (self.head, self.writer);
         // etcd takes its revision from the last row. `etcdutl --bump-revision` adds an empty one, too.
         if head.revision > self.last.max(head.compacted_revision).max(1) {
@@ -129,11 +138,9 @@ impl Pass {
         let compacted = encode_revision(Revision::new(head.compacted_revision, 0), false);
         let names = [FINISHED_COMPACTION, SCHEDULED_COMPACTION].into_iter();
         let names = names.filter(|_| head.compacted_revision > 0);
-        fill(
-            &mut writer,
-            META,
-            names.map(|name| (name, compacted.clone())),
-        );
+        let compactions = names.map(|name| (name, compacted.clone()));
+        let version = storage_version.map(|version| (STORAGE_VERSION, version.into()));
+        fill(&mut writer, META, compactions.chain(version));
 
         self.leases.sort_by_key(|lease| lease.id.cast_unsigned());
         self.leases.dedup_by_key(|lease| lease.id);

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{
     AUTH, AUTH_ENABLED, AUTH_REVISION, CLUSTER, FINISHED_COMPACTION, HEAD, KEYS, LEASES, META,
-    QUORATE, ROLES, SCHEDULED_COMPACTION, StoredLease, USERS, decode_revision,
+    QUORATE, ROLES, SCHEDULED_COMPACTION, STORAGE_VERSION, StoredLease, USERS, decode_revision,
 };
 use crate::catalog::Catalog;
 use crate::hash;
@@ -183,7 +183,7 @@ fn entries(database: &mut Reader<&File>, bucket: &[u8]) -> Result<Entries, Fault
 /// The head, with the revision at which Quorate exported the database, or 0.
 fn read_head(database: &mut Reader<&File>) -> Result<Head, Fault> {
     let meta = entries(database, META)?;
-    if let Some((major, minor)) = version(&meta, b"storageVersion")
+    if let Some((major, minor)) = version(&meta, STORAGE_VERSION)
         && (major, minor) > (3, MAX_STORAGE_VERSION)
     {
         return Err(Fault::Unsupported(format!(

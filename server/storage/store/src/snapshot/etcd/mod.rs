@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `key` | revision, with `t` appended for a delete | `mvccpb.KeyValue` |
 //! | `meta` | `scheduledCompactRev`, `finishedCompactRev` | revision |
+//! | `meta` | `storageVersion` | such as `3.7.0`; without it, every etcd opens the file |
 //! | `lease` | ID | ID, TTL and holder |
 //! | `auth` | `authEnabled`, `authRevision` | one byte, eight bytes |
 //! | `authUsers`, `authRoles` | name | `authpb.User`, `authpb.Role` |
@@ -29,6 +30,7 @@ const QUORATE: &[u8] = b"quorate";
 
 const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
+const STORAGE_VERSION: &[u8] = b"storageVersion";
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 const AUTH_REVISION: &[u8] = b"authRevision";
 const HEAD: &[u8] = b"head";

@@ -14,7 +14,7 @@ use crate::testing::*;
 
 /// Calls `between` after each piece.
 pub(super) fn export(store: &Store, mut between: impl FnMut()) -> Vec<u8> {
-    let mut source = store.snapshot().unwrap().in_etcd_format();
+    let mut source = store.snapshot().unwrap().in_etcd_format(None);
     let (mut file, mut totals) = (Vec::new(), Vec::new());
     while let Some(piece) = source.next_piece().unwrap() {
         file.extend(piece);
