@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 from exposition import scrape, total
+from gateway import Stream, b64, call
 from servers import ETCDCTL, TIMEOUT, fetch, until
 
 READY = "ready to serve client requests"
@@ -153,6 +154,59 @@ def test_rpcs_and_their_bytes_are_counted(servers):
     assert total(server, "etcd_network_client_grpc_sent_bytes_total") < 10_000
     server.etcdctl("get", "key")
     assert 50_000 < total(server, "etcd_network_client_grpc_sent_bytes_total") < 60_000
+
+
+def test_key_operations_are_counted_on_each_member_as_etcd_counts_them(servers):
+    names = ["etcd_mvcc_put_total", "etcd_mvcc_delete_total", "etcd_mvcc_txn_total", "etcd_debugging_mvcc_keys_total"]
+    names += [f"etcd_debugging_lease_{verb}_total" for verb in ("granted", "revoked")]
+    names += ["etcd_debugging_mvcc_total_put_size_in_bytes"]
+
+    def put(key, **more):
+        return {"key": b64(key), "value": b64("value"), **more}
+
+    def counts(server):
+        return [total(server, name) for name in names]
+
+    etcd, members = servers.start("etcd"), servers.cluster("quorate-etcd", 2)
+    for server in (etcd, members[0]):
+        call(server, "lease/grant", {"ID": 7, "TTL": 600})
+        for request in (put("a"), put("a"), put("b"), put("leased", lease=7)):
+            call(server, "kv/put", request)
+        assert server.etcdctl("put", "rejected", "value", "--lease=1", check=False).returncode != 0
+        call(server, "kv/deleterange", {"key": b64("a"), "range_end": b64("c")})
+        call(server, "kv/deleterange", {"key": b64("absent")})
+        call(server, "kv/txn", {"success": [{"request_put": put("c")}], "failure": [{"request_put": put("d")}]})
+        nested = {"request_txn": {"success": [{"request_delete_range": {"key": b64("c")}}]}}
+        call(server, "kv/txn", {"success": [{"request_put": put("e")}, nested]})
+        call(server, "lease/revoke", {"ID": 7})
+    assert counts(members[0]) == counts(etcd) == [6, 4, 1, 1, 1, 1, 41]
+    until("the other member has counted the same", lambda: counts(members[1]) == counts(etcd))
+
+
+def test_reads_watches_and_lease_renewals_are_counted(servers):
+    server, key = servers.start("serve"), {"key": b64("key")}
+    call(server, "kv/range", key)
+    call(server, "kv/txn", {"success": [{"request_range": key}] * 2})
+    assert (total(server, "etcd_mvcc_range_total"), total(server, "etcd_mvcc_txn_total")) == (3, 1)
+
+    call(server, "lease/grant", {"ID": 7, "TTL": 600})
+    for lease in (7, 8):
+        call(server, "lease/keepalive", {"ID": lease})
+    assert total(server, "etcd_debugging_lease_renewed_total") == 1
+    call(server, "lease/grant", {"TTL": 1})
+
+    def watches():
+        names = ["watch_stream", "watcher", "slow_watcher", "events"]
+        return [total(server, f"etcd_debugging_mvcc_{name}_total") for name in names]
+
+    with Stream(server, "watch", {"create_request": key}, {"create_request": key}) as stream:
+        assert all(stream.line()["result"]["created"] for _ in range(2))
+        call(server, "kv/put", key)
+        assert all(stream.line()["result"]["events"] for _ in range(2))
+        assert watches() == [1, 2, 0, 2]
+    until("the stream is closed", lambda: watches() == [0, 0, 0, 2])
+    until("the lease has expired", lambda: total(server, "etcd_debugging_server_lease_expired_total") == 1)
+    assert total(server, "etcd_debugging_lease_revoked_total") == 1
 
 
 def test_a_stream_is_handled_when_it_ends(server, servers):

@@ -3,6 +3,7 @@
 //! It sleeps until the next deadline, but not longer than to the next [beat](crate::member::stall). The
 //! shortest lease is longer than that, so a new one is seen in time.
 
+use quorate_store::Counter;
 use quorate_types::ErrorCode;
 use tokio::task::JoinSet;
 
@@ -64,7 +65,7 @@ async fn revoke(member: &Member, term: u64, expired: Vec<i64>) {
     let outcomes = member.lease_expire(term, &expired).await;
     for (id, outcome) in expired.iter().zip(outcomes) {
         match outcome {
-            Ok(()) => {}
+            Ok(()) => member.store().operations().add(Counter::LeaseExpiries, 1),
             // Its holder revoked it at the same moment.
             Err(status) if status.code() == ErrorCode::NotFound => {}
             // The store names it again in a few seconds.

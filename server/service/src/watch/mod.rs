@@ -10,7 +10,7 @@ use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_node::member::{MESSAGE_OVERHEAD, Member};
-use quorate_store::{WatchLimits, WatchStream};
+use quorate_store::{Counter, WatchLimits, WatchStream};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
@@ -105,6 +105,8 @@ impl<R: Requests<WatchRequest>> Relay<R> {
             .flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let bytes: usize = kvs.map(|kv| kv.key.len() + kv.value.len()).sum();
         self.burst = self.burst.saturating_sub(FRAMING + bytes);
+        let operations = self.member.store().operations();
+        operations.add(Counter::WatchEvents, response.events.len());
         if response.canceled {
             self.counted.set(self.guard.user(), self.watches.watchers());
         }

@@ -91,6 +91,7 @@ impl Writing<'_> {
         self.responses.begin(command.entry, command.is_awaited);
         match self.operation(op, command.proposed_at_ms) {
             Ok(reply) => {
+                self.operations.count_command(&reply, &self.changes);
                 self.finish_transaction();
                 Ok(Ok(reply))
             }

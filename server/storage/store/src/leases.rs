@@ -9,6 +9,7 @@ use quorate_proto::log::{LeaseCheckpoint, LeaseRemaining};
 
 use crate::error::EtcdError;
 use crate::lease_table::Lease;
+use crate::operations::Counter;
 use crate::store::Shared;
 
 /// What is known of a lease.
@@ -84,9 +85,12 @@ impl Leases<'_> {
         let ttls = ids
             .iter()
             .map(|id| clock.renew(*id, now).unwrap_or_default());
-        Ok(ttls
+        let ttls: Vec<_> = ttls
             .map(|ttl| i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX))
-            .collect())
+            .collect();
+        let renewed = ttls.iter().filter(|ttl| **ttl > 0).count();
+        self.shared.operations.add(Counter::LeaseRenewals, renewed);
+        Ok(ttls)
     }
 
     /// What is known of a lease; `None` if it does not exist or has run out.

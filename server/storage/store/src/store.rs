@@ -26,6 +26,7 @@ use crate::lease_clock::LeaseClock;
 use crate::lease_table::LeaseTable;
 use crate::leases::Leases;
 use crate::memtable::Layers;
+use crate::operations::{Counter, Operations};
 use crate::recovery::{load_index, load_leases};
 use crate::revision::RowKey;
 use crate::snapshot::{Receiver, SnapshotSource};
@@ -120,6 +121,7 @@ pub(crate) struct Shared {
     /// The most that `stored_bytes` was before a compaction, in this file.
     pub(crate) peak_bytes: AtomicU64,
     pub(crate) commit_times: Histogram,
+    pub(crate) operations: Operations,
 }
 
 impl Shared {
@@ -207,6 +209,7 @@ impl Store {
         Ok(Self {
             shared: Arc::new(Shared {
                 commit_times: Histogram::new(Scale::EtcdDisk),
+                operations: Operations::default(),
                 directory,
                 state: RwLock::new(State {
                     index,
@@ -382,6 +385,7 @@ impl Store {
     /// standby's copy is incomplete.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
+        self.operations().add(Counter::Ranges, 1);
         self.read(request.revision > 0, |reader| {
             reader.if_complete()?.page(request)
         })
@@ -393,6 +397,7 @@ impl Store {
     /// As [`range`](Self::range).
     pub fn range_of_copy(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
+        self.operations().add(Counter::Ranges, 1);
         self.read(request.revision > 0, |reader| reader.page(request))
     }
 
@@ -406,6 +411,7 @@ impl Store {
         max_bytes: usize,
     ) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
+        self.operations().add(Counter::Ranges, 1);
         self.read(request.revision > 0, |reader| {
             reader.room.set(max_bytes);
             reader.chunk(request)
@@ -419,6 +425,7 @@ impl Store {
     pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, EtcdError> {
         validate::txn(request, self.shared.options.max_txn_ops)?;
         self.read(true, |reader| reader.if_complete()?.read_txn(request))
+            .inspect(|response| self.operations().count_txn(response))
     }
 
     /// Reads the v2 tree in the local state, at one revision.

@@ -47,6 +47,7 @@ impl Writer {
             state: &shared.state,
             leases: &shared.leases,
             layers: &self.layers,
+            operations: &shared.operations,
             minimum_lease_ttl: shared.options.minimum_lease_ttl,
             standing: &mut self.standing,
             changes: Vec::new(),

@@ -22,6 +22,7 @@ use crate::key_range::KeyRange;
 use crate::lease_rows::LeaseRow;
 use crate::lease_table::{Lease, LeaseTable, MAXIMUM_LEASE_TTL};
 use crate::memtable::Layers;
+use crate::operations::Operations;
 use crate::range::header;
 use crate::record::Record;
 use crate::response_size::Responses;
@@ -51,6 +52,7 @@ pub(crate) struct Writing<'a> {
     pub(crate) state: &'a RwLock<State>,
     pub(crate) leases: &'a RwLock<LeaseTable>,
     pub(crate) layers: &'a Layers,
+    pub(crate) operations: &'a Operations,
     /// Shortest TTL given out, in seconds.
     pub(crate) minimum_lease_ttl: i64,
     pub(crate) standing: &'a mut Standing,

@@ -90,11 +90,9 @@ impl Watched {
             status.db_size_in_use,
         )?;
         let store = self.member.store();
-        to.gauge(
-            "etcd_debugging_mvcc_keys_total",
-            "Number of keys in the index, including deleted keys that are not yet compacted",
-            store.indexed_keys(),
-        )?;
+        if let Some(keys) = store.live_keys() {
+            to.gauge("etcd_debugging_mvcc_keys_total", "Number of keys", keys)?;
+        }
         to.gauge(
             "etcd_debugging_mvcc_current_revision",
             "Current revision of this member's key-value store",

@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 
 mod etcd;
+mod etcd_operations;
 mod process;
 mod quotas;
 mod registry;
@@ -83,6 +84,7 @@ impl Collector for Scrape {
 
         process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;
+        watched.etcd_operations(&mut sheet)?;
         watched.etcd_network(&mut sheet)?;
         watched.etcd_grpc(&mut sheet)
     }

@@ -9,6 +9,7 @@ use super::change::{Filters, Transaction};
 use super::interest::{Interests, WatcherKey};
 use super::queue::{Delivery, Picks, Watcher};
 use super::stream::Inbox;
+use crate::operations::WatchCounts;
 
 /// A live watcher, as the hub needs it.
 struct Live {
@@ -44,6 +45,17 @@ impl Hub {
                 interests: Interests::default(),
                 waiting: BTreeMap::new(),
             }),
+        }
+    }
+
+    pub(crate) fn counts(&self) -> WatchCounts {
+        let known = self.known.lock();
+        let inboxes = known.inboxes.values().filter_map(Weak::upgrade);
+        let watchers: usize = inboxes.map(|inbox| inbox.queue.lock().watchers.len()).sum();
+        WatchCounts {
+            streams: known.inboxes.len(),
+            watchers,
+            lagging: watchers.saturating_sub(known.interests.len()),
         }
     }
 

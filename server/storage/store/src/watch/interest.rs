@@ -32,7 +32,6 @@ impl<T> Interests<T> {
         self.count == 0
     }
 
-    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.count
     }
