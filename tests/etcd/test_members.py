@@ -3,6 +3,8 @@
 import json
 import re
 
+import pytest
+from gateway import call
 from servers import until
 
 UNHEALTHY = "etcdserver: unhealthy cluster"
@@ -35,6 +37,18 @@ def test_a_new_member_is_listed_with_its_name_once_it_is_healthy(servers):
     second.env = dict(re.findall(r'(ETCD_INITIAL_CLUSTER\w*)="(.*)"', printed))
     second.start().wait()
     assert {member.get("name") for member in members(first)} == {first.name, second.name}
+
+
+@pytest.mark.parametrize("_attempt", range(5))
+def test_a_learner_can_be_promoted_as_soon_as_it_is_ready(servers, _attempt):
+    """The promotion races with the learner's publication of its name."""
+    first, second = servers.start("quorate-etcd"), servers.member("quorate-etcd")
+    added = call(first, "cluster/member/add", {"peerURLs": [second.peer_url], "isLearner": True})["member"]
+    cluster = ",".join(f"{member.name}={member.peer_url}" for member in (first, second))
+    second.command += ["--initial-cluster", cluster, "--initial-cluster-state=existing"]
+    second.start().until("it is ready", lambda: "ready to serve client requests" in second.output())
+    promoted = call(first, "cluster/member/promote", {"ID": added["ID"]})
+    assert not any(member.get("isLearner") for member in promoted["members"])
 
 
 def test_max_learners_counts_only_those_that_wait_for_a_promotion(servers):

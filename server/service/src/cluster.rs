@@ -149,6 +149,7 @@ impl Service {
     ) -> Result<MemberRemoveResponse, ServiceError> {
         let member = self.admit_member_change(caller).await?;
         let id = request.id;
+        member.until_published().await;
         member.check_removal(id).map_err(refused)?;
         let change = MemberChange::Remove { id };
         self.change_members(caller, member, change).await?;
@@ -183,6 +184,7 @@ impl Service {
     ) -> Result<MemberPromoteResponse, ServiceError> {
         let member = self.admit_member_change(caller).await?;
         let id = request.id;
+        member.until_published().await;
         let change = MemberChange::Promote { id };
         self.change_members(caller, member, change).await?;
         Ok(MemberPromoteResponse {
