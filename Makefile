@@ -470,9 +470,17 @@ target/etcd-%/etcdctl: | target/etcd-%/go.sum
 target/etcd-%/etcdutl: | target/etcd-%/go.sum
 	cd $(@D) && go build -mod=mod -o etcdutl go.etcd.io/etcd/etcdutl/v3
 
-target/etcd-%/common.test: | target/etcd-%/go.sum
+.PRECIOUS: target/etcd-%/fixtures
+target/etcd-%/fixtures: | target/etcd-%/go.sum
 	cd $(@D) && cp -r --no-preserve=mode "$$(go list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/tests/v3)/fixtures" .
+
+target/etcd-%/common.test: | target/etcd-%/fixtures
 	cd $(@D) && go test -mod=mod -c -tags e2e -o common.test go.etcd.io/etcd/tests/v3/common
+
+# The tests expect the patch level that the server reports.
+target/etcd-%/e2e.test: | target/etcd-%/fixtures
+	cd $(@D) && go test -mod=mod -c -o e2e.test \
+		-ldflags "-X go.etcd.io/etcd/api/v3/version.Version=$(basename $*).0" go.etcd.io/etcd/tests/v3/e2e
 
 include packages/packages.mk
 include tests/verify.mk

@@ -1,7 +1,7 @@
-"""Runs etcd's own black-box tests (tests/common) against `quorate etcd`.
+"""Runs etcd's own black-box tests (tests/common or tests/e2e) against `quorate etcd`.
 
 Their ports are fixed, so each test function runs in a network namespace of its own. A case that fails and is not in
-etcd_known_failures.txt fails the run.
+etcd_known_failures.txt fails the run. The cases in etcd_excluded.txt are not run.
 """
 
 import argparse
@@ -21,21 +21,21 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 from servers import SMALL_LOG  # noqa: E402
 
 KNOWN_FAILURES = Path(__file__).with_name("etcd_known_failures.txt")
+EXCLUDED = Path(__file__).with_name("etcd_excluded.txt")
 # The PID namespace ends the servers that a crashed test leaves behind.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"]
 WITH_LOOPBACK = ["sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-TEST_TIMEOUT = "15m"
 
 
-def read_known_failures(text):
+def read_reasons(path):
     """Maps each pattern of case names to its reason, which is the comment above it."""
     known = {}
-    for paragraph in text.split("\n\n"):
+    for paragraph in path.read_text().split("\n\n"):
         lines = paragraph.splitlines()
         reason = " ".join(line.removeprefix("# ") for line in lines if line.startswith("#"))
         for pattern in (line for line in lines if line and not line.startswith("#")):
             if not reason:
-                raise ValueError(f"{KNOWN_FAILURES.name}: {pattern} has no comment with its reason")
+                raise ValueError(f"{path.name}: {pattern} has no comment with its reason")
             known[pattern] = reason
     return known
 
@@ -48,18 +48,26 @@ def read_outcomes(test, output, exit_code):
     cases = {
         name: outcome for name, outcome in outcomes.items() if not any(it.startswith(f"{name}/") for it in outcomes)
     }
-    if exit_code != 0 and "FAIL" not in cases.values():
+    # After PASS, only a check for leaked goroutines can fail, because some tests do not wait for their servers to exit.
+    if exit_code != 0 and "FAIL" not in cases.values() and not re.search(r"^PASS$", output, re.MULTILINE):
         cases[test] = "FAIL"
     return cases
 
 
-def run_test(arguments, test):
+def skip_expression(test, excluded):
+    """The value of `go test -skip` for the excluded subtests of a test function. Their patterns may only have `*`."""
+    patterns = (pattern.partition("/") for pattern in excluded)
+    subtests = [subtest for function, _, subtest in patterns if subtest and fnmatch.fnmatchcase(test, function)]
+    return "|".join(f"^{test}$/^{subtest.replace('*', '.*')}$" for subtest in subtests)
+
+
+def run_test(arguments, test, excluded):
     """Runs one test function, keeps its output in a file, and returns the outcomes of its cases."""
     _, slash, subtests = arguments.run.partition("/")
     log = arguments.logs / f"{test}.log"
     with tempfile.TemporaryDirectory(prefix="quorate-interop-") as directory, log.open("w") as output:
         # The tests expect their certificates in ../fixtures, and create sockets in the working directory.
-        work = Path(directory, "common")
+        work = Path(directory, arguments.suite)
         work.mkdir()
         Path(directory, "fixtures").symlink_to(arguments.etcd_dir / "fixtures")
         for tool in ("etcdctl", "etcdutl"):
@@ -68,7 +76,8 @@ def run_test(arguments, test):
         variables = " ".join(f"{name}={value}" for name, value in SMALL_LOG.items())
         (work / "etcd").write_text(f'#!/bin/sh\n{variables} exec {shlex.quote(str(arguments.quorate))} etcd "$@"\n')
         (work / "etcd").chmod(0o755)
-        command = [arguments.etcd_dir / "common.test", "-bin-dir", work, "-test.v", "-test.timeout", TEST_TIMEOUT]
+        command = [arguments.program, "-bin-dir", work, "-test.v", "-test.timeout", arguments.timeout]
+        command += ["-test.skip", skip_expression(test, excluded)]
         done = subprocess.run(
             [*ISOLATED, *WITH_LOOPBACK, *command, "-test.run", f"^{test}${slash}{subtests}"],
             cwd=work,
@@ -117,8 +126,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quorate", type=existing, required=True, help="the server binary")
     parser.add_argument(
-        "--etcd-dir", type=existing, required=True, help="the directory with common.test, fixtures, etcdctl and etcdutl"
+        "--etcd-dir", type=existing, required=True, help="the directory with SUITE.test, fixtures, etcdctl and etcdutl"
     )
+    parser.add_argument("--suite", choices=["common", "e2e"], default="common", help="the package (default: common)")
+    parser.add_argument("--timeout", default="15m", help="the time limit of each test function (default: 15m)")
     parser.add_argument("--logs", type=Path, required=True, help="the directory for each test's output")
     parser.add_argument("--run", default="", help="select cases as `go test -run` does, such as 'Auth|KVPut/NoTLS'")
     parser.add_argument("--jobs", type=int, default=2, help="test functions that run at a time (default: 2)")
@@ -127,13 +138,19 @@ def main():
         parser.error("--jobs must be at least 1")
     if not shutil.which("unshare") or subprocess.run([*ISOLATED, *WITH_LOOPBACK, "true"], check=False).returncode:
         sys.exit("cannot create a network namespace: install util-linux and iproute2, and allow user namespaces")
-    known = read_known_failures(KNOWN_FAILURES.read_text())
-    listing = [arguments.etcd_dir / "common.test", "-test.list", arguments.run.partition("/")[0] or "."]
+    known, excluded = read_reasons(KNOWN_FAILURES), read_reasons(EXCLUDED)
+    arguments.program = arguments.etcd_dir / f"{arguments.suite}.test"
+    listing = [arguments.program, "-test.list", arguments.run.partition("/")[0] or "."]
     listed = subprocess.run(listing, stdout=subprocess.PIPE, text=True, check=False).stdout
+    tests = re.findall(r"^Test\w+", listed, re.MULTILINE)
+    for pattern, reason in excluded.items():
+        for test in fnmatch.filter(tests, pattern):
+            print(f"{test}: not run. {reason}")
+            tests.remove(test)
     arguments.logs.mkdir(parents=True, exist_ok=True)
     cases = {}
     with ThreadPoolExecutor(arguments.jobs) as pool:
-        for outcomes in pool.map(lambda test: run_test(arguments, test), re.findall(r"^Test\w+", listed, re.MULTILINE)):
+        for outcomes in pool.map(lambda test: run_test(arguments, test, excluded), tests):
             cases.update(outcomes)
     if not cases:
         sys.exit(f"no test matches --run {arguments.run!r}")

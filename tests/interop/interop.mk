@@ -24,6 +24,13 @@ interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test)
 	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
 		--logs $(INTEROP_DIR)/etcd $(INTEROP)
 
+.PHONY: interop-etcd-e2e
+INTEROP_PARTS += interop-etcd-e2e
+# Run the black-box tests in etcd's tests/e2e against `quorate etcd`.
+interop-etcd-e2e: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl e2e.test)
+	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
+		--suite e2e --timeout 5m --logs $(INTEROP_DIR)/etcd-e2e $(INTEROP)
+
 .PHONY: interop-etcdctl
 INTEROP_PARTS += interop-etcdctl
 # Compare etcdctl 3.7's newer commands against etcd and the server.
