@@ -31,14 +31,14 @@ to 3.7. It does not read `QUORATE_*` variables, so settings that etcd lacks, suc
 
 The server starts with a warning where etcd would not: with a value in [Quorate's own forms](input-forms.md) such as
 `8GiB`, a host name to listen on, no `--advertise-client-urls`, both a flag and its variable (the flag wins), or a log
-file, `--wal-dir`, metrics address or HTTP address that cannot be used.
+file, `--wal-dir`, metrics address or HTTP address that cannot be used. The meaning is clear, or the member can serve without it.
 
 It refuses to start where etcd would, in these cases:
 
 | case | reason |
 |---|---|
-| A running member in `--initial-cluster` belongs to another cluster | The new member would bootstrap a second cluster. |
-| A Unix socket's path is another kind of file, or a running server's socket | etcd deletes it. |
+| A running member in `--initial-cluster` belongs to another cluster | The new member would bootstrap a second cluster. To replace a cluster with an empty one, stop all its members first. |
+| A Unix socket's path is another kind of file, or a running server's socket | etcd deletes it, which loses the file or cuts that server off. |
 | `etcd gateway`, `etcd grpc-proxy` | They are separate programs; etcd's own work in front of Quorate. |
 
 These defaults and ranges differ:
@@ -49,10 +49,10 @@ These defaults and ranges differ:
 | `--cors` | no origin, not `*` | Otherwise any web page could write to a server that its visitor can reach. |
 | `--corrupt-check-time 0` | every 12 hours, not never | The check is always enabled. |
 | advertised URLs, if only listen URLs are given | the listen URLs, not `localhost` | etcd's default would lead elsewhere. |
-| `--max-request-bytes` | 4 KiB to 64 MiB | A value outside the range is clamped, with a warning. |
-| `--max-answer-size` | 256 MiB by default | etcd has neither this flag nor a limit on responses. |
-| `--watch-progress-notify-interval` | 100ms to 24h | A value outside the range is clamped, with a warning. |
-| `--cipher-suites` | no CBC, RC4 or RSA key exchange | Those suites are ignored with a warning. |
+| `--max-request-bytes` | 4 KiB to 64 MiB | Every member holds a whole request in memory. A value outside the range is clamped, with a warning. |
+| `--max-answer-size` | 256 MiB by default | One request must not exhaust the memory. etcd has neither this flag nor a limit on responses. |
+| `--watch-progress-notify-interval` | 100ms to 24h | Each interval visits every watch. A value outside the range is clamped, with a warning. |
+| `--cipher-suites` | no CBC, RC4 or RSA key exchange | Those suites have known weaknesses, and are ignored with a warning. |
 | `--client-cert-file`, `--client-key-file` | the certificate for probes | The JSON gateway makes no connection that would need it. |
 
 `--wal-dir` makes `wal` in the data directory a symbolic link to `WAL_DIR/quorate-MEMBER_ID`, and leaves etcd's files in
