@@ -50,6 +50,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".quorate.v1.PeerRequest.body.traffic_query")
         .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
         .boxed(".quorate.log.v1.Command.op.v2")
+        .boxed(".quorate.log.v1.Command.op.consul")
+        .boxed(".mvccpb.KeyValue.consul")
         // They hold secrets.
         .skip_debug([
             ".quorate.v1.EnrollRequest",
@@ -57,6 +59,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.Authority",
             ".quorate.v1.CertificateAuthority",
         ])
+        .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")
         .btree_map(".quorate.v1.TrafficCounts.statuses")
         .btree_map(".quorate.v1.Instance.metadata")

@@ -23,9 +23,9 @@ use quorate_server_node::peers;
 use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
-    credentials, disk_watch, lease_expiry, peer_address, persistent_instances, policy_delivery,
-    quota_alarm, registry_expiry, registry_replication, registry_rights, rollouts, silence_expiry,
-    slot_placement, traffic, v2_upkeep, voter_warning,
+    credentials, disk_watch, lease_expiry, lock_delays, peer_address, persistent_instances,
+    policy_delivery, quota_alarm, registry_expiry, registry_replication, registry_rights, rollouts,
+    silence_expiry, slot_placement, traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
 use tokio::task::JoinSet;
@@ -155,6 +155,7 @@ impl Server {
         ));
         keepers.spawn(cluster_version::raise(member.clone()));
         keepers.spawn(lease_expiry::keep(member.clone()));
+        keepers.spawn(lock_delays::end(member.clone()));
         keepers.spawn(v2_upkeep::keep(member.clone()));
         keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
         keepers.spawn(traffic::fetch_history(traffic));

@@ -6,6 +6,7 @@
 //!
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `v2`: those of etcd's v2 API; `identify`: the callers of protocols without a login;
+//! - `consul`: Consul's keys, sessions and transactions;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
@@ -33,6 +34,7 @@ mod caller;
 mod certificates;
 mod cluster;
 mod complete;
+pub mod consul;
 
 mod diagnosis;
 mod election;

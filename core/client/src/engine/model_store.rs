@@ -147,6 +147,7 @@ impl ModelStore {
             mod_revision: revision,
             version: old.map_or(1, |old| old.version + 1),
             lease: put.lease,
+            consul: None,
         };
         let previous = self.keys.insert(put.key.clone(), kv.into());
         self.changed.insert(put.key.clone(), revision);

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use prost::Message;
-use quorate_proto::mvccpb::KeyValue;
+use quorate_proto::mvccpb::{ConsulAttributes, KeyValue};
 use quorate_proto::v1::{DecisionsResponse, Override};
 use quorate_server_base::failure::{Exit, warn};
 use quorate_server_base::readable::lease_id;
@@ -287,6 +287,14 @@ fn fields(a: &KeyValue, b: &KeyValue, ignore_revisions: bool) -> Vec<(&'static s
     }
     if a.lease != b.lease {
         all.push(("lease", [a, b].map(|kv| lease_id(kv.lease).into())));
+    }
+    // Only a standby has them.
+    if a.consul != b.consul && !ignore_revisions {
+        let attributes = [a, b].map(|kv| kv.consul.as_deref().copied().unwrap_or_default());
+        let describe = |one: ConsulAttributes| {
+            format!("flags {}, lock index {}", one.flags, one.lock_index).into()
+        };
+        all.push(("consul", attributes.map(describe)));
     }
     let numbers = [
         ("create_revision", a.create_revision, b.create_revision),

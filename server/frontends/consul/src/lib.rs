@@ -78,6 +78,7 @@ impl FrontEnd for Consul {
         if is_enabled {
             let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
             let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
+            let routes = api::kv::with_service(routes, host.service.clone());
             host.port_routes.push((PORT, routes));
         }
         Ok(())

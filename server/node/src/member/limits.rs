@@ -60,7 +60,7 @@ enum Addition {
 }
 
 /// One proposal in flight, until this is dropped.
-struct Reservation<'a> {
+pub(super) struct Reservation<'a> {
     of: &'a InFlight,
     addition: Addition,
 }
@@ -92,12 +92,22 @@ impl Member {
         by: Actor<'_>,
         grant: LeaseGrant,
     ) -> Result<LeaseGrantResponse, ServiceError> {
+        let _reservation = self.reserve_lease(by, grant.id)?;
+        self.lease_grant(by, grant).await
+    }
+
+    /// Also returns the number of other grants in flight.
+    pub(super) fn reserve_lease(
+        &self,
+        by: Actor<'_>,
+        id: i64,
+    ) -> Result<(Reservation<'_>, usize), ServiceError> {
         let limits = &self.options().limits;
-        let (_reservation, others) = limits.in_flight.reserve(Addition::Lease);
+        let (reservation, others) = limits.in_flight.reserve(Addition::Lease);
         let leases = self.store().leases();
         let count = others + leases.count();
         // Clients repeat a grant whose response was lost, and rely on "lease already exists".
-        if limits.leases.is_reached(count) && leases.time_left(grant.id).is_none() {
+        if limits.leases.is_reached(count) && leases.time_left(id).is_none() {
             let mut usage = match by {
                 Actor::User { name, .. } if self.auth_state().is_enabled() => {
                     leases.usage(name, self.is_root(by))
@@ -115,7 +125,7 @@ impl Member {
                 .check_share("lease", usage, self.is_upgraded())
                 .map_err(from_error)?;
         }
-        self.lease_grant(by, grant).await
+        Ok((reservation, others))
     }
 
     /// Admits another watch, unless `--max-watches` is reached and the user has a share of that.
@@ -128,7 +138,7 @@ impl Member {
             .check_share("watch", usage, self.is_upgraded())
     }
 
-    fn is_root(&self, by: Actor<'_>) -> bool {
+    pub(super) fn is_root(&self, by: Actor<'_>) -> bool {
         let is_root =
             |auth: &AuthState| auth.is_enabled() && auth.rights(by).is_ok_and(|it| it.is_root());
         self.store().auth().with(is_root)

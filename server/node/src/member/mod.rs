@@ -2,6 +2,7 @@
 
 mod auth;
 mod catalog_turn;
+mod consul;
 
 pub(crate) mod disk;
 mod downgrade;
@@ -361,7 +362,7 @@ impl Member {
             return Err(service_error::too_large());
         }
         let op = command.op.map(|op| self.bound_response(op));
-        let is_bounded = matches!(op, Some(Op::Bounded(_)));
+        let is_bounded = matches!(op, Some(Op::Bounded(_) | Op::Consul(_)));
         let command = self.attribute(by, operates, Command { op });
         executor::gather_this_turn(&self.0.node);
         let _handoff = quorate_scheduler::hand_off();

@@ -10,13 +10,14 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{PutRequest, TxnRequest};
 use quorate_proto::log::Amendment;
 use quorate_proto::log::command::Op;
+use quorate_proto::log::consul_write::Change;
 use quorate_registry::{InstanceQuotas, KeptInstances, Registry};
 use quorate_server_base::quota_terms::Resource::{
     Instances, Leases, Requests, StoredBytes, Watches,
 };
 use quorate_server_base::quota_terms::{Resource, Subject};
 use quorate_server_catalog::quotas;
-use quorate_store::{Catalog, Store};
+use quorate_store::{Catalog, Store, consul};
 use quorate_types::Error;
 use quorate_v2::{Path, V2Action, V2Write, layout};
 use tokio::time::Instant;
@@ -96,11 +97,9 @@ impl Quotas {
             Actor::Anonymous => None,
             Actor::User { name, .. } => Some(name),
         };
-        match op {
+        match granted_lease(op) {
             // Clients repeat a grant whose response was lost, and rely on "lease already exists".
-            Op::LeaseGrant(grant)
-                if self.limits(Leases) && store.leases().time_left(grant.id).is_none() =>
-            {
+            Some(id) if self.limits(Leases) && store.leases().time_left(id).is_none() => {
                 let table = self.0.table.load();
                 let reserve = |one: &Arc<Account>| {
                     Reservation::take(one, Leases, 1, || report::leases(store, &one.users))
@@ -214,6 +213,17 @@ impl Member {
     }
 }
 
+fn granted_lease(op: &Op) -> Option<i64> {
+    match op {
+        Op::LeaseGrant(grant) => Some(grant.id),
+        Op::Consul(write) => match &write.change {
+            Some(Change::CreateSession(session)) => Some(session.id?.lease),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
 /// A key, and the length of its new value.
 type Put<'a> = (Cow<'a, [u8]>, usize);
 
@@ -230,6 +240,15 @@ fn reserve_bytes(
         Op::Put(put) => puts.extend(of_put(put)),
         Op::Txn(txn) => add_puts(txn, &mut puts),
         Op::V2(write) => puts.extend(of_v2(write)),
+        Op::Consul(write) => {
+            if let Some(Change::Txn(txn)) = &write.change {
+                let writes = txn
+                    .operations
+                    .iter()
+                    .filter(|one| consul::is_put(one.verb()));
+                puts.extend(writes.map(|one| (Cow::Borrowed(one.key.as_bytes()), one.value.len())));
+            }
+        }
         _ => {}
     }
     puts.sort_unstable_by(|a, b| (&a.0, Reverse(a.1)).cmp(&(&b.0, Reverse(b.1))));

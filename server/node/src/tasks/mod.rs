@@ -10,6 +10,7 @@ pub mod credentials;
 pub mod disk_watch;
 mod leading;
 pub mod lease_expiry;
+pub mod lock_delays;
 mod orphaned_instances;
 pub mod peer_address;
 pub mod persistent_instances;

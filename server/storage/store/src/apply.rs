@@ -6,9 +6,9 @@ use quorate_proto::etcdserverpb::{
     AlarmResponse, CompactionResponse, DeleteRangeResponse, LeaseGrantResponse,
     LeaseRevokeResponse, PutResponse, TxnResponse,
 };
-use quorate_proto::log::Command;
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
+use quorate_proto::log::{Command, ConsulOutcome};
 
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::range::header;
@@ -68,17 +68,22 @@ pub enum Reply {
     Amended(bool),
     /// To a V2Write: its event, or the v2 error with which it was rejected.
     V2(Box<quorate_v2::V2Outcome>),
+    /// To a ConsulWrite; empty unless that is a transaction.
+    Consul(ConsulOutcome),
 }
 
 /// What became of one command.
 pub type Outcome = Result<Reply, EtcdError>;
 
-/// The user of a command that grants a lease.
+/// The user of a command that can grant a lease.
 fn grantor(op: &Op) -> Option<Arc<str>> {
     let Op::Attributed(attributed) = op else {
         return None;
     };
-    let is_grant = matches!(attributed.command.as_ref()?.op, Some(Op::LeaseGrant(_)));
+    let is_grant = matches!(
+        attributed.command.as_ref()?.op,
+        Some(Op::LeaseGrant(_) | Op::Consul(_))
+    );
     (is_grant && !attributed.user.is_empty()).then(|| attributed.user.as_str().into())
 }
 
@@ -145,6 +150,10 @@ impl Writing<'_> {
             }
             Op::Attributed(_) => return Err(unknown_command().into()),
             Op::V2(write) => Reply::V2(Box::new(self.write_v2(&write)?)),
+            Op::Consul(write) => {
+                let change = write.change.ok_or_else(unknown_command)?;
+                Reply::Consul(self.write_consul(change, grantor)?)
+            }
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })
@@ -170,6 +179,7 @@ impl Writing<'_> {
         if revision > self.standing.revision {
             return Err(EtcdError::FutureRevision);
         }
+        self.keep_prefix_indexes(revision);
         self.standing.compacted = revision;
         Ok(CompactionResponse {
             header: header(self.standing.revision),

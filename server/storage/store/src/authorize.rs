@@ -10,6 +10,7 @@ use quorate_proto::log::{Attributed, Command};
 use quorate_proto::v1::ServiceScope;
 
 use crate::catalog::Catalog;
+use crate::consul;
 use crate::writing::Writing;
 
 /// The documents of the cluster's CA that checks depend on. `server/base/src/authority/records.rs` writes them.
@@ -59,7 +60,9 @@ impl Writing<'_> {
                     return Err(AuthError::CertificateRevoked);
                 }
                 match command.and_then(|command| command.op) {
-                    Some(op) if !rights.is_root() && !self.permits(&rights, &op, &operates) => {
+                    Some(op)
+                        if !rights.is_root() && !self.permits(&user, &rights, &op, &operates) =>
+                    {
                         Err(AuthError::PermissionDenied)
                     }
                     op => Ok(op),
@@ -72,11 +75,13 @@ impl Writing<'_> {
     }
 
     /// Whether a user without the role `root` may do this.
-    fn permits(&self, rights: &Rights<'_>, op: &Op, operates: &[ServiceScope]) -> bool {
+    fn permits(&self, user: &str, rights: &Rights<'_>, op: &Op, operates: &[ServiceScope]) -> bool {
         let may_use = |id| {
             let leases = self.leases.read();
             let lease = leases.get(id);
             lease.is_none_or(|lease| rights.may_access_all(Access::Write, &lease.keys))
+                && consul::session_of_lease(&self.standing.catalog, id)
+                    .is_none_or(|session| consul::is_owner(&session, user))
         };
         match op {
             Op::Put(put) => rights.may_put(put, &may_use),
@@ -88,6 +93,7 @@ impl Writing<'_> {
                 None => false,
             },
             Op::V2(write) => quorate_v2::rights::may_send(rights, write),
+            Op::Consul(write) => consul::may_send(rights, write, &may_use),
             Op::LeaseGrant(_) => true,
             Op::LeaseRevoke(revoke) => may_use(revoke.id),
             Op::Amend(_) => {

@@ -9,19 +9,21 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_auth::{AuthError, AuthState, Change};
-use quorate_proto::log::{Amendment, Document};
+use quorate_proto::log::{Amendment, Document, QuietVersions};
 use quorate_proto::v1::{MirrorCatalogResponse, MirroredDocument, StandbyState};
 use redb::ReadableTable;
 use rpds::RedBlackTreeMapSync;
 
 use crate::error::{EtcdError, StoreFault, disk};
 use crate::kinds::{self, Copies, KINDS};
-use crate::{standby, tables};
+use crate::{consul, standby, tables};
 
 /// Among the single rows: what is before a document's name.
 const ROW: &str = "catalog/";
 /// Among the single rows.
 const VERSION: &str = "catalog version";
+/// The document that holds the [`QuietVersions`].
+const QUIET: &str = "cluster/quiet-versions";
 
 /// Amendments whose names are remembered. A reader that is further behind compares all documents.
 const JOURNAL: u64 = 4_096;
@@ -98,7 +100,9 @@ impl Catalog {
 
     /// The lowest store format whose readers honour all documents.
     fn schema(&self) -> u32 {
-        if self.is_standby() {
+        if consul::has_attributes(self) {
+            tables::SCHEMA_WITH_ATTRIBUTES
+        } else if self.is_standby() {
             tables::SCHEMA_OF_STANDBY
         } else if self.auth.is_configured() {
             tables::SCHEMA_WITH_AUTH
@@ -247,7 +251,9 @@ impl Catalog {
 
     /// Whether it was meant for this version, and is made.
     pub fn amend(&mut self, amendment: Amendment) -> bool {
-        if ![self.version, Self::ANY_VERSION].contains(&amendment.version) {
+        if amendment.version != Self::ANY_VERSION
+            && !(self.quiet_since()..=self.version).contains(&amendment.version)
+        {
             return false;
         }
         let removed = amendment.delete.into_iter().map(|name| (name, None));
@@ -268,6 +274,30 @@ impl Catalog {
             self.advance(documents);
         }
         Ok(())
+    }
+
+    /// The oldest version from which only [quiet](Self::advance_quietly) changes lead to this one.
+    fn quiet_since(&self) -> u64 {
+        let quiet = self
+            .get(QUIET)
+            .and_then(|quiet| QuietVersions::decode(quiet).ok());
+        quiet
+            .filter(|quiet| quiet.last == self.version)
+            .map_or(self.version, |quiet| quiet.first)
+    }
+
+    /// Changes documents that no amendment depends on, without making amendments in flight fail. Otherwise busy locks
+    /// would starve them.
+    pub(crate) fn advance_quietly(&mut self, mut changes: Vec<(String, Option<Vec<u8>>)>) {
+        if changes.is_empty() {
+            return;
+        }
+        let quiet = QuietVersions {
+            first: self.quiet_since(),
+            last: self.version + 1,
+        };
+        changes.push((QUIET.to_owned(), Some(quiet.encode_to_vec())));
+        self.advance(changes);
     }
 
     /// Makes the next version, in which these documents are put or removed.

@@ -126,6 +126,11 @@ impl Index {
             .filter_map(|entry| Some((&*entry.key, entry.history.head()?)))
     }
 
+    /// The newest put or delete in `range` up to revision `at`, or 0. A compacted delete may or may not count.
+    pub(crate) fn last_change(&self, range: &KeyRange, at: i64) -> i64 {
+        self.root.last_change(range, true, at)
+    }
+
     /// The first key of `range` that exists at `at`, and its version then.
     pub(crate) fn first_at(&self, range: KeyRange, at: i64) -> Option<(&[u8], Revision)> {
         let may_exist = |summary: &Summary| summary.live > 0 || summary.changed > at;

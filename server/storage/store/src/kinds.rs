@@ -42,11 +42,16 @@ pub const KINDS: &[Kind] = &[
     kind("gateway/", "gateway", Copies::StandbyAndSnapshot),
     kind("silence/", "silence", Copies::StandbyAndSnapshot),
     kind("quota/", "quota", Copies::StandbyAndSnapshot),
+    kind("consul-session/", "consul_session", Copies::StandbyAndSnapshot),
+    kind("consul-delay/", "consul_lock_delay", Copies::StandbyAndSnapshot),
 
     // What a cluster has observed and done itself. A promoted standby evaluates the alerts afresh.
     kind("alert/", "alert", Copies::Snapshot),
     kind("alert-history/", "alert_history", Copies::Snapshot),
     kind("audit/", "audit_record", Copies::Snapshot),
+    kind("consul-attributes", "consul_attributes", Copies::Snapshot),
+    kind("consul-compacted", "consul_compaction", Copies::Snapshot),
+    kind("consul-prefix/", "consul_prefix", Copies::Snapshot),
     // Each cluster has its own users and its own CA, and a mirror reads no secrets.
     kind("auth/", "user_or_role", Copies::Snapshot),
     kind("authority/", "certificate_authority", Copies::Snapshot),
@@ -61,6 +66,7 @@ pub const KINDS: &[Kind] = &[
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),
     kind("cluster/token/", "join_token", Copies::None),
     kind("cluster/turn/", "catalog_turn", Copies::None),
+    kind("cluster/quiet-versions", "quiet_versions", Copies::None),
     kind("cluster/etcd-downgrade", "etcd_downgrade", Copies::None),
     kind("cluster/mirror-part/", "mirror_part", Copies::None),
 ];

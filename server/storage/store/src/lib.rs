@@ -28,6 +28,7 @@ mod clock;
 mod coalesce;
 mod commit;
 mod compare;
+pub mod consul;
 mod defragment;
 mod draft;
 mod error;

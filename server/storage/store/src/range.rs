@@ -9,7 +9,7 @@ use quorate_proto::mvccpb::KeyValue;
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::{Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
-use crate::view::{NUMBERS_BYTES, Reader, read_row, response_bytes};
+use crate::view::{NUMBERS_BYTES, Reader, read_key_value, response_bytes};
 
 /// A response's header as the store fills it.
 pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
@@ -75,16 +75,7 @@ impl Reader<'_> {
         }
         let matches = found.len();
         let values = !request.keys_only || order.target == SortTarget::Value;
-        let read = |seen: &Seen| {
-            read_row(self.layers, seen.revision, |record| {
-                let record = if values {
-                    record
-                } else {
-                    record.without_value()
-                };
-                record.to_key_value(seen.revision)
-            })
-        };
+        let read = |seen: &Seen| read_key_value(self.layers, seen.revision, values);
         response.kvs = if order.needs_rows() {
             let first = order.first_rows(found.iter().map(read), limit, self.room.get())?;
             self.fill(first.into_iter().map(Ok), may_cut)?

@@ -3,16 +3,40 @@
 //! Layout: kind (1 byte: 0 put, 1 tombstone), then for a put the varints create revision,
 //! version and lease; then the key's length as a varint, the key, and for a put the value to the
 //! end of the row. Varints are LEB128. On disk: kinds are never reused.
+//!
+//! A put with Consul's attributes has them in front: kind 2, their length as a varint, and their protobuf message.
 
 use bytes::{BufMut, Bytes};
+use prost::Message as _;
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
-use quorate_proto::mvccpb::KeyValue;
+use quorate_proto::mvccpb::{ConsulAttributes, KeyValue};
 
 use crate::error::StoreFault;
 use crate::revision::Revision;
 
 const PUT: u8 = 0;
 const TOMBSTONE: u8 = 1;
+const ATTRIBUTES: u8 = 2;
+
+/// Adds Consul's attributes to the row of a put.
+pub(crate) fn add_attributes(row: &mut Vec<u8>, attributes: Option<&ConsulAttributes>) {
+    if let Some(attributes) = attributes {
+        *row = [
+            &[ATTRIBUTES][..],
+            &attributes.encode_length_delimited_to_vec(),
+            &row[..],
+        ]
+        .concat();
+    }
+}
+
+/// Consul's attributes in a row that [decodes](Record::decode).
+pub(crate) fn attributes(row: &[u8]) -> Option<Box<ConsulAttributes>> {
+    let rest = row.strip_prefix(&[ATTRIBUTES])?;
+    ConsulAttributes::decode_length_delimited(rest)
+        .ok()
+        .map(Box::new)
+}
 
 /// A row, borrowed from wherever it lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +141,10 @@ impl<'a> Record<'a> {
                     lease,
                 })
             }
+            ATTRIBUTES => {
+                ConsulAttributes::decode_length_delimited(&mut rest).ok()?;
+                rest.starts_with(&[PUT]).then(|| Self::parse(rest))?
+            }
             TOMBSTONE => {
                 let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
                 (rest.len() == length).then_some(Self::Tombstone { key: rest })
@@ -125,7 +153,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// The row as the wire has it; key and value share one copy.
+    /// The row as the wire has it, without its [`attributes`]; key and value share one copy.
     pub(crate) fn to_key_value(self, revision: Revision) -> KeyValue {
         match self {
             Self::Put {
@@ -146,6 +174,7 @@ impl<'a> Record<'a> {
                     mod_revision: revision.main,
                     version,
                     lease,
+                    consul: None,
                 }
             }
             Self::Tombstone { key } => KeyValue {
@@ -174,6 +203,11 @@ mod tests {
             let mut row = Vec::new();
             put.encode(&mut row);
             prop_assert_eq!(Record::decode(&row).unwrap(), put);
+            prop_assert_eq!(attributes(&row), None);
+            let consul = ConsulAttributes { flags: lease.cast_unsigned(), ..ConsulAttributes::default() };
+            add_attributes(&mut row, Some(&consul));
+            prop_assert_eq!(Record::decode(&row).unwrap(), put);
+            prop_assert_eq!(attributes(&row), Some(Box::new(consul)));
             let tombstone = Record::Tombstone { key: &key };
             tombstone.encode(&mut row);
             prop_assert_eq!(Record::decode(&row).unwrap(), tombstone);

@@ -86,6 +86,21 @@ pub(crate) struct Meter<'a> {
 }
 
 impl Meter<'_> {
+    /// Charges the room that `read` takes of the reader.
+    pub(crate) fn read<R>(
+        &mut self,
+        read: impl FnOnce(&Reader<'_>) -> Result<R, Stop>,
+    ) -> Result<R, Stop> {
+        self.reader.room.set(self.left);
+        let result = read(&self.reader);
+        self.left = if result.is_ok() {
+            self.reader.room.get()
+        } else {
+            0
+        };
+        result
+    }
+
     /// `path` has the branch of each transaction that runs.
     pub(crate) fn txn(
         &mut self,

@@ -79,6 +79,7 @@ impl Writing<'_> {
             | Op::Txn(_)
             | Op::Bounded(_)
             | Op::V2(_)
+            | Op::Consul(_)
             | Op::LeaseGrant(_)
             | Op::LeaseRevoke(_) => true,
             Op::Compact(_)
@@ -175,6 +176,7 @@ impl Writing<'_> {
             state.watchable_from = bumped;
         }
         self.forget_lease_checkpoints();
+        self.drop_sessions_without_leases();
         self.enter(StandbyState {
             is_standby: false,
             since_ms: now_ms,

@@ -439,13 +439,21 @@ impl Store {
         only_once: bool,
         read: impl Fn(&Reader<'_>) -> Result<R, Stop>,
     ) -> Result<R, EtcdError> {
+        self.read_with_catalog(only_once, |reader, _| read(reader))
+    }
+
+    pub(crate) fn read_with_catalog<R>(
+        &self,
+        only_once: bool,
+        read: impl Fn(&Reader<'_>, &Catalog) -> Result<R, Stop>,
+    ) -> Result<R, EtcdError> {
         let attempts = if only_once { 1 } else { READ_ATTEMPTS };
         let mut result = Err(EtcdError::Compacted);
         for _ in 0..attempts {
             let view = self.shared.view();
             let reader = view.reader(&self.shared.state);
             reader.room.set(self.shared.options.most_answer_bytes);
-            result = read(&reader).map_err(|stop| self.shared.refuse(stop));
+            result = read(&reader, &view.standing.catalog).map_err(|stop| self.shared.refuse(stop));
             if !matches!(result, Err(EtcdError::Compacted)) {
                 break;
             }

@@ -39,8 +39,10 @@ pub(crate) const FIRST_SCHEMA: u32 = 1;
 pub(crate) const SCHEMA_WITH_AUTH: u32 = 2;
 /// The same layout, on a standby: a release that would accept writes must reject it.
 pub(crate) const SCHEMA_OF_STANDBY: u32 = 3;
+/// A row may have Consul's attributes.
+pub(crate) const SCHEMA_WITH_ATTRIBUTES: u32 = 4;
 /// The newest format this version reads.
-const SCHEMA_VERSION: u32 = SCHEMA_OF_STANDBY;
+const SCHEMA_VERSION: u32 = SCHEMA_WITH_ATTRIBUTES;
 /// [`META`]: a [`Standing`].
 const STANDING: &str = "standing";
 

@@ -38,6 +38,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
         },
         Some(Op::Auth(request)) if request.change.is_none() => Err(EtcdError::KeyNotFound),
         Some(Op::Standby(request)) if request.change.is_none() => Err(EtcdError::KeyNotFound),
+        Some(Op::Consul(write)) if write.change.is_none() => Err(EtcdError::KeyNotFound),
         Some(Op::Amend(amendment)) => amend(amendment),
         Some(Op::LeaseGrant(request)) => lease_grant(request),
         Some(
@@ -45,6 +46,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             | Op::LeaseRevoke(_)
             | Op::LeaseCheckpoint(_)
             | Op::V2(_)
+            | Op::Consul(_)
             | Op::Alarm(_)
             | Op::Auth(_)
             | Op::Standby(_),

@@ -11,7 +11,7 @@ use crate::index::{Found, Head, Index, Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
 use crate::lease_rows::LeaseRow;
 use crate::memtable::Layers;
-use crate::record::Record;
+use crate::record::{Record, attributes};
 use crate::revision::Revision;
 use crate::tables::Standing;
 
@@ -81,10 +81,10 @@ thread_local! {
 }
 
 /// A row that the index names must be there.
-pub(crate) fn read_row<R>(
+pub(crate) fn read_raw_row<R>(
     layers: &Layers,
     revision: Revision,
-    read: impl FnOnce(Record<'_>) -> R,
+    read: impl FnOnce(&[u8]) -> Result<R, StoreFault>,
 ) -> Result<R, StoreFault> {
     #[cfg(test)]
     ROWS_READ.set(ROWS_READ.get() + 1);
@@ -94,7 +94,34 @@ pub(crate) fn read_row<R>(
             revision.main, revision.sub
         ))
     })?;
-    Ok(read(Record::decode(&row)?))
+    read(&row)
+}
+
+pub(crate) fn read_row<R>(
+    layers: &Layers,
+    revision: Revision,
+    read: impl FnOnce(Record<'_>) -> R,
+) -> Result<R, StoreFault> {
+    read_raw_row(layers, revision, |row| Record::decode(row).map(read))
+}
+
+pub(crate) fn read_key_value(
+    layers: &Layers,
+    revision: Revision,
+    with_value: bool,
+) -> Result<KeyValue, StoreFault> {
+    read_raw_row(layers, revision, |row| {
+        let record = Record::decode(row)?;
+        let record = if with_value {
+            record
+        } else {
+            record.without_value()
+        };
+        Ok(KeyValue {
+            consul: attributes(row),
+            ..record.to_key_value(revision)
+        })
+    })
 }
 
 /// Reads as of one revision: for readers the view's, for the writer its own, unpublished one.
@@ -203,8 +230,6 @@ impl Reader<'_> {
     }
 
     pub(crate) fn key_value(&self, revision: Revision) -> Result<KeyValue, StoreFault> {
-        read_row(self.layers, revision, |record| {
-            record.to_key_value(revision)
-        })
+        read_key_value(self.layers, revision, true)
     }
 }

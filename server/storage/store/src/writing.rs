@@ -14,8 +14,9 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_proto::log::{LeaseCheckpoint, LeaseGrant};
 use quorate_proto::mvccpb::event::EventType;
-use quorate_proto::mvccpb::{Event, KeyValue};
+use quorate_proto::mvccpb::{ConsulAttributes, Event, KeyValue};
 
+use crate::consul;
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::{Head, value_bytes};
 use crate::key_range::KeyRange;
@@ -23,7 +24,7 @@ use crate::lease_rows::LeaseRow;
 use crate::lease_table::{Lease, LeaseTable, MAXIMUM_LEASE_TTL};
 use crate::memtable::Layers;
 use crate::range::header;
-use crate::record::Record;
+use crate::record::{Record, add_attributes};
 use crate::response_size::Responses;
 use crate::revision::Revision;
 use crate::store::stored_size;
@@ -112,8 +113,14 @@ impl Writing<'_> {
         self.state.read().index.head(key)
     }
 
-    fn write_row(&mut self, revision: Revision, record: Record<'_>) {
+    fn write_row(
+        &mut self,
+        revision: Revision,
+        record: Record<'_>,
+        consul: Option<&ConsulAttributes>,
+    ) {
         record.encode(&mut self.row);
+        add_attributes(&mut self.row, consul);
         self.layers.push_row(revision, &self.row);
         self.written_bytes += stored_size(&self.row);
     }
@@ -145,8 +152,17 @@ impl Writing<'_> {
     /// Writes a key; the checks have been made.
     pub(crate) fn put(&mut self, request: PutRequest) -> Result<PutResponse, StoreFault> {
         let old = self.head(&request.key);
+        let old_lease = old.map_or(0, |old| old.lease);
+        let lease = if request.ignore_lease {
+            old_lease
+        } else {
+            request.lease
+        };
+        // Consul's attributes stay with the value, or with the session that holds the key.
+        let keeps_attributes =
+            lease == old_lease && (request.ignore_value || consul::is_session_lease(lease));
         let old_kv = match old {
-            Some(old) if request.prev_kv || request.ignore_value => {
+            Some(old) if request.prev_kv || request.ignore_value || keeps_attributes => {
                 Some(self.reader().key_value(old.revision)?)
             }
             _ => None,
@@ -156,19 +172,22 @@ impl Writing<'_> {
             Some(old) if request.ignore_value => old.value.clone(),
             _ => Bytes::from(request.value),
         };
-        let old_lease = old.map_or(0, |old| old.lease);
-        let lease = if request.ignore_lease {
-            old_lease
-        } else {
-            request.lease
-        };
+        let kept = old_kv.as_ref().filter(|_| keeps_attributes);
+        let consul = kept.and_then(|old| old.consul.clone());
         let revision = self.next_revision();
         let head = self.state.write().index.put(&key, revision, lease, &value);
-        self.record_put(key, value, old, head);
+        self.record_put(key, value, consul, old, head);
         Ok(PutResponse {
             header: header(self.revision()),
             prev_kv: old_kv.filter(|_| request.prev_kv),
         })
+    }
+
+    /// Writes the next version of a key with this value, lease and attributes; the checks have been made.
+    pub(crate) fn put_next(&mut self, kv: KeyValue) {
+        let (old, revision) = (self.head(&kv.key), self.next_revision());
+        let head = (self.state.write().index).put(&kv.key, revision, kv.lease, &kv.value);
+        self.record_put(kv.key, kv.value, kv.consul, old, head);
     }
 
     /// Writes a key with the create revision, version and lease that it has in another cluster.
@@ -182,11 +201,21 @@ impl Writing<'_> {
             value_bytes: value_bytes(&kv.value),
         };
         (self.state.write().index).load(&kv.key, head.revision, Some(head));
-        self.record_put(kv.key, kv.value, old, head);
+        self.record_put(kv.key, kv.value, kv.consul, old, head);
     }
 
     /// Adds the row, the lease attachment and the event of a put that the index already has.
-    fn record_put(&mut self, key: Bytes, value: Bytes, old: Option<Head>, head: Head) {
+    fn record_put(
+        &mut self,
+        key: Bytes,
+        value: Bytes,
+        consul: Option<Box<ConsulAttributes>>,
+        old: Option<Head>,
+        head: Head,
+    ) {
+        if consul.is_some() {
+            consul::mark_attributes(&mut self.standing.catalog);
+        }
         let Head {
             revision,
             create_revision,
@@ -203,6 +232,7 @@ impl Writing<'_> {
                 version,
                 lease,
             },
+            consul.as_deref(),
         );
         let old_lease = old.map_or(0, |old| old.lease);
         if old_lease != lease {
@@ -222,6 +252,7 @@ impl Writing<'_> {
                     mod_revision: revision.main,
                     version,
                     lease,
+                    consul,
                 }),
                 prev_kv: None,
             },
@@ -268,7 +299,7 @@ impl Writing<'_> {
 
     pub(crate) fn delete(&mut self, key: Bytes, head: Head) {
         let revision = self.next_revision();
-        self.write_row(revision, Record::Tombstone { key: &key });
+        self.write_row(revision, Record::Tombstone { key: &key }, None);
         // As in etcd, a watcher's previous version is the one before this whole revision.
         let previous = if head.revision.main == revision.main {
             self.state.read().index.before(&key, revision.main)
@@ -335,10 +366,15 @@ impl Writing<'_> {
         Some(lease)
     }
 
-    /// Ends a lease and deletes its keys, in key order, in one revision.
+    /// Ends a lease and deletes its keys, in key order, in one revision. A Consul session may release them instead.
     pub(crate) fn revoke_lease(&mut self, id: i64) -> Result<LeaseRevokeResponse, Stop> {
         let lease = self.remove_lease(id).ok_or(EtcdError::LeaseNotFound)?;
-        for key in lease.keys {
+        let keys = if consul::is_session_lease(id) {
+            self.end_session(id, lease.keys)?
+        } else {
+            lease.keys
+        };
+        for key in keys {
             if let Some(head) = self.head(&key) {
                 self.delete(key, head);
             }

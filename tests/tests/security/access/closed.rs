@@ -366,6 +366,7 @@ fn every_rpc_command_and_route_has_a_rule() {
     // The peer port has no users: it is open to whoever passes its TLS handshake.
     let routes = ROUTES.iter().chain(&V2_ROUTES).chain(&consul::ROUTES);
     let paths = routes.map(|(path, ..)| *path);
+    let paths = paths.chain(consul_keys::PATHS);
     same(defined_paths(), paths.chain(["/members"]));
     let session = session_commands().into_iter();
     same(defined_commands("SessionCommand"), session.map(|one| one.0));

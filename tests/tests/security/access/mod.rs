@@ -3,6 +3,7 @@
 mod closed;
 mod commands;
 mod consul;
+mod consul_keys;
 mod http;
 mod overload;
 mod registry;

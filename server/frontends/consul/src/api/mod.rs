@@ -7,6 +7,8 @@
 mod blocking;
 mod error;
 mod json;
+#[path = "../kv/mod.rs"]
+pub(crate) mod kv;
 mod reads;
 mod registration;
 mod request;
@@ -67,6 +69,7 @@ pub(crate) fn routes(
             put(writes::maintenance),
         )
         .route("/v1/agent/check/{verb}/{*id}", put(writes::heartbeat))
+        .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(async || unsupported())
         .layer(map_request_with_state(Arc::clone(browsers), check_host))

@@ -31,7 +31,7 @@ impl VisibleKeys {
     }
 
     /// The visible parts of an interval, in order.
-    fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = KeyRange> + 'a {
+    pub(crate) fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = KeyRange> + 'a {
         let first = self.0.partition_point(|own| !own.ends_after(&range.start));
         let overlapping = self.0[first..].iter();
         overlapping
@@ -60,7 +60,7 @@ pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
 }
 
 /// The keys with a prefix, from `start` on.
-fn with_prefix(prefix: &[u8], start: &[u8]) -> KeyRange {
+pub(crate) fn with_prefix(prefix: &[u8], start: &[u8]) -> KeyRange {
     let start = prefix.max(start).max(&[0][..]);
     KeyRange::new(Bytes::copy_from_slice(start), prefix_end(prefix))
 }

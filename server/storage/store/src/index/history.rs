@@ -91,6 +91,12 @@ impl History {
         self.newest.main
     }
 
+    /// The revision of the newest change up to revision `main`, or 0.
+    pub(super) fn changed_by(&self, main: i64) -> i64 {
+        let last = self.up_to(main).checked_sub(1);
+        last.map_or(0, |last| self.change(last).main)
+    }
+
     /// The newest version, unless the key is deleted.
     pub(super) fn head(&self) -> Option<Head> {
         (!self.newest.is_tombstone()).then_some(Head {

@@ -381,6 +381,21 @@ impl Node {
         entries.iter().map(of_entry).chain(below).sum()
     }
 
+    /// The newest put or delete in `range` up to revision `at`, or 0. A delete that a compaction has discarded may or may
+    /// not count. `has_end` is as in [`count`](Self::count).
+    pub(super) fn last_change(&self, range: &KeyRange, has_end: bool, at: i64) -> i64 {
+        if !has_end && range.start[..] <= *self.floor && self.summary.changed <= at {
+            return self.summary.changed;
+        }
+        let (children, entries) = self.within(range);
+        let of_entry = |entry: &Entry| entry.history.changed_by(at);
+        let of_child = |(number, child): (usize, &Self)| {
+            child.last_change(range, has_end && number == children.len(), at)
+        };
+        let below = (1..).zip(children).map(of_child);
+        entries.iter().map(of_entry).chain(below).max().unwrap_or(0)
+    }
+
     /// Checks the invariants, and returns the bytes that the subtree has allocated.
     #[cfg(test)]
     pub(super) fn check(&mut self) -> usize {

@@ -3,7 +3,7 @@
 use prost::Message;
 use quorate_proto::snapshot::Head;
 
-use super::{FORMAT, LARGEST_PART, PIECE};
+use super::{FORMAT_WITH_LARGE_HEAD, LARGEST_PART, PIECE};
 
 /// More than a part takes besides its content.
 const FRAMING: usize = 16;
@@ -15,7 +15,7 @@ pub(super) fn split(mut head: Head) -> Vec<Head> {
     }
     let documents = std::mem::take(&mut head.catalog);
     let (mut parts, mut bytes) = (Vec::new(), 0);
-    head.format = FORMAT;
+    head.format = head.format.max(FORMAT_WITH_LARGE_HEAD);
     for document in documents {
         if bytes >= PIECE {
             head.continues = true;

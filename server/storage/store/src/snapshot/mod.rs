@@ -39,8 +39,12 @@ pub(crate) use source::{CompactionHold, Receiver};
 
 /// What a snapshot begins with.
 const MAGIC: &[u8; 8] = b"quorsnap";
-/// The newest format this version reads. It is written only if the head exceeds a part, which no older release can read.
-const FORMAT: u32 = 5;
+/// The newest format this version reads.
+const FORMAT: u32 = FORMAT_WITH_ATTRIBUTES;
+/// The format in which a row may have Consul's attributes.
+const FORMAT_WITH_ATTRIBUTES: u32 = 6;
+/// The format of a head that exceeds a part, which older releases cannot read.
+const FORMAT_WITH_LARGE_HEAD: u32 = 5;
 /// The format of a standby, which older releases would write to.
 const FORMAT_OF_STANDBY: u32 = 4;
 /// The format with users or roles, which older releases would not enforce.

@@ -22,8 +22,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::etcd::Export;
 use super::{
-    BLOCK, FORMAT_OF_STANDBY, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE,
-    large_head,
+    BLOCK, FORMAT_OF_STANDBY, FORMAT_WITH_ATTRIBUTES, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH,
+    LEASES_PER_PART, MAGIC, PIECE, large_head,
 };
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
@@ -269,7 +269,9 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
     let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
-        format: if standing.catalog.is_standby() {
+        format: if crate::consul::has_attributes(&standing.catalog) {
+            FORMAT_WITH_ATTRIBUTES
+        } else if standing.catalog.is_standby() {
             FORMAT_OF_STANDBY
         } else if standing.catalog.auth().is_configured() {
             FORMAT_WITH_AUTH

@@ -58,8 +58,12 @@ impl Writing<'_> {
         let mut batch = batch.map_err(|_| EtcdError::InvalidStandbyChange)?;
         let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default());
         if version.unwrap_or(0) < MIRRORED_DOCUMENTS_VERSION {
-            // As a member does that does not know the field.
+            // As a member does that does not know these fields.
             batch.documents.clear();
+            let events = batch.revisions.iter_mut().flat_map(|all| &mut all.events);
+            for kv in events.filter_map(|event| event.kv.as_mut()) {
+                kv.consul = None;
+            }
         }
         self.check_batch(&batch)?;
         if request.part > 0 {

@@ -142,6 +142,7 @@ impl Model {
             Op::Alarm(_)
             | Op::Amend(_)
             | Op::V2(_)
+            | Op::Consul(_)
             | Op::Bounded(_)
             | Op::Attributed(_)
             | Op::Auth(_)
@@ -181,6 +182,7 @@ impl Model {
         let main = self.revision() + 1;
         let old = self.working.get(&request.key).cloned();
         let kv = KeyValue {
+            consul: None,
             key: request.key.clone().into(),
             value: match &old {
                 Some(old) if request.ignore_value => old.value.clone(),

@@ -32,6 +32,7 @@ impl Change {
         let kv = self.event.kv.as_ref().map(|kv| KeyValue {
             key: own(&kv.key),
             value: own(&kv.value),
+            consul: kv.consul.clone(),
             ..*kv
         });
         Event {

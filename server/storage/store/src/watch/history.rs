@@ -9,10 +9,10 @@ use super::queue::Watcher;
 use super::response::previous_of;
 use super::stream::WatchLimits;
 use crate::error::StoreFault;
-use crate::record::Record;
+use crate::record::{Record, attributes};
 use crate::revision::Revision;
 use crate::store::Shared;
-use crate::view::{View, read_row};
+use crate::view::{View, read_raw_row};
 
 /// What was found.
 pub(crate) struct Piece {
@@ -53,7 +53,8 @@ impl Collector<'_> {
         false
     }
 
-    fn add(&mut self, revision: Revision, record: Record<'_>) -> Result<(), StoreFault> {
+    fn add(&mut self, revision: Revision, row: &[u8]) -> Result<(), StoreFault> {
+        let record = Record::decode(row)?;
         let kind = match record {
             Record::Put { .. } => EventType::Put,
             Record::Tombstone { .. } => EventType::Delete,
@@ -62,7 +63,8 @@ impl Collector<'_> {
         if !self.watcher.range.contains(key) || !self.watcher.filters.pass(kind) {
             return Ok(());
         }
-        let kv = record.to_key_value(revision);
+        let mut kv = record.to_key_value(revision);
+        kv.consul = attributes(row);
         self.bytes += kv.key.len() + kv.value.len();
         // The key may have existed before this revision all the same, if that deleted it first.
         let is_creation = kv.version == 1;
@@ -150,7 +152,7 @@ fn read_few(
         if collector.is_full(revision.main) {
             return Ok(());
         }
-        read_row(layers, revision, |record| collector.add(revision, record))??;
+        read_raw_row(layers, revision, |row| collector.add(revision, row))?;
     }
     collector.piece.next = complete_to + 1;
     Ok(())
@@ -164,7 +166,7 @@ fn scan(collector: &mut Collector<'_>) -> Result<(), StoreFault> {
         if collector.is_full(revision.main) {
             return Ok(());
         }
-        collector.add(revision, Record::decode(&row)?)?;
+        collector.add(revision, &row)?;
     }
     collector.piece.next = collector.piece.newest + 1;
     Ok(())

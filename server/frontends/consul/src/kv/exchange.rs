@@ -1,0 +1,134 @@
+//! The parameters, bodies, headers and errors that the handlers share.
+
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::response::{IntoResponse, Response};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, StatusCode};
+use quorate_server_base::service_error::{Kind, ServiceError, to_error};
+use quorate_server_service::consul::{Indexed, ReadOptions};
+use quorate_types::{Error, ErrorCode, input};
+use serde::Serialize;
+
+use super::wire::Invalid;
+use crate::api::blocking::encode;
+use crate::api::error::{Rejection, invalid};
+use crate::api::request::Query;
+
+const DEFAULT_WAIT: Duration = Duration::from_secs(300);
+const MAX_WAIT: Duration = Duration::from_secs(600);
+
+pub(super) type Reply = Result<Response, Failure>;
+
+pub(super) enum Failure {
+    Rejected(Error),
+    /// One whose status or text Consul's clients match.
+    Exact(StatusCode, String),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Rejected(error)
+    }
+}
+
+impl From<Invalid> for Failure {
+    fn from(error: Invalid) -> Self {
+        match error {
+            Invalid::Request(why) => invalid(why).into(),
+            Invalid::TooLarge(why) => too_large(&why),
+            Invalid::Ttl(why) => Self::Exact(StatusCode::INTERNAL_SERVER_ERROR, why),
+        }
+    }
+}
+
+impl From<ServiceError> for Failure {
+    fn from(error: ServiceError) -> Self {
+        let converted = to_error(&error);
+        match error.kind() {
+            Kind::TooLarge => {
+                too_large("the request exceeds the server's --max-request-size; split it")
+            }
+            // etcd reports missing credentials as an invalid argument.
+            Kind::Rejected(reason) if reason.error_code() == ErrorCode::Unauthenticated => {
+                let why = "the credentials are missing or no longer valid; set the Consul token to USER:PASSWORD";
+                Error::new(ErrorCode::Unauthenticated, why).into()
+            }
+            _ => converted.into(),
+        }
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Rejected(error) => Rejection::from(error).into_response(),
+            Self::Exact(status, text) => (status, text).into_response(),
+        }
+    }
+}
+
+fn too_large(why: &str) -> Failure {
+    Failure::Exact(
+        StatusCode::PAYLOAD_TOO_LARGE,
+        format!("invalid_argument: {why}\n"),
+    )
+}
+
+pub(super) async fn read_body(body: Body, limit: usize) -> Result<Bytes, Failure> {
+    let read = axum::body::to_bytes(body, limit).await;
+    read.map_err(|_| {
+        too_large(&format!(
+            "the body is incomplete or exceeds {limit} bytes; send less"
+        ))
+    })
+}
+
+/// Whether a parameter is there, with any value: `recurse=false` recurses in Consul.
+pub(super) fn has(query: &Query, name: &str) -> bool {
+    !matches!(query.flag(name), Ok(None))
+}
+
+pub(super) fn number(query: &Query, name: &'static str) -> Result<u64, Error> {
+    let parsed = query.get(name).map_or(Ok(0), str::parse);
+    parsed.map_err(|_| invalid(format!("'{name}' must be an unsigned 64-bit number")))
+}
+
+/// Rejects a request with more than one of these parameters.
+pub(super) fn at_most_one(query: &Query, names: &[&str]) -> Result<(), Error> {
+    match Vec::from_iter(names.iter().filter(|name| has(query, name)))[..] {
+        [first, second, ..] => Err(invalid(format!(
+            "'{first}' conflicts with '{second}'; pass only one"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn read_options(query: &Query) -> Result<ReadOptions, Error> {
+    at_most_one(query, &["stale", "consistent"])?;
+    let wait = query
+        .get("wait")
+        .map(|text| input::duration(text, None))
+        .transpose();
+    let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
+    let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
+    Ok(ReadOptions {
+        is_stale: has(query, "stale"),
+        index: number(query, "index")?,
+        wait: wait.min(MAX_WAIT),
+    })
+}
+
+pub(super) fn json(document: &impl Serialize) -> Reply {
+    Ok(([(CONTENT_TYPE, "application/json")], encode(document)?).into_response())
+}
+
+pub(super) fn with_index<T>(mut response: Response, read: &Indexed<T>) -> Response {
+    let has_leader = if read.has_leader { "true" } else { "false" };
+    let headers = response.headers_mut();
+    headers.insert("x-consul-index", read.index.into());
+    headers.insert("x-consul-knownleader", HeaderValue::from_static(has_leader));
+    headers.insert("x-consul-lastcontact", HeaderValue::from_static("0"));
+    response
+}
