@@ -243,3 +243,24 @@ def test_a_promoted_standby_has_the_locks(servers):
     assert copy.send("PUT", f"session/renew/{holder}").status == 200
     copy.destroy(holder)
     assert [copy.entry("copied").get(name) for name in ("Flags", "Session")] == [3, None]
+
+
+def test_the_log_archive_replays_sessions_and_locks(servers):
+    backups, restored = servers.directory / "backups", servers.directory / "restored"
+    _, keys = start(servers, "--backup-to", backups, "--backup-log-interval", "1s")
+
+    def archived():
+        rows = run(QUORATE, "snapshot", "list", backups, check=False).stdout.splitlines()[1:]
+        return max((int(row.split()[3]) for row in rows), default=0)
+
+    until("there is a backup", archived)
+    holder, ended = keys.session(), keys.session(LockDelay="60s")
+    assert keys.put(f"held?acquire={holder}&flags=3")
+    assert keys.put(f"released?acquire={ended}")
+    keys.destroy(ended)
+    expected = keys.read("?recurse")
+    until("the log is archived", lambda: archived() >= expected.index)
+    run(QUORATE, "snapshot", "restore", backups, "--to-revision", expected.index, "--data-dir", restored)
+    _, keys = start(servers, data=restored)
+    assert keys.read("?recurse").json() == expected.json()
+    assert [keys.put(f"{key}?acquire={holder}") for key in ("held", "released")] == [True, False]
