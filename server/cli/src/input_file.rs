@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Read};
 use std::path::Path;
 
 use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_types::input::text;
 
 pub(super) fn file_name(path: &Path) -> String {
     match path.to_str() {
@@ -28,16 +29,7 @@ pub fn read_text(path: &Path, subject: &str, max_bytes: usize) -> Result<String,
         }
         Box::new(std::io::stdin())
     } else {
-        Box::new(std::fs::File::open(path).map_err(|error| failed(error.to_string()))?)
+        Box::new(quorate_server_config::open(path).map_err(failed)?)
     };
-    // UTF-16 takes twice the bytes.
-    let (limit, mut bytes) = (2 * max_bytes + 2, Vec::new());
-    let read = source.take(limit as u64 + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| failed(error.to_string()))? > limit {
-        return Err(failed(format!(
-            "it is larger than {} KiB; split it",
-            max_bytes >> 10
-        )));
-    }
-    quorate_server_config::decode(&bytes).map_err(failed)
+    text::document(source, max_bytes).map_err(failed)
 }

@@ -174,16 +174,10 @@ async fn warn_first(
         return Ok(true);
     }
     eprint!("Continue? [y/N] ");
-    let line = tokio::task::spawn_blocking(|| stdin().lines().next()?.ok()).await;
-    if matches!(
-        &*line
-            .ok()
-            .flatten()
-            .unwrap_or_default()
-            .trim()
-            .to_lowercase(),
-        "y" | "yes"
-    ) {
+    let line =
+        tokio::task::spawn_blocking(|| quorate_types::input::text::first_line(stdin())).await;
+    let line = line.ok().and_then(Result::ok).unwrap_or_default();
+    if matches!(&*line.trim().to_lowercase(), "y" | "yes") {
         return Ok(true);
     }
     Err(Failure::new(Exit::Failed, "the rollout is unchanged"))

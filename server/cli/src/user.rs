@@ -1,6 +1,6 @@
 //! `quorate user`: users, their passwords and their roles.
 
-use std::io::{BufRead, IsTerminal, Read};
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
@@ -11,7 +11,8 @@ use quorate_proto::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 use quorate_proto::v1::CreateServiceIdentityRequest;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_types::input::text;
 use serde_json::json;
 
 use super::auth::Server;
@@ -26,9 +27,6 @@ Examples:
   quorate user grant-role alice operators
   quorate user add-service shop --new-password-file shop.password
       Create a user and a role that may register the service shop and discover all services";
-
-/// Far more than a server accepts.
-const MAX_PASSWORD_BYTES: u64 = 4_096;
 
 #[derive(Args, Debug)]
 pub struct UserArguments {
@@ -239,11 +237,10 @@ impl NewPassword {
     fn read(&self, user: &str) -> Result<String, Failure> {
         let stdin = std::io::stdin();
         let password = match self.new_password_file.as_deref() {
-            Some(path) if path != Path::new("-") => std::fs::File::open(path)
-                .and_then(|file| first_line(std::io::BufReader::new(file)))
+            Some(path) if path != Path::new("-") => password_in(path)
                 .map_err(|error| format!("cannot read {}: {error}", path.display())),
             None if self.interactive.unwrap_or_else(|| stdin.is_terminal()) => prompt(user),
-            _ => first_line(stdin.lock())
+            _ => text::first_line(stdin.lock())
                 .map_err(|error| format!("cannot read standard input: {error}")),
         };
         match password {
@@ -269,10 +266,19 @@ fn prompt(user: &str) -> Result<String, String> {
     Ok(password)
 }
 
-/// Without a byte order mark and the line break; spaces are part of a password.
-fn first_line(source: impl BufRead) -> std::io::Result<String> {
-    let mut text = String::new();
-    Read::take(source, MAX_PASSWORD_BYTES).read_line(&mut text)?;
-    let line = text.trim_start_matches('\u{feff}').lines().next();
-    Ok(line.unwrap_or_default().to_owned())
+/// The first line of a file.
+fn password_in(path: &Path) -> Result<String, String> {
+    let file = quorate_server_config::open(path)?;
+    let password = text::first_line(&file)?;
+    // A pipe may stay open after its line.
+    let whole = path
+        .is_file()
+        .then(|| quorate_server_config::open(path).and_then(text::secret));
+    if !password.is_empty() && whole.is_some_and(|whole| whole.as_ref() != Ok(&password)) {
+        warn(format!(
+            "the password is only the first line of {}; remove the other lines before you use it as --password-file",
+            path.display()
+        ));
+    }
+    Ok(password)
 }

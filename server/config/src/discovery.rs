@@ -80,12 +80,10 @@ impl DiscoveryAccess {
         let password = if self.password_file.as_os_str().is_empty() {
             self.password.0.clone()
         } else {
-            let read = std::fs::read(&self.password_file).map_err(|error| error.to_string());
-            let text = read.and_then(|bytes| super::decode(&bytes));
-            let text = text.map_err(|error| {
-                format!("cannot read {}: {error}", self.password_file.display())
-            })?;
-            text.trim_end_matches(['\r', '\n']).to_owned()
+            let password =
+                super::open(&self.password_file).and_then(quorate_types::input::text::secret);
+            password
+                .map_err(|error| format!("cannot read {}: {error}", self.password_file.display()))?
         };
         Ok(Some((self.user.clone(), password)))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
-use std::fs;
+use std::fs::File;
 use std::path::Path;
 
 use clap::{Arg, Command};
@@ -11,16 +11,32 @@ use toml::{Spanned, Value};
 
 use super::{ServeArguments, canonical};
 
+const MAX_FILE_BYTES: usize = 16 << 20;
+
 /// Reads the settings of a file. The error is one sentence with the file's name in it.
 pub(super) fn read(path: &Path, front_ends: &[Arg]) -> Result<ServeArguments, String> {
-    parse(&read_text(path)?, front_ends)
-        .map_err(|error| format!("configuration file {}, {error}", path.display()))
+    let text = read_text(path)?;
+    parse(&text, front_ends).map_err(|error| {
+        let hint = no_break_space(&text);
+        format!("configuration file {}, {error}{hint}", path.display())
+    })
 }
 
-/// Reads a configuration file in UTF-8, or in UTF-16 with a byte order mark as Windows tools write it.
+/// Names the first no-break space. Text from a web page has them, and neither format takes them for spaces.
+pub(super) fn no_break_space(text: &str) -> String {
+    let index = text.lines().position(|line| line.contains('\u{a0}'));
+    index.map_or_else(String::new, |index| {
+        format!(
+            "; line {} has a no-break space: replace it with a plain one",
+            index + 1
+        )
+    })
+}
+
+/// Reads a configuration file of either format.
 pub(super) fn read_text(path: &Path) -> Result<String, String> {
-    let text = fs::read(path).map_err(|error| error.to_string());
-    text.and_then(|bytes| decode(&bytes)).map_err(|error| {
+    let file = open(path).and_then(|file| input::text::document(file, MAX_FILE_BYTES));
+    file.map_err(|error| {
         format!(
             "cannot read the configuration file {}: {error}",
             path.display()
@@ -28,25 +44,9 @@ pub(super) fn read_text(path: &Path) -> Result<String, String> {
     })
 }
 
-/// Decodes UTF-8, or UTF-16 that has a byte order mark, and removes the mark.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or_else(|| "invalid UTF-16; convert the text to UTF-8".to_owned())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => match str::from_utf8(bytes) {
-            Ok(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
-            Err(error) => Err(format!(
-                "line {} is not valid UTF-8; convert the text to UTF-8",
-                line_of(bytes, error.valid_up_to())
-            )),
-        },
-    }
+/// Opens a file for [`input::text`], with an error like that module's.
+pub fn open(path: &Path) -> Result<File, String> {
+    File::open(path).map_err(|error| error.to_string())
 }
 
 /// Parses the text of a file. The error names the line.
@@ -132,12 +132,16 @@ fn parse_setting(
     let line = [format!("--{name}={}", canonical(flag, value))];
     let matches = command.clone().try_get_matches_from(line);
     let settings = matches.and_then(|matches| ServeArguments::read(front_ends, &matches));
+    // A template leaves a setting empty to mean its default. Where the empty text is a valid value, it stays one.
+    if input::trim(value).is_empty() && (settings.is_err() || name == "auto-compaction-retention") {
+        return Ok(ServeArguments::default());
+    }
     settings.map_err(|error| {
         let choices = flag.get_possible_values();
         let choices: Vec<&str> = choices.iter().map(|choice| choice.get_name()).collect();
         match error.source() {
             Some(cause) => cause.to_string(),
-            None if choices.is_empty() => "the value must not be empty".to_owned(),
+
             None => format!("expected one of {}", choices.join(", ")),
         }
     })
@@ -250,17 +254,6 @@ mod tests {
             let error = parse(text).unwrap_err();
             assert!(error.contains(words), "{error}");
         }
-    }
-
-    #[test]
-    fn byte_order_marks_select_the_encoding() {
-        let text = "\u{feff}zone = 'ü'";
-        let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [Vec::from(text), little, big] {
-            assert_eq!(decode(&bytes).unwrap(), "zone = 'ü'");
-        }
-        assert!(decode(b"\n# \xfc").unwrap_err().contains("line 2"));
     }
 
     #[test]

@@ -34,13 +34,14 @@ pub use etcd::{
     EtcdOptions, EtcdRequest, Flag as EtcdFlag, GATES as ETCD_GATES, LogRotation, LogTarget,
     Meaning as EtcdMeaning, help as etcd_help, key_of as etcd_key_of,
 };
-pub use file::{decode, near_misses, parse as parse_file};
+pub use file::{near_misses, open, parse as parse_file};
 pub use front_ends::{FrontEndPort, FrontEndSettings};
 pub use listen::{ListenAddress, Transport};
 use quorate_raft::Timing;
 use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::receivers::Receivers;
+pub use quorate_types::input::text::decode;
 pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
 pub use tls::{CipherSuite, PortTls, TlsSettings, TlsVersion};

@@ -155,9 +155,8 @@ impl SecureSettings {
             TokenSource::File(path) if JoinToken::resembles(&path.to_string_lossy()) && !path.exists() => {
                 Err("'join-token-file' takes the path of a file; give the token itself in QUORATE_JOIN".to_owned())
             }
-            TokenSource::File(path) => std::fs::read(path)
-                .map_err(|error| error.to_string())
-                .and_then(|bytes| file::decode(&bytes))
+            TokenSource::File(path) => file::open(path)
+                .and_then(|file| input::text::document(file, input::text::MAX_SECRET_BYTES))
                 .and_then(|text| JoinToken::parse(&text))
                 .map_err(|why| format!("cannot read the join token in {}: {why}", path.display())),
         })

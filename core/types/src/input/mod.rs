@@ -1,5 +1,5 @@
 //! One grammar for the values that people type: in flags, variables, configuration files, query strings, JSON and
-//! SDK arguments.
+//! SDK arguments. [`text`] reads the files and pipes that hold them.
 //!
 //! Every parser ignores letter case and whatever [`trim`] removes. An error has the code
 //! [`InvalidArgument`](ErrorCode::InvalidArgument) and states the cause and a valid form. It names neither the setting
@@ -8,6 +8,7 @@
 mod quantity;
 #[cfg(test)]
 mod tests;
+pub mod text;
 
 pub use quantity::{count, duration, fraction, percent, size};
 

@@ -6,12 +6,10 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use quorate::queue::{ItemOptions, MAX_ITEM_BYTES};
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_types::input;
+use quorate_types::input::{self, text::Lines};
 
 use super::{Context, Stated, progress, report_count};
 use crate::kv::{MOST_INPUT, standard_input};
-
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 #[derive(Args, Debug)]
 pub(super) struct PutArguments {
@@ -59,7 +57,17 @@ pub(super) async fn run(context: &Context, arguments: PutArguments) -> Result<()
         return report_count(context, put(&text, "").await?, "added");
     }
 
-    let lines = lines(&text)?;
+    if text.len() as u64 >= MOST_INPUT {
+        return Err(usage("stdin has 64 MiB or more; split it"));
+    }
+    let list = Lines::new(&text).map_err(|why| usage(format!("cannot read stdin: {why}")))?;
+    let lines: Vec<_> = list.numbered().collect();
+    // Input that cannot be added whole is rejected.
+    if let Some((number, _)) = lines.iter().find(|(_, line)| line.len() > MAX_ITEM_BYTES) {
+        return Err(usage(format!(
+            "line {number} is longer than an item can be: {MAX_ITEM_BYTES} bytes"
+        )));
+    }
     let added = Cell::new(0);
     let describe = || format!("{} of {} added", added.get(), lines.len());
     let put_all = async {
@@ -76,20 +84,6 @@ pub(super) async fn run(context: &Context, arguments: PutArguments) -> Result<()
     report_count(context, added.get(), "added")
 }
 
-/// The lines that are not empty, with their numbers. Input that cannot be added whole is rejected.
-fn lines(text: &[u8]) -> Result<Vec<(usize, &[u8])>, Failure> {
-    let usage = |message| Err(Failure::new(Exit::Usage, message));
-    if text.len() as u64 >= MOST_INPUT {
-        return usage("stdin has 64 MiB or more; split it".to_owned());
-    }
-    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-    let lines = text.split(|&byte| byte == b'\n');
-    let lines = (1..).zip(lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)));
-    let lines: Vec<_> = lines.filter(|(_, line)| !line.is_empty()).collect();
-    match lines.iter().find(|(_, line)| line.len() > MAX_ITEM_BYTES) {
-        Some((number, _)) => usage(format!(
-            "line {number} is longer than an item can be: {MAX_ITEM_BYTES} bytes"
-        )),
-        None => Ok(lines),
-    }
+fn usage(message: impl std::fmt::Display) -> Failure {
+    Failure::new(Exit::Usage, message)
 }

@@ -7,7 +7,7 @@ use yaml_rust2::Yaml;
 use super::flag::{Flag, Given, Kind};
 use super::yaml::{self, Node};
 use super::{go, line};
-use crate::file::read_text;
+use crate::file::{no_break_space, read_text};
 
 /// The keys inside sections, and their flags. Any other key is a flag's name.
 #[rustfmt::skip]
@@ -84,17 +84,6 @@ pub(super) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<Given>
             )
         })?;
     Ok(given)
-}
-
-/// Names the first no-break space. Text from a web page has them, and YAML does not take them for spaces.
-fn no_break_space(text: &str) -> String {
-    let index = text.lines().position(|line| line.contains('\u{a0}'));
-    index.map_or_else(String::new, |index| {
-        format!(
-            "; line {} has a no-break space: replace it with a plain one",
-            index + 1
-        )
-    })
 }
 
 /// `path` is empty, or ends with a dot.
