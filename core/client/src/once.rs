@@ -21,7 +21,7 @@ use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
 use crate::driver::protocol::{self, Mode};
-use crate::engine::once::{Acquisition, Occurrence, is_completed};
+use crate::engine::once::{Acquisition, Occurrence, directory, is_completed};
 use crate::holding::Holding;
 use crate::lock::{DEFAULT_TTL, LockGuard};
 use crate::waiting::{Wait, patient_txn, within};
@@ -82,6 +82,13 @@ impl Once {
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.wait.timeout = Some(timeout);
         self
+    }
+
+    /// For the command line: the prefix of the job's keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn directory(&self) -> String {
+        directory(&self.wait.name)
     }
 
     /// Returns the run, or `None` if this time is done. Waits while another replica has the run. Once it has reached a

@@ -24,6 +24,11 @@ const END_OF_TIME: i64 = 253_402_300_800_000;
 /// The records that one acquisition may delete. More than one, to catch up with concurrent runs.
 const MAX_PRUNED: u32 = 8;
 
+/// The prefix of a job's keys.
+pub(crate) fn directory(name: &str) -> String {
+    state_prefix("once", name)
+}
+
 /// One scheduled time of one job.
 #[derive(Clone, Debug)]
 pub(crate) struct Occurrence {
@@ -47,7 +52,7 @@ impl Occurrence {
         };
         Ok(Self {
             name: name.to_owned(),
-            prefix: state_prefix("once", name),
+            prefix: directory(name),
             time,
         })
     }

@@ -1,5 +1,8 @@
 //! `quorate once`: runs a command on one of the hosts that fire for the same scheduled time.
 
+mod checks;
+mod period;
+
 use std::io::{IsTerminal, stderr};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -7,11 +10,14 @@ use std::time::{Duration, SystemTime};
 use chrono::Utc;
 use clap::{ArgGroup, Args};
 use futures::FutureExt;
+use jiff::tz::TimeZone;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::readable;
 
 use serde_json::json;
 
+use self::checks::Firing;
+use self::period::Period;
 use super::command::Signals;
 use super::output::Format;
 use super::{Context, Ending, date, held, seconds, seconds_or_zero};
@@ -20,6 +26,8 @@ pub(super) const EXAMPLES: &str = concat!("\
 Examples:
   quorate once backup --period 1h -- ./backup.sh
       In the crontab of several hosts: one of those that fire in the same hour runs backup.sh
+  quorate once nightly --period 1d --time-zone Europe/London -- ./nightly.sh
+      Once for each day in London, also when summer time begins or ends
   quorate once report --at 2030-01-31 -- ./report.sh
       Run report.sh, unless it has succeeded for that date
 
@@ -38,9 +46,12 @@ pub struct OnceArguments {
     /// Scheduled time: a date, a date and time (UTC unless it has an offset), or Unix seconds
     #[arg(long, value_name = "TIME", group = "scheduled", value_parser = time)]
     at: Option<SystemTime>,
-    /// Use the current time, rounded down to a multiple of this duration since 1970 in UTC
+    /// Use the current time, rounded down to a multiple of this duration since 1970, in UTC or --time-zone
     #[arg(long, value_name = "DURATION", group = "scheduled", value_parser = seconds)]
     period: Option<Duration>,
+    /// Time zone whose clock --period follows, such as Europe/London; the same on every host [default: UTC]
+    #[arg(long, value_name = "ZONE", conflicts_with = "at", value_parser = period::time_zone)]
+    time_zone: Option<TimeZone>,
     /// How long to wait while another host runs the command; 0 tries once [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
     timeout: Option<Duration>,
@@ -54,18 +65,30 @@ pub struct OnceArguments {
 
 pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
     let OnceArguments { name, ttl, .. } = &arguments;
-    let now = || period_start(SystemTime::now(), arguments.period.unwrap_or_default());
-    let scheduled = arguments.at.unwrap_or_else(now);
-    let shown = i64::try_from(since_epoch(scheduled).as_millis()).ok();
-    let shown = shown.and_then(readable::time).unwrap_or_default();
+    let now = SystemTime::now();
+    let zone = arguments.time_zone.clone().unwrap_or(TimeZone::UTC);
+    let period = arguments.period.map(|length| Period { length, zone });
+    let start = period.as_ref().map(|period| period.start(now));
+    let scheduled = arguments.at.or(start).unwrap_or(now);
+    let shown = shown(scheduled);
     let mut once = context.client.once(name, scheduled).ttl(*ttl);
     if let Some(timeout) = arguments.timeout {
         once = once.timeout(timeout);
     }
+    let firing = period.map(|period| Firing {
+        client: &context.client,
+        name,
+        directory: once.directory(),
+        period,
+        now,
+    });
     // A second listener also sees the signals that are passed on to the command.
     let (mut interruptions, mut signals) = (Signals::catch()?, Signals::catch()?);
     let what = format!("the run of {name:?} for {shown}");
     let Some(run) = held::acquire(&what, &mut signals, once.acquire()).await? else {
+        if let Some(firing) = &firing {
+            Box::pin(firing.skipping()).await;
+        }
         // cron mails any output, so only a person or a program that asked for JSON gets some.
         if context.printer.format() == Format::Json || stderr().is_terminal() {
             let json = json!({ "name": name, "scheduled": shown, "result": "already_done" });
@@ -74,6 +97,13 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
         }
         return Ok(ExitCode::SUCCESS);
     };
+    if let Some(firing) = &firing {
+        let checks = firing.running(&run).map(Ok);
+        if let Err(interrupted) = held::acquire(&what, &mut signals, checks).await {
+            held::release(&what, run.into_guard()).await;
+            return Err(interrupted);
+        }
+    }
     let line = &arguments.command;
     let variables = [
         ("QUORATE_ONCE_NAME", name.clone()),
@@ -94,15 +124,20 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
     Ok(code)
 }
 
-fn since_epoch(time: SystemTime) -> Duration {
-    time.duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default()
+/// Unix milliseconds, rounded to the nearest as in a job's keys.
+fn millis(time: SystemTime) -> u64 {
+    let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH);
+    let micros = since_epoch.unwrap_or_default().as_micros();
+    u64::try_from((micros + 500) / 1000).unwrap_or(u64::MAX)
 }
 
-/// Rounds down and not to the nearest: a scheduler fires at or after its time by the same clock, whatever its skew.
-fn period_start(now: SystemTime, period: Duration) -> SystemTime {
-    let excess = since_epoch(now).as_nanos().checked_rem(period.as_nanos());
-    now - Duration::from_nanos(excess.and_then(|nanos| nanos.try_into().ok()).unwrap_or(0))
+fn from_millis(millis: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(millis)
+}
+
+fn shown(time: SystemTime) -> String {
+    let millis = i64::try_from(millis(time)).ok();
+    millis.and_then(readable::time).unwrap_or_default()
 }
 
 /// Parses RFC 3339 and its usual abbreviations, or Unix seconds. The time only identifies a run, so one without an
@@ -111,18 +146,5 @@ fn time(text: &str) -> Result<SystemTime, &'static str> {
     let millis = date::unix_ms(text, &Utc).ok_or(
         "expected a time since 1970, such as 2030-01-31, 2030-01-31T02:00:00+01:00 or 1896048000",
     )?;
-    Ok(SystemTime::UNIX_EPOCH + Duration::from_millis(millis))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_period_includes_its_start_but_not_its_end() {
-        let at = |millis| SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
-        for (now, start) in [(60_000, 60_000), (119_999, 60_000), (120_000, 120_000)] {
-            assert_eq!(period_start(at(now), Duration::from_secs(60)), at(start));
-        }
-    }
+    Ok(from_millis(millis))
 }
