@@ -5,7 +5,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::Duration;
 
-use quorate_proto::calls::has_done_nothing;
+use quorate_proto::calls::{has_done_nothing, size_limit};
 pub use quorate_types::{Error, ErrorCode};
 use tonic::{Code, Status};
 
@@ -160,6 +160,11 @@ impl Failure {
             reach,
             cause: if transport.is_some() {
                 root_cause(status)
+            } else if let Some(limit) = size_limit(status) {
+                format!(
+                    "{} (the limit is {limit} bytes); send less in one request, or raise the servers' --max-request-size",
+                    status.message()
+                )
             } else {
                 explained(status.message())
             },

@@ -4,7 +4,7 @@
 //! Here each batch of messages has its own buffer, freed when it is written, so an idle stream holds none.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use tonic::body::Body;
 use tonic::{Response, Status};
 
 use super::budget::{Paced, StreamKind};
-use super::grpc_size;
+use super::grpc_size::Form;
 
 /// Messages that are ready together are sent together, up to about this many bytes.
 const BATCH_BYTES: usize = 32 << 10;
@@ -31,23 +31,25 @@ pub type Placeholder<T> = stream::Empty<Result<T, Status>>;
 
 /// Carries the real body past tonic. Extensions must be `Clone` and `Sync`.
 #[derive(Clone)]
-struct RealBody(Arc<Mutex<Body>>);
+struct RealBody(Arc<Mutex<Body>>, Arc<OnceLock<Form>>);
 
 /// The response of a streaming handler; [`install`] completes it. A stream without a `kind` is never paused.
 pub fn respond<T: Message, E: Into<Status>>(
     messages: impl Stream<Item = Result<T, E>> + Unpin + Send + 'static,
     kind: Option<StreamKind>,
 ) -> Response<Placeholder<T>> {
+    let form = Arc::<OnceLock<Form>>::default();
     let encoder = Encoder {
         messages: Some(messages),
         status: None,
+        form: Arc::clone(&form),
     };
     let body = match kind {
         Some(kind) => Body::new(Paced::new(encoder, kind)),
         None => Body::new(encoder),
     };
     let mut response = Response::new(stream::empty());
-    let body = RealBody(Arc::new(Mutex::new(body)));
+    let body = RealBody(Arc::new(Mutex::new(body)), form);
     response.extensions_mut().insert(body);
     response
 }
@@ -58,8 +60,14 @@ pub fn requests<T: Send + 'static>(stream: tonic::Streaming<T>) -> impl Requests
 }
 
 /// Replaces the placeholder of a response from [`respond`]. Others are unchanged.
-pub fn install(mut response: http::Response<Body>) -> http::Response<Body> {
-    if let Some(RealBody(body)) = response.extensions_mut().remove() {
+pub fn install(response: http::Response<Body>) -> http::Response<Body> {
+    install_with(response, Form::Etcd)
+}
+
+/// As [`install`], with the form of the error for an oversized request.
+pub(super) fn install_with(mut response: http::Response<Body>, form: Form) -> http::Response<Body> {
+    if let Some(RealBody(body, encoder_form)) = response.extensions_mut().remove() {
+        encoder_form.get_or_init(|| form);
         std::mem::swap(response.body_mut(), &mut *body.lock());
     }
     response
@@ -70,6 +78,8 @@ struct Encoder<S> {
     messages: Option<S>,
     /// For the trailers, until they are sent.
     status: Option<Status>,
+    /// Set when the body is installed.
+    form: Arc<OnceLock<Form>>,
 }
 
 impl<T: Message, E: Into<Status>, S: Stream<Item = Result<T, E>> + Unpin> hyper::body::Body
@@ -90,7 +100,8 @@ impl<T: Message, E: Into<Status>, S: Stream<Item = Result<T, E>> + Unpin> hyper:
             let next = next.map_or_else(|| Err(Status::ok("")), |next| next.map_err(E::into));
             if let Err(status) = next.and_then(|message| encode(&message, &mut batch)) {
                 self.messages = None;
-                self.status = Some(grpc_size::translate(&status).unwrap_or(status));
+                let form = self.form.get().copied().unwrap_or_default();
+                self.status = Some(form.translate(&status).unwrap_or(status));
             }
         }
         if !batch.is_empty() {
@@ -138,6 +149,7 @@ mod tests {
         let mut body = Encoder {
             messages: Some(stream::iter(messages)),
             status: None,
+            form: Arc::default(),
         };
         let mut next = async || body.frame().await.map(Result::unwrap);
         let first = next().await.unwrap().into_data().unwrap();

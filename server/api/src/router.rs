@@ -12,10 +12,11 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tower::Service;
 
+use super::grpc_size::Form;
 use super::gzip::GzipBudget;
 use super::http::dot_names;
 use super::request_body::RequestBody;
-use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
+use super::{BrowserPolicy, Budget, grpc_stream};
 
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
@@ -143,12 +144,13 @@ impl Service<Request<Incoming>> for &Router {
     }
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
-        let finish: fn(Response<Body>) -> Response<Body> =
-            if grpc_size::is_from_sdk(request.headers()) {
-                grpc_stream::install
-            } else {
-                |response| grpc_stream::install(grpc_size::in_response(response))
-            };
+        // A function pointer for each form, so that the future needs no allocation.
+        let finish: fn(Response<Body>) -> Response<Body> = match Form::of(&request) {
+            Form::Etcd => |response| finish(response, Form::Etcd),
+            Form::SdkConfigurable => |response| finish(response, Form::SdkConfigurable),
+            Form::Sdk => |response| finish(response, Form::Sdk),
+            Form::Grpc => |response| finish(response, Form::Grpc),
+        };
         let request = RequestBody::wrap(request);
         let response = if self.browsers.concerns(request.headers()) {
             self.route_checked(request)
@@ -157,4 +159,8 @@ impl Service<Request<Incoming>> for &Router {
         };
         response.map_ok(finish)
     }
+}
+
+fn finish(response: Response<Body>, form: Form) -> Response<Body> {
+    grpc_stream::install_with(form.in_response(response), form)
 }

@@ -19,6 +19,7 @@ pub(crate) struct Details {
     pub(crate) names_code: bool,
     pub(crate) has_done_nothing: bool,
     pub(crate) is_stale: bool,
+    pub(crate) size_limit: Option<u32>,
     /// The status that it was received as, which has the connection's error and the metadata.
     pub(crate) received: Option<tonic::Status>,
 }
@@ -68,6 +69,7 @@ impl ServiceError {
             names_code: false,
             has_done_nothing: false,
             is_stale: false,
+            size_limit: None,
             received: None,
         }))
     }
@@ -113,6 +115,13 @@ impl ServiceError {
     #[must_use]
     pub fn stale(mut self) -> Self {
         self.0.is_stale = true;
+        self
+    }
+
+    /// Adds the size limit that the request exceeds.
+    #[must_use]
+    pub fn over_size_limit(mut self, bytes: usize) -> Self {
+        self.0.size_limit = bytes.try_into().ok();
         self
     }
 }

@@ -3,7 +3,7 @@
 //! etcd's protocol and the released servers identify an error only by its text. This file turns those texts, which can
 //! no longer change, back into a [`Kind`]; no other code reads a message.
 
-use quorate_proto::calls::{has_done_nothing, nothing_done, retry_after};
+use quorate_proto::calls::{has_done_nothing, nothing_done, over_size_limit, retry_after};
 use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
 use tonic::metadata::MetadataValue;
@@ -22,7 +22,7 @@ const RETRY_AFTER_MS: u32 = 100;
 /// The kinds whose text varies, each with a part that does not.
 const PARTIAL_TEXTS: [(Kind, &str); 6] = [
     (Kind::TimedOut, "etcdserver: request timed out"),
-    // The texts of grpc-go and of tonic.
+    // The first is in our text and in grpc-go's, the second in tonic's.
     (Kind::MessageTooLarge, "larger than max"),
     (Kind::MessageTooLarge, "message length too large"),
     (Kind::ClusterVersion, "need cluster version"),
@@ -79,6 +79,9 @@ impl From<ServiceError> for Status {
         }
         if error.kind == Kind::TooManyRequests {
             status = retry_after(status, RETRY_AFTER_MS);
+        }
+        if let Some(bytes) = error.size_limit {
+            status = over_size_limit(status, bytes);
         }
         if error.has_done_nothing {
             return nothing_done(status);

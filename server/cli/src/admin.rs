@@ -213,6 +213,9 @@ pub fn answer<T>(result: Result<T, ServiceError>) -> Result<T, Failure> {
         if status.kind() == Kind::NoLeader {
             return no_quorum("the server");
         }
+        if status.kind() == Kind::MessageTooLarge {
+            return super::failure(&quorate::Error::new(status.code(), status.message()));
+        }
         let (exit, advice) = match status.code() {
             ErrorCode::InvalidArgument => (Exit::Usage, ""),
             ErrorCode::NotFound => (Exit::NotFound, ""),

@@ -160,7 +160,10 @@ pub(super) async fn connect(connection: &Connection, address: &str) -> Result<Ad
 pub async fn dial(dialer: &Dialer, address: &str) -> Result<Admin, Error> {
     // Some requests take long, but a server that is gone must not be waited for.
     let connecting = dialer.connect(address, |endpoint| {
-        endpoint
+        // With a name, the server words its errors as for an SDK.
+        let named = endpoint.clone().user_agent("quorate");
+        named
+            .unwrap_or(endpoint)
             .http2_keep_alive_interval(Duration::from_secs(10))
             .keep_alive_timeout(Duration::from_secs(20))
     });

@@ -282,6 +282,8 @@ impl Task {
                 let error = Error::new(failure.code, format!("watch: {}", failure.cause));
                 match (failure.code, failure.rejection) {
                     (_, Some(kind)) if kind != Rejection::Final => self.set.end_new(&error),
+                    // An oversized request to create a watch would break every later stream too.
+                    (ErrorCode::InvalidArgument, _) => self.set.end_new(&error),
                     // Asking again would be refused again.
                     (ErrorCode::Unimplemented | ErrorCode::PermissionDenied, _)
                     | (_, Some(Rejection::Final)) => self.set.end_all(&error),

@@ -358,7 +358,9 @@ impl Member {
                 .store
                 .validate(&command)
                 .map_err(service_error::refused)?;
-            return Err(service_error::too_large());
+            return Err(
+                service_error::too_large().over_size_limit(self.0.options.max_request_bytes)
+            );
         }
         let op = command.op.map(|op| self.bound_response(op));
         let is_bounded = matches!(op, Some(Op::Bounded(_)));
