@@ -4,7 +4,7 @@
 //! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
 //! - `address`, `dial`, `peer_client`, `http_client`: outgoing connections; `certificate`, `revocation`: their checks;
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go;
-//! - `authority`: the certificate authority of `--secure`;
+//! - `authority`: the certificate authority of `--secure`; `replacement`: how a file is rewritten;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
 //! - `quota_terms`: the subjects and resources of quotas;
 //! - `extensions`: the functions that front ends add to a member; `turns`: queues by key; `blocking`, `clock`.
@@ -33,6 +33,7 @@ pub mod quota_json;
 pub mod quota_terms;
 pub mod readable;
 pub mod receivers;
+pub mod replacement;
 pub mod revocation;
 pub mod role_json;
 pub mod service_error;

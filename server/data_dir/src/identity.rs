@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_raft::Member;
+use quorate_server_base::replacement::replace;
 use quorate_server_base::version;
 use serde::{Deserialize, Serialize};
 
@@ -317,13 +318,8 @@ pub(super) fn read(directory: &Path) -> Result<Option<Identity>, String> {
 
 /// Writes the identity so that after a crash it is there whole or not at all.
 pub(super) fn write(directory: &Path, identity: &Identity) -> io::Result<()> {
-    let unfinished = directory.join(UNFINISHED);
-    let mut file = File::create(&unfinished)?;
-    serde_json::to_writer_pretty(&mut file, identity)?;
-    file.write_all(b"\n")?;
-    file.sync_all()?;
-    fs::rename(&unfinished, directory.join(FILE))?;
-    File::open(directory)?.sync_all()?;
+    let text = serde_json::to_string_pretty(identity)? + "\n";
+    replace(&directory.join(FILE), text.as_bytes(), 0o666, UNFINISHED)?;
     // The directory's own name must survive too, or its contents are lost with it.
     let Some(parent) = directory.canonicalize()?.parent().map(File::open) else {
         return Ok(());

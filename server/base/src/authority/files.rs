@@ -7,9 +7,9 @@
 //! root.pem         a credentials file for root
 //! ```
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ use rcgen::KeyPair;
 use super::certificate::{Fields, new_key, pem};
 use super::records::Revocations;
 use super::{Authority, Holder, ROOT_LIFETIME, hex, random, serial};
+pub use crate::replacement::directory_of;
+use crate::replacement::replace;
 
 pub const TLS_DIRECTORY: &str = "tls";
 pub const ROOT_FILE: &str = "root.pem";
@@ -160,40 +162,13 @@ pub fn is_unfinished(path: &Path) -> bool {
     name.as_encoded_bytes().starts_with(UNFINISHED.as_bytes())
 }
 
-/// Replaces a file atomically and durably. The content is never readable with wider permissions than `mode`.
+/// Writes a file with [`replace`]. `mode` is for a new one.
 ///
 /// # Errors
 /// The disk's.
 pub fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
-    let directory = directory_of(path);
-    let unfinished = directory.join(format!("{UNFINISHED}{}", hex(&random::<8>()?)));
-    let steps = || {
-        let mut options = OpenOptions::new();
-        let mut file = (options.write(true).create_new(true).mode(mode)).open(&unfinished)?;
-        if let Ok(old) = fs::metadata(path) {
-            if !old.is_file() {
-                return Err(io::Error::other("not a regular file"));
-            }
-            // When root replaces the file, its user must still be able to read it. But in a directory such as /tmp,
-            // anybody may have put the old one there.
-            if fs::metadata(directory)?.mode() & 0o002 == 0 {
-                let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
-            }
-        }
-        file.write_all(content)?;
-        file.sync_all()?;
-        fs::rename(&unfinished, path)?;
-        File::open(directory)?.sync_all()
-    };
-    steps().map_err(|error| {
-        let _ = fs::remove_file(&unfinished);
-        cannot("write", path, &error)
-    })
-}
-
-pub fn directory_of(path: &Path) -> &Path {
-    let parent = path.parent().filter(|parent| *parent != Path::new(""));
-    parent.unwrap_or(Path::new("."))
+    let unfinished = format!("{UNFINISHED}{}", hex(&random::<8>()?));
+    replace(path, content, mode, unfinished).map_err(|error| cannot("write", path, &error))
 }
 
 fn cannot(action: &str, path: &Path, error: &io::Error) -> Error {

@@ -1,11 +1,13 @@
 //! Where a credentials file goes. It is checked before a certificate is issued, and never replaces an unrelated file.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_server_base::authority::certificate::Fields;
 use quorate_server_base::authority::files;
 use quorate_server_base::authority::files::PRIVATE;
 use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::replacement::target_of;
 use rustix::fs::{Access, access};
 
 use super::super::output::{Format, Printer};
@@ -30,7 +32,9 @@ impl Destination {
             );
             Err(Failure::new(Exit::Usage, message))
         };
-        if let Err(error) = access(files::directory_of(&path), Access::WRITE_OK) {
+        let is_writable =
+            |target: PathBuf| Ok(access(files::directory_of(&target), Access::WRITE_OK)?);
+        if let Err(error) = target_of(&path).and_then(is_writable) {
             return rejected(&error);
         }
         let is_own = || {
@@ -53,6 +57,11 @@ impl Destination {
             Self::File(path) => {
                 files::write(path, text.as_bytes(), PRIVATE).map_err(local)?;
                 warn(format_args!("wrote {}", path.display()));
+                if path.metadata().is_ok_and(|file| file.mode() & 0o004 != 0) {
+                    warn(format_args!(
+                        "every user can read the key in it; restrict it with 'chmod o-r'"
+                    ));
+                }
             }
         }
         Ok(matches!(self, Self::File(_)))

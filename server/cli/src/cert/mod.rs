@@ -90,7 +90,7 @@ struct IssueArguments {
     /// How long the certificate is valid
     #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = seconds)]
     ttl: Duration,
-    /// File to write, with mode 0600, or - for stdout. It replaces only a file of the same holder [default: NAME.pem]
+    /// File to write, with mode 0600 if it is new, or - for stdout. It replaces only a file of the same holder [default: NAME.pem]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }

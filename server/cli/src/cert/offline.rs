@@ -28,7 +28,7 @@ pub(super) struct RootArguments {
     /// Key of --ca-cert-file
     #[arg(long, value_name = "FILE", requires = "ca_cert_file")]
     ca_key_file: Option<PathBuf>,
-    /// File to write, with mode 0600, or - for stdout [default: root.pem, in the data directory if one is used]
+    /// File to write, with mode 0600 if it is new, or - for stdout [default: root.pem, in the data directory if one is used]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }

@@ -1,10 +1,9 @@
 //! The certificates of `--auto-tls` and `--peer-auto-tls`, kept where etcd keeps its own.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use quorate_server_base::authority::files::{self, PRIVATE, PUBLIC};
 use quorate_tls::{Reloading, Usage};
 use rcgen::{CertificateParams, DistinguishedName, DnType, IsCa, KeyPair};
 use rustls::sign::CertifiedKey;
@@ -63,15 +62,9 @@ impl Unsaved {
     pub(super) fn save(&self) -> io::Result<()> {
         let [cert, key] = paths(&self.directory);
         fs::create_dir_all(&self.directory)?;
-        let mut options = OpenOptions::new();
-        let mut key = options
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(key)?;
-        key.write_all(self.key.expose_secret().as_bytes())?;
-        fs::write(cert, &self.cert)
+        files::write(&key, self.key.expose_secret().as_bytes(), PRIVATE)
+            .and_then(|()| files::write(&cert, self.cert.as_bytes(), PUBLIC))
+            .map_err(io::Error::other)
     }
 }
 
