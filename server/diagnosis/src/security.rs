@@ -73,6 +73,14 @@ pub(super) fn certificates(member: &MemberView) -> Vec<Finding> {
 
 fn expiry(certificate: &CertificateStatus, now: i64) -> Option<Finding> {
     let CertificateStatus { name, path, .. } = certificate;
+    if certificate.not_before > now {
+        let shown = duration(Duration::from_secs(certificate.not_before.abs_diff(now)));
+        return Some(error(
+            "certificate_not_yet_valid",
+            format!("has a {name} certificate that becomes valid only in {shown} ({path})"),
+            "check the clocks of this member and of the issuer; wait, or issue the certificate again",
+        ));
+    }
     let (notice, advice) = if name.ends_with("-ca") {
         (
             CA_NOTICE,

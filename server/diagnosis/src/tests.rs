@@ -160,6 +160,9 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
             certificate(m, "client", -9, -1);
             certificate(m, "peer", -9, -1);
         }),
+        ("certificate_not_yet_valid!", |m| {
+            certificate(m, "peer-ca", 1, 3_000)
+        }),
         ("certificate_not_reloaded", |m| {
             certificate(m, "client", -1, 99);
             report(m).certificates[0].reload_error = "no key".into();

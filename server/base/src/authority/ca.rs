@@ -245,6 +245,8 @@ fn new_ca(now: Duration) -> Result<(Vec<u8>, KeyPair), Error> {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     set_validity(&mut params, CA_LIFETIME, now);
+    // Members renew their own certificates when a clock that was ahead is corrected, but the CA stays.
+    params.not_before = params.not_before.min(rcgen::date_time_ymd(2000, 1, 1));
     let certificate = params.self_signed(&key).map_err(cannot_sign)?;
     Ok((certificate.der().to_vec(), key))
 }
