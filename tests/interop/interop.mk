@@ -38,6 +38,12 @@ $(ETCD_34_DIR)/etcd:
 	cd $(INTEROP_DIR)/etcd-3.4 && apt-get download 'etcd-client=3.4.*' 'etcd-server=3.4.*' && \
 		dpkg-deb -x etcd-client_*.deb . && dpkg-deb -x etcd-server_*.deb .
 
+.PHONY: interop-certificates
+INTEROP_PARTS += interop-certificates
+# Compare which certificates, chains and keys etcd 3.7 and the server accept.
+interop-certificates: $(INTEROP_NEEDS)
+	$(INTEROP_PYTEST) tests/interop/test_certificate_matrix.py
+
 .PHONY: interop-snapshots
 INTEROP_PARTS += interop-snapshots
 # Move snapshots between the server and etcd 3.4 and 3.7.

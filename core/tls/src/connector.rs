@@ -11,12 +11,9 @@ use std::time::Duration;
 use quorate_types::{Error, ErrorCode};
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{PrivateKeyDer, ServerName};
+use rustls::pki_types::ServerName;
 use rustls::sign::CertifiedKey;
-use rustls::{
-    ClientConfig, ProtocolVersion, RootCertStore, SignatureScheme, SupportedProtocolVersion,
-};
+use rustls::{ClientConfig, ProtocolVersion, SignatureScheme, SupportedProtocolVersion};
 use tokio::io::AsyncBufRead;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -24,7 +21,9 @@ use tokio_rustls::client::TlsStream;
 
 use crate::explain::PREFIX;
 use crate::verifier::Verifier;
-use crate::{Reloading, Stream, Usage, explain, files, provider};
+use crate::{
+    Reloading, Roots, ServerCheck, Stream, Usage, explain, files, identity_from_pem, provider,
+};
 
 /// How long a server may take to reject a client certificate before the connection counts as open. Most servers end
 /// the wait after one round trip, by sending a session ticket or their HTTP/2 settings.
@@ -52,6 +51,7 @@ pub struct Connector {
     identity: Option<Arc<Reloading<CertifiedKey>>>,
     server_name: Option<ServerName<'static>>,
     uri_prefix: Option<Arc<str>>,
+    check: Option<Arc<dyn ServerCheck>>,
     alpn: &'static [u8],
     provider: Arc<CryptoProvider>,
     versions: &'static [&'static SupportedProtocolVersion],
@@ -60,9 +60,9 @@ pub struct Connector {
 #[derive(Clone, Debug)]
 enum Trust {
     /// Read at the first connection.
-    System(Arc<OnceLock<Arc<RootCertStore>>>),
-    File(Arc<Reloading<RootCertStore>>),
-    Fixed(Arc<RootCertStore>),
+    System(Arc<OnceLock<Arc<Roots>>>),
+    File(Arc<Reloading<Roots>>),
+    Fixed(Arc<Roots>),
     Anyone,
 }
 
@@ -74,6 +74,7 @@ impl Default for Connector {
             identity: None,
             server_name: None,
             uri_prefix: None,
+            check: None,
             alpn: b"h2",
             provider: provider(),
             versions: rustls::ALL_VERSIONS,
@@ -133,15 +134,7 @@ impl Connector {
     /// # Errors
     /// `InvalidArgument` unless the texts hold a usable certificate and its key.
     pub fn with_identity_pem(mut self, cert: &[u8], key: &[u8]) -> Result<Self, Error> {
-        let bad_cert = |why: &str| invalid(format!("the client certificate {why}"));
-        let chain = files::certificates(cert).map_err(bad_cert)?;
-        if let Some(defect) = Usage::Client.defect(&chain[0]) {
-            return Err(bad_cert(&defect));
-        }
-        let key = PrivateKeyDer::from_pem_slice(key).ok();
-        let identity = key.and_then(|key| CertifiedKey::from_der(chain, key, &self.provider).ok());
-        let identity =
-            identity.ok_or_else(|| bad_cert("has no matching key in unencrypted PEM"))?;
+        let identity = identity_from_pem(cert, key)?;
         self.identity = Some(Arc::new(Reloading::new(&[], move || Ok(identity.clone()))?));
         Ok(self)
     }
@@ -159,6 +152,13 @@ impl Connector {
     #[must_use]
     pub fn with_server_uri_prefix(mut self, prefix: &str) -> Self {
         self.uri_prefix = Some(prefix.into());
+        self
+    }
+
+    /// Also requires this of a server's certificate, if that is verified.
+    #[must_use]
+    pub fn with_server_check(mut self, check: Arc<dyn ServerCheck>) -> Self {
+        self.check = Some(check);
         self
     }
 
@@ -231,7 +231,7 @@ impl Connector {
         let verifier = Verifier {
             roots,
             uri_prefix: self.uri_prefix.clone(),
-            algorithms: self.provider.signature_verification_algorithms,
+            check: self.check.clone(),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions)
@@ -299,14 +299,12 @@ impl ResolvesClientCert for Offer {
     }
 }
 
-fn system_roots() -> Arc<RootCertStore> {
+fn system_roots() -> Arc<Roots> {
     let found = rustls_native_certs::load_native_certs();
     for error in &found.errors {
         tracing::warn!(%error, "cannot read some of the system's CAs");
     }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found.certs);
-    Arc::new(roots)
+    Arc::new(Roots::new(found.certs))
 }
 
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {

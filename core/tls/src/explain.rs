@@ -1,9 +1,10 @@
 //! Names the cause and the fix of a TLS failure, for the side that connects.
 
 use std::error::Error;
-use std::io;
+use std::sync::Arc;
+use std::{fmt, io};
 
-use rustls::{AlertDescription, CertificateError, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, ExtendedKeyPurpose, InvalidMessage, OtherError};
 
 /// How a server's response to a plaintext request on a TLS port begins.
 pub const TLS_REQUIRED: &str = "this port requires TLS";
@@ -129,7 +130,7 @@ pub fn certificate_defect(error: &CertificateError) -> String {
                     "has no subject alternative name, and a common name does not count; issue it again for {expected}"
                 );
             }
-            let names: Vec<_> = presented.iter().take(MAX_NAMES).map(|name| bare(name)).collect();
+            let names: Vec<_> = presented.iter().take(MAX_NAMES).map(|name| printable(name)).collect();
             format!(
                 "is for {}{}, not for {expected}; connect to one of those names, set it as the TLS server name, or \
                  issue the certificate again",
@@ -138,47 +139,39 @@ pub fn certificate_defect(error: &CertificateError) -> String {
             )
         }
         CertificateError::InvalidPurposeContext { required, .. } => format!(
-            "lacks the extended key usage for {required}; issue it again with extendedKeyUsage = serverAuth, clientAuth"
+            "lacks the extended key usage {}; issue it again with extendedKeyUsage = serverAuth, clientAuth",
+            if *required == ExtendedKeyPurpose::ServerAuth { "serverAuth" } else { "clientAuth" }
         ),
         CertificateError::Revoked => "has been revoked; issue a new one".to_owned(),
         CertificateError::ApplicationVerificationFailure => {
             "is not that of a member of the cluster; check the address".to_owned()
         }
-        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
-        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "is signed with an unsupported algorithm, such as SHA-1 or P-521; issue it again with SHA-256 or SHA-384, \
-             and RSA, P-256, P-384 or Ed25519"
-                .to_owned()
-        }
-        CertificateError::Other(other) => match other.0.downcast_ref() {
-            Some(error) => webpki_defect(error),
-            None => format!("is invalid ({other}); issue it again"),
-        },
+        CertificateError::BadEncoding => "cannot be parsed, or one that comes with it; replace it".to_owned(),
+        CertificateError::Other(other) if other.0.is::<Defect>() => other.0.to_string(),
         other => format!("is invalid ({other}); issue it again"),
     }
 }
 
-pub(crate) fn webpki_defect(error: &webpki::Error) -> String {
-    match error {
-        webpki::Error::UnsupportedCertVersion => {
-            "is X.509 version 1, which has no extensions; issue it again with a subjectAltName ('openssl x509 -req' \
-             needs -extfile for that)"
-                .to_owned()
-        }
-        webpki::Error::CaUsedAsEndEntity => {
-            "is a CA's (CA:TRUE); use one that the CA has issued, or create a self-signed one with 'openssl req -x509 \
-             -addext basicConstraints=CA:FALSE'"
-                .to_owned()
-        }
-        other => format!("is invalid ({other:?}); issue it again"),
+/// An error for which rustls has no variant. `why` is a predicate, and the fix.
+pub(crate) fn defect(why: impl Into<String>) -> CertificateError {
+    CertificateError::Other(OtherError(Arc::new(Defect(why.into()))))
+}
+
+#[derive(Debug)]
+struct Defect(String);
+
+impl fmt::Display for Defect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 
-/// The name in webpki's `DnsName("name")`. The other side chose it, so it is cut short and made printable.
-fn bare(name: &str) -> String {
-    let inner = name.split_once('(').map_or(name, |(_, inner)| inner);
-    let printable = |letter: &char| letter.is_ascii_graphic() && !matches!(letter, '"' | ')');
-    inner.chars().filter(printable).take(253).collect()
+impl Error for Defect {}
+
+/// A name that the other side chose, cut short and made printable.
+pub(crate) fn printable(name: &str) -> String {
+    let is_kept = |letter: &char| matches!(letter, ' '..='~') && *letter != '"';
+    name.chars().filter(is_kept).take(253).collect()
 }
 
 fn span(seconds: u64) -> String {

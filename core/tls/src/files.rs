@@ -6,14 +6,13 @@ use std::io::Read;
 use std::path::Path;
 
 use quorate_types::{Error, ErrorCode};
-use rustls::pki_types::pem::{self, PemObject};
+use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, RootCertStore};
-use webpki::{EndEntityCert, KeyUsage};
 
-use crate::explain::{certificate_defect, webpki_defect};
-use crate::{Reloading, provider};
+use crate::explain::certificate_defect;
+use crate::pem::{self, Block};
+use crate::{Certificate, Reloading, Roots, signer};
 
 /// Far more than a bundle of all public CAs takes.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -42,29 +41,35 @@ impl Usage {
     /// Why a certificate cannot be presented on this side now, whoever issued it: a predicate, and the fix.
     #[must_use]
     pub fn defect(self, leaf: &CertificateDer<'_>) -> Option<String> {
-        let (usage, name) = match self {
-            Self::Server => (KeyUsage::server_auth(), "serverAuth"),
-            Self::Client => (KeyUsage::client_auth(), "clientAuth"),
-        };
-        // Without CAs, path building ends in UnknownIssuer once the certificate itself has passed.
-        let error = EndEntityCert::try_from(leaf).and_then(|leaf| {
-            let path = leaf.verify_for_usage(&[], &[], &[], UnixTime::now(), usage, None, None);
-            path.map(drop)
-        });
-        Some(match error.err()? {
-            webpki::Error::UnknownIssuer => return None,
-            webpki::Error::CertExpired { time, not_after } => {
-                certificate_defect(&CertificateError::ExpiredContext { time, not_after })
-            }
-            webpki::Error::CertNotValidYet { time, not_before } => {
-                certificate_defect(&CertificateError::NotValidYetContext { time, not_before })
-            }
-            webpki::Error::RequiredEkuNotFoundContext(_) => format!(
-                "lacks the extended key usage {name}; issue it again with extendedKeyUsage = serverAuth, clientAuth"
-            ),
-            other => webpki_defect(&other),
-        })
+        let leaf = Certificate::parse(leaf).ok_or(CertificateError::BadEncoding);
+        let checked = leaf.and_then(|leaf| leaf.check_as_leaf(self, UnixTime::now()));
+        checked.err().map(|error| certificate_defect(&error))
     }
+}
+
+/// A client's identity from PEM texts: its certificate of any version followed by any CAs, and its key.
+///
+/// # Errors
+/// `InvalidArgument` unless the texts hold a usable certificate and its key.
+pub fn identity_from_pem(cert: &[u8], key: &[u8]) -> Result<CertifiedKey, Error> {
+    let bad = |why: &str| {
+        Error::new(
+            ErrorCode::InvalidArgument,
+            format!("the client certificate {why}"),
+        )
+    };
+    let chain = certificates(cert).map_err(bad)?;
+    if let Some(defect) = Usage::Client.defect(&chain[0]) {
+        return Err(bad(&defect));
+    }
+    let identity = private_key(key).ok().and_then(|key| identity(chain, &key));
+    identity.ok_or_else(|| bad("has no matching key in unencrypted PEM"))
+}
+
+/// `None` unless the key is that of the first certificate.
+fn identity(chain: Vec<CertificateDer<'static>>, key: &PrivateKeyDer<'_>) -> Option<CertifiedKey> {
+    let signer = signer::signer(key, Certificate::parse(chain.first()?)?.key)?;
+    Some(CertifiedKey::new(chain, signer))
 }
 
 /// The certificates of a file, in order; at least one.
@@ -81,23 +86,26 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Er
 /// # Errors
 /// `InvalidArgument` if the file cannot be read, or has no unencrypted key.
 pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
-    let text = read("key", path)?;
-    let contains = |marker: &[u8]| text.windows(marker.len()).any(|part| part == marker);
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| {
-        let why = match error {
-            _ if contains(b"ENCRYPTED PRIVATE KEY") || contains(b"Proc-Type: 4,ENCRYPTED") => {
-                "is encrypted; decrypt it with 'openssl pkey -in FILE -out NEW_FILE'"
-            }
-            pem::Error::NoItemsFound if contains(b"BEGIN CERTIFICATE") => {
-                "has no private key, but a certificate; check whether the two files are swapped"
-            }
-            pem::Error::NoItemsFound => {
-                "has no private key in PEM format; check the path, or convert a DER key with 'openssl pkey'"
-            }
-            _ => DAMAGED,
-        };
-        invalid("key", path, why)
-    })
+    private_key(&read("key", path)?).map_err(|why| invalid("key", path, why))
+}
+
+fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
+    let blocks = pem::blocks(text);
+    let keys = || blocks.iter().filter(|block| block.is_key());
+    let mut plain = keys().filter(|block| !block.is_encrypted);
+    match plain.find_map(|block| signer::classify(block.der.clone()?)) {
+        Some(key) => Ok(key),
+        None if keys().any(|block| block.is_encrypted) => {
+            Err("is encrypted; decrypt it with 'openssl pkey -in FILE -out NEW_FILE'")
+        }
+        None if keys().next().is_some() => Err(DAMAGED),
+        None if blocks.iter().any(|block| block.label == CERTIFICATE) => {
+            Err("has no private key, but a certificate; check whether the two files are swapped")
+        }
+        None => Err(
+            "has no private key in PEM format; check the path, or convert a DER key with 'openssl pkey'",
+        ),
+    }
 }
 
 fn read_identity(cert: &Path, key: &Path, usage: Usage) -> Result<CertifiedKey, Error> {
@@ -106,15 +114,11 @@ fn read_identity(cert: &Path, key: &Path, usage: Usage) -> Result<CertifiedKey, 
         let why = format!("begins with a certificate that {defect}");
         return Err(invalid("certificate", cert, why));
     }
-    CertifiedKey::from_der(chain, read_key(key)?, &provider()).map_err(|error| {
-        let why = match error {
-            rustls::Error::InconsistentKeys(_) => format!(
-                "does not match the first certificate in {}; use the key for which that certificate was issued",
-                cert.display()
-            ),
-            _ => "has an unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"
-                .to_owned(),
-        };
+    identity(chain, &read_key(key)?).ok_or_else(|| {
+        let why = format!(
+            "does not match the first certificate in {}; use the key for which that certificate was issued",
+            cert.display()
+        );
         invalid("key", key, why)
     })
 }
@@ -123,7 +127,7 @@ fn read_identity(cert: &Path, key: &Path, usage: Usage) -> Result<CertifiedKey, 
 ///
 /// # Errors
 /// `InvalidArgument` if the file cannot be read or has none.
-pub fn read_roots(path: &Path) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), Error> {
+pub fn read_roots(path: &Path) -> Result<(Roots, Vec<CertificateDer<'static>>), Error> {
     read_roots_as("CA", path)
 }
 
@@ -131,57 +135,65 @@ pub fn read_roots(path: &Path) -> Result<(RootCertStore, Vec<CertificateDer<'sta
 pub(crate) fn read_roots_as(
     kind: &str,
     path: &Path,
-) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), Error> {
+) -> Result<(Roots, Vec<CertificateDer<'static>>), Error> {
     roots(&read(kind, path)?).map_err(|why| invalid(kind, path, why))
 }
 
-/// A credentials file also has its holder's certificate, which must not become a CA: whoever has the key could then
-/// issue a server's certificate. So a leaf is skipped if its issuer is in the file too.
-pub(crate) fn roots(
-    text: &[u8],
-) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), &'static str> {
-    let all = certificates(text)?;
-    let anchors = all.iter().map(webpki::anchor_from_trusted_cert);
-    let anchors = anchors.collect::<Result<Vec<_>, _>>();
-    let anchors = anchors.map_err(|_| "has a certificate that cannot be parsed; replace it")?;
-    let is_issued_leaf = |certificate: &CertificateDer<'_>| {
-        let Ok(parsed) = EndEntityCert::try_from(certificate) else {
-            return false;
-        };
-        let mut subjects = anchors.iter().map(|anchor| anchor.subject.as_ref());
-        parsed.issuer() != parsed.subject()
-            && subjects.any(|subject| subject == parsed.issuer())
-            && !is_ca(&parsed)
+/// A credentials file also has its holder's key and certificate, and that must not become a CA, as one of version 1
+/// would. So in a file with a key, a leaf is skipped if its issuer is there too.
+pub(crate) fn roots(text: &[u8]) -> Result<(Roots, Vec<CertificateDer<'static>>), &'static str> {
+    let blocks = pem::blocks(text);
+    let has_key = blocks.iter().any(Block::is_key);
+    // etcd ignores the labels in a CA file.
+    let all = select(blocks, |der| Certificate::parse(der).is_some())?;
+    let parsed: Option<Vec<_>> = all.iter().map(|der| Certificate::parse(der)).collect();
+    let parsed = parsed.ok_or("has a certificate that cannot be parsed; replace it")?;
+    let is_holder = |one: &Certificate<'_>| {
+        has_key
+            && !one.is_ca()
+            && one.issuer != one.subject
+            && parsed.iter().any(|other| other.subject == one.issuer)
     };
-    let (mut store, mut kept) = (RootCertStore::empty(), Vec::new());
-    for (certificate, anchor) in all.iter().zip(&anchors) {
-        if !is_issued_leaf(certificate) {
-            store.roots.push(anchor.to_owned());
-            kept.push(certificate.clone());
-        }
-    }
-    Ok((store, kept))
+    let kept = all.iter().zip(&parsed).filter(|(_, one)| !is_holder(one));
+    let kept: Vec<_> = kept.map(|(der, _)| der.clone()).collect();
+    Ok((Roots::new(kept.clone()), kept))
 }
 
-/// Whether a certificate is currently valid and has CA:TRUE.
-fn is_ca(certificate: &EndEntityCert<'_>) -> bool {
-    let (now, usage) = (UnixTime::now(), KeyUsage::server_auth());
-    let path = certificate.verify_for_usage(&[], &[], &[], now, usage, None, None);
-    matches!(path, Err(webpki::Error::CaUsedAsEndEntity))
-}
-
+const CERTIFICATE: &[u8] = b"CERTIFICATE";
 const DAMAGED: &str = "is not valid PEM; it may be truncated or damaged";
 
-pub(crate) fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
-    match CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>() {
-        Ok(found) if found.is_empty() && PrivateKeyDer::from_pem_slice(text).is_ok() => {
-            Err("has no certificate, but a private key; check whether the two files are swapped")
+fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
+    select(pem::blocks(text), |_| false)
+}
+
+/// The blocks that are labelled as certificates, and the others that are wanted; at least one.
+fn select(
+    blocks: Vec<Block<'_>>,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> Result<Vec<CertificateDer<'static>>, &'static str> {
+    let (mut found, mut is_damaged) = (Vec::new(), false);
+    let has_key = blocks.iter().any(Block::is_key);
+    for Block { label, der, .. } in blocks {
+        match der {
+            Some(der) if label == CERTIFICATE || is_wanted(&der) => found.push(der.into()),
+            der => is_damaged |= der.is_none() && label == CERTIFICATE,
         }
-        Ok(found) if found.is_empty() => Err(
-            "has no certificate in PEM format; check the path, or convert a DER certificate with 'openssl x509'",
-        ),
-        found => found.map_err(|_| DAMAGED),
     }
+    if !found.is_empty() {
+        if is_damaged {
+            tracing::warn!("skipping a truncated or damaged certificate in a PEM file");
+        }
+        return Ok(found);
+    }
+    Err(match (is_damaged, has_key) {
+        (true, _) => DAMAGED,
+        (_, true) => {
+            "has no certificate, but a private key; check whether the two files are swapped"
+        }
+        _ => {
+            "has no certificate in PEM format; check the path, or convert a DER certificate with 'openssl x509'"
+        }
+    })
 }
 
 fn read(kind: &str, path: &Path) -> Result<Vec<u8>, Error> {
@@ -194,15 +206,7 @@ fn read(kind: &str, path: &Path) -> Result<Vec<u8>, Error> {
     let read =
         File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut text));
     let why = match read {
-        Ok(length) if length as u64 <= MAX_FILE_BYTES => {
-            // Windows tools write a byte order mark.
-            let mark = if text.starts_with(b"\xef\xbb\xbf") {
-                3
-            } else {
-                0
-            };
-            return Ok(text.split_off(mark));
-        }
+        Ok(length) if length as u64 <= MAX_FILE_BYTES => return Ok(text),
         Ok(_) => "is larger than 16 MiB; check the path".to_owned(),
         Err(error) => format!("cannot be read: {error}; check the path and its permissions"),
     };

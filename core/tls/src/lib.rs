@@ -1,7 +1,8 @@
 //! TLS as both the SDK and the server use it.
 //!
-//! - `files`: certificates, keys and CAs from PEM files, checked so that a mistake shows before any connection;
+//! - `files`, `pem`: certificates, keys and CAs from PEM files, checked so that a mistake shows before any connection;
 //! - `reloading`: a value that follows its files;
+//! - `x509`: which chains are valid, for both sides; `signature`, `signer`: the cryptography of certificates;
 //! - `connector`, `verifier`, `stream`: the client's side of a connection;
 //! - `explain`: the cause and the fix of a failure.
 //!
@@ -10,9 +11,13 @@
 mod connector;
 mod explain;
 mod files;
+mod pem;
 mod reloading;
+mod signature;
+mod signer;
 mod stream;
 mod verifier;
+mod x509;
 
 use std::sync::Arc;
 
@@ -20,10 +25,12 @@ use rustls::crypto::CryptoProvider;
 
 pub use self::connector::{ClientOptions, Connector};
 pub use self::explain::{TLS_REQUIRED, certificate_defect, explain};
-pub use self::files::{Usage, read_certificates, read_key, read_roots};
+pub use self::files::{Usage, identity_from_pem, read_certificates, read_key, read_roots};
 pub use self::reloading::Reloading;
+pub use self::signature::{signature_schemes, verify_handshake};
 pub use self::stream::Stream;
-pub use self::verifier::{has_uri_prefix, uri_names};
+pub use self::verifier::{ServerCheck, has_uri_prefix, uri_names};
+pub use self::x509::{Certificate, Roots};
 
 /// The cryptography of every connection.
 #[must_use]

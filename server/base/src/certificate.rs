@@ -2,9 +2,8 @@
 
 use std::net::IpAddr;
 
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
+use x509_parser::x509::X509Name;
 
 #[derive(Debug)]
 pub struct Certificate {
@@ -30,34 +29,23 @@ pub struct CertificateId {
 
 impl Certificate {
     pub fn parse(der: &[u8]) -> Option<Self> {
-        let (_, parsed) = X509Certificate::from_der(der).ok()?;
-        let common_name = parsed.subject().iter_common_name().last();
-        let common_name = common_name.and_then(|name| name.as_str().ok());
-        let (mut dns_names, mut addresses) = (Vec::new(), Vec::new());
-        let names = parsed.subject_alternative_name().ok()?;
-        for name in names.iter().flat_map(|names| &names.value.general_names) {
-            match *name {
-                GeneralName::DNSName(name) => dns_names.push(name.to_ascii_lowercase()),
-                GeneralName::IPAddress(bytes) => {
-                    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-                    let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
-                    addresses.push(address.ok()?.to_canonical());
-                }
-                _ => {}
-            }
-        }
-        Some(Self {
-            subject: parsed.subject().to_string(),
-            common_name: common_name.unwrap_or_default().to_owned(),
+        quorate_tls::Certificate::parse(der).map(|parsed| Self::of(&parsed))
+    }
+
+    pub fn of(parsed: &quorate_tls::Certificate<'_>) -> Self {
+        let text = |name| X509Name::from_der(name).map(|(_, name)| name.to_string());
+        Self {
+            subject: text(parsed.subject).unwrap_or_default(),
+            common_name: parsed.common_name.clone(),
             id: CertificateId {
-                issuer: parsed.issuer().to_string(),
-                serial: parsed.serial.to_bytes_be(),
+                issuer: text(parsed.issuer).unwrap_or_default(),
+                serial: parsed.serial.to_vec(),
             },
-            dns_names,
-            addresses,
-            not_before: parsed.validity().not_before.timestamp(),
-            not_after: parsed.validity().not_after.timestamp(),
-        })
+            dns_names: parsed.dns_names().map(str::to_ascii_lowercase).collect(),
+            addresses: parsed.addresses().collect(),
+            not_before: parsed.not_before.cast_signed(),
+            not_after: parsed.not_after.cast_signed(),
+        }
     }
 
     /// Its host names and addresses, for a message.

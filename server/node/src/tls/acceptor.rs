@@ -9,11 +9,10 @@ use std::time::Duration;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::{Revocable, Revocations};
 use quorate_server_config::PortTls;
-use quorate_tls::Reloading;
-use quorate_types::{Error, ErrorCode};
+use quorate_tls::{Reloading, Roots};
+use quorate_types::Error;
 use rustls::pki_types::CertificateDer;
-use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{StoresServerSessions, WebPkiClientVerifier};
+use rustls::server::StoresServerSessions;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -44,7 +43,7 @@ pub struct Acceptor {
 #[derive(Debug)]
 pub(super) struct Authorities {
     pub(super) certificates: Vec<CertificateDer<'static>>,
-    verifier: Arc<dyn ClientCertVerifier>,
+    roots: Arc<Roots>,
 }
 
 /// A connection after its handshake.
@@ -91,7 +90,7 @@ impl Acceptor {
     ) -> Option<Handshake<S>> {
         let verifier = self.authorities.as_ref().map(|authorities| {
             Arc::new(Verifier {
-                chains: Arc::clone(&authorities.get().verifier),
+                roots: Arc::clone(&authorities.get().roots),
                 side: self.side,
                 settings: Arc::clone(&self.settings),
                 revocations: self.revocations.clone(),
@@ -218,15 +217,10 @@ impl Authorities {
         let owned = path.to_owned();
         Reloading::new(&[path], move || {
             let (roots, certificates) = quorate_tls::read_roots(&owned)?;
-            let builder =
-                WebPkiClientVerifier::builder_with_provider(roots.into(), quorate_tls::provider());
-            let verifier = builder.build().map_err(|error| {
-                let message = format!("the CA file {} is unusable: {error}", owned.display());
-                Error::new(ErrorCode::InvalidArgument, message)
-            })?;
+            let roots = Arc::new(roots);
             Ok(Self {
                 certificates,
-                verifier,
+                roots,
             })
         })
     }

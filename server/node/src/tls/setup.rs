@@ -11,10 +11,10 @@ use quorate_server_base::address;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::dial::{Outgoing, Policy};
 use quorate_server_config::{Config, ListenAddress, PeerUrl, PortTls, Transport};
-use quorate_tls::{ClientOptions, Connector, Usage};
+use quorate_tls::{ClientOptions, Connector, ServerCheck as _, Usage};
 
 use super::protocol::Protocol;
-use super::verifier::names_members;
+use super::verifier::{ListedMembers, names_members};
 use super::{Acceptor, Side, Tls, self_signed};
 
 impl Tls {
@@ -287,6 +287,20 @@ fn to_peers(config: &Config, port: &Acceptor, protocol: Protocol) -> anyhow::Res
         connector.with_context(|| format!("cannot dial other members with {flag}"))?;
     if let Some(prefix) = &peer.uri_prefix {
         connector = connector.with_server_uri_prefix(prefix);
+    }
+    let listed = ListedMembers(Arc::clone(&port.settings));
+    let serving = port.identity.get();
+    let serving = serving
+        .cert
+        .first()
+        .and_then(|der| quorate_tls::Certificate::parse(der));
+    // A list of only the certificates that members dial with would reject every member that is dialled.
+    match serving.and_then(|own| listed.objection(&own)) {
+        Some(why) if peer.dial_cert.is_some() => tracing::warn!(
+            "--peer-cert-file {why}, so that list is not applied to the members that this one dials; add the names of \
+             the certificates that members serve with"
+        ),
+        _ => connector = connector.with_server_check(Arc::new(listed)),
     }
     Ok(Outgoing {
         connector: connector.with_protocol(protocol.provider, protocol.versions),

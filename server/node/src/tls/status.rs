@@ -4,9 +4,7 @@ use http::Uri;
 use quorate_proto::v1::CertificateStatus;
 use quorate_server_base::certificate::Certificate;
 use quorate_tls::Reloading;
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 
 use super::{Acceptor, Side, Tls};
@@ -51,6 +49,12 @@ impl FileStatus {
             .certificates
             .iter()
             .filter_map(|der| Certificate::parse(der));
+        // One that is not valid yet is reported, whichever decides the expiry.
+        let now = quorate_server_base::authority::now()
+            .as_secs()
+            .cast_signed();
+        let starts = parsed.clone().map(|one| one.not_before);
+        let pending = starts.filter(|start| *start > now).max();
         let deciding = if self.any_will_do {
             parsed.max_by_key(|one| one.not_after)
         } else {
@@ -59,7 +63,7 @@ impl FileStatus {
         Some(CertificateStatus {
             name: self.name.clone(),
             path: self.path.clone(),
-            not_before: deciding.not_before,
+            not_before: pending.unwrap_or(deciding.not_before),
             not_after: deciding.not_after,
             reload_error: self.reload_error.clone().unwrap_or_default(),
         })
@@ -112,7 +116,7 @@ impl Tls {
         let port = ports.find(|port| matches!(port.side, Side::Client))?;
         let identity = port.identity.get();
         let leaf = identity.cert.first()?;
-        let parsed = ParsedCertificate::try_from(leaf).ok()?;
+        let parsed = quorate_tls::Certificate::parse(leaf)?;
         let urls = client_urls.iter().filter(|url| url.starts_with("https://"));
         let hosts: Vec<_> = urls
             .filter_map(|url| {
@@ -125,18 +129,14 @@ impl Tls {
                 )
             })
             .collect();
-        let is_named = |host: &String| {
-            ServerName::try_from(host.as_str())
-                .is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
-        };
-        if hosts.is_empty() || hosts.iter().any(is_named) {
+        if hosts.is_empty() || hosts.iter().any(|host| parsed.is_for_host(host)) {
             return None;
         }
         Some(format!(
             "the client port's certificate is for none of the advertised hosts ({}), but for {}; add them to its \
              subjectAltName, or set --advertise-client",
             hosts.join(", "),
-            Certificate::parse(leaf)?.hosts()
+            Certificate::of(&parsed).hosts()
         ))
     }
 

@@ -5,21 +5,21 @@ use std::sync::{Arc, OnceLock};
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::Revocations;
 use quorate_server_config::PortTls;
-use quorate_tls::{Usage, has_uri_prefix};
+use quorate_tls::{Roots, ServerCheck, Usage, has_uri_prefix, signature_schemes, verify_handshake};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, ProtocolVersion,
+    SignatureScheme,
+};
 
 use super::Side;
 
 /// The verifier of one handshake.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    /// Checks the chain against the port's CAs.
-    pub(super) chains: Arc<dyn ClientCertVerifier>,
+    pub(super) roots: Arc<Roots>,
     pub(super) side: Side,
     pub(super) settings: Arc<PortTls>,
     pub(super) revocations: Option<Arc<Revocations>>,
@@ -29,41 +29,59 @@ pub(super) struct Verifier {
 
 impl Verifier {
     /// What is wrong with the names of a verified certificate, as a predicate, and the fix.
-    fn objection(&self, der: &CertificateDer<'_>, leaf: &Certificate) -> Option<String> {
-        let (settings, side) = (&self.settings, self.side.name());
+    fn objection(
+        &self,
+        der: &CertificateDer<'_>,
+        leaf: &quorate_tls::Certificate<'_>,
+    ) -> Option<String> {
+        let settings = &self.settings;
         if let Some(prefix) = &settings.uri_prefix
             && !has_uri_prefix(der, prefix)
         {
             return Some("is not a member's; clients must use the client port".to_owned());
         }
-        if !settings.allowed_cns.is_empty() && !settings.allowed_cns.contains(&leaf.common_name) {
-            return Some(format!(
-                "has a common name that is not in --{side}-cert-allowed-cn"
-            ));
-        }
-        let is_valid_for = |host: &String| {
-            let name = ServerName::try_from(host.as_str()).ok();
-            let parsed = ParsedCertificate::try_from(der).ok().zip(name);
-            parsed.is_some_and(|(parsed, name)| verify_server_name(&parsed, &name).is_ok())
-                // A wildcard in the list stands for the same wildcard in the certificate.
-                || leaf.dns_names.contains(&host.to_ascii_lowercase())
-        };
-        let hosts = &settings.allowed_hostnames;
-        if !hosts.is_empty() && !hosts.iter().any(is_valid_for) {
-            return Some(format!(
-                "is for {}, which is not in --{side}-cert-allowed-hostname",
-                leaf.hosts()
-            ));
+        if let Some(why) = unlisted(self.side, settings, leaf) {
+            return Some(why);
         }
         // A member dials with the certificate that it serves with. One that cannot serve is a client's.
         let must_serve =
             self.side == Side::Peer && !names_members(settings) && settings.dial_cert.is_none();
-        let has_host = !(leaf.dns_names.is_empty() && leaf.addresses.is_empty());
+        let has_host = leaf.dns_names().next().is_some() || leaf.addresses().next().is_some();
         (must_serve && !(has_host && Usage::Server.defect(der).is_none())).then(|| {
             "is taken for a client's, because it lacks serverAuth or a host name; if it is a member's, list it in \
              --peer-cert-allowed-cn"
                 .to_owned()
         })
+    }
+}
+
+/// Why a port's list of allowed names excludes a certificate, as a predicate.
+fn unlisted(side: Side, settings: &PortTls, leaf: &quorate_tls::Certificate<'_>) -> Option<String> {
+    let (side, names, hosts) = (
+        side.name(),
+        &settings.allowed_cns,
+        &settings.allowed_hostnames,
+    );
+    if !names.is_empty() && !names.contains(&leaf.common_name) {
+        return Some(format!(
+            "has a common name that is not in --{side}-cert-allowed-cn"
+        ));
+    }
+    (!hosts.is_empty() && !hosts.iter().any(|host| leaf.is_for_host(host))).then(|| {
+        format!(
+            "is for {}, which is not in --{side}-cert-allowed-hostname",
+            Certificate::of(leaf).hosts()
+        )
+    })
+}
+
+/// Applies the peer port's list of allowed names to the members that this one dials, as etcd does.
+#[derive(Debug)]
+pub(super) struct ListedMembers(pub(super) Arc<PortTls>);
+
+impl ServerCheck for ListedMembers {
+    fn objection(&self, leaf: &quorate_tls::Certificate<'_>) -> Option<String> {
+        unlisted(Side::Peer, &self.0, leaf)
     }
 }
 
@@ -78,7 +96,7 @@ impl ClientCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chains.root_hint_subjects()
+        self.roots.subjects()
     }
 
     fn verify_client_cert(
@@ -87,17 +105,17 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let leaf = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+        let leaf = quorate_tls::Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
         let reject = |error: CertificateError, why: Option<String>| {
             let why = why.unwrap_or_else(|| quorate_tls::certificate_defect(&error));
-            self.rejection
-                .get_or_init(|| format!("the certificate '{}' {why}", leaf.subject));
+            self.rejection.get_or_init(|| {
+                format!("the certificate '{}' {why}", Certificate::of(&leaf).subject)
+            });
             Err(error.into())
         };
-        let verified = match self.chains.verify_client_cert(der, intermediates, now) {
-            Err(Error::InvalidCertificate(error)) => return reject(error, None),
-            verified => verified?,
-        };
+        if let Err(error) = self.roots.verify(&leaf, intermediates, Usage::Client, now) {
+            return reject(error, None);
+        }
         let chain = std::iter::once(&der[..]).chain(intermediates.iter().map(|der| &der[..]));
         if self
             .revocations
@@ -107,7 +125,7 @@ impl ClientCertVerifier for Verifier {
             return reject(CertificateError::Revoked, None);
         }
         match self.objection(der, &leaf) {
-            None => Ok(verified),
+            None => Ok(ClientCertVerified::assertion()),
             why => reject(CertificateError::ApplicationVerificationFailure, why),
         }
     }
@@ -118,8 +136,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains
-            .verify_tls12_signature(message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -128,11 +145,10 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains
-            .verify_tls13_signature(message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        signature_schemes()
     }
 }

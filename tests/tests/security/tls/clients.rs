@@ -274,7 +274,8 @@ async fn a_session_is_never_resumed() -> Result<()> {
     let pki = Pki::new()?;
     for version in ["TLS1.2", "TLS1.3"] {
         let server = Server::start_tls(&pki, Tls::Server, &["--tls-max-version", version])?;
-        let (roots, _) = quorate_tls::read_roots(pki.ca.cert.as_ref())?;
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(read_certificates(pki.ca.cert.as_ref())?);
         let config = rustls::ClientConfig::builder_with_provider(quorate_tls::provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

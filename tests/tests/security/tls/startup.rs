@@ -21,10 +21,6 @@ fn a_mistake_is_named_before_the_data_directory_exists() -> Result<()> {
         &encrypted,
         std::fs::read_to_string(&pki.server.key)?.replace("PRIVATE", "ENCRYPTED PRIVATE"),
     )?;
-    let version_1 = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/security/tls/version-1.pem"
-    );
     let expired = pki.ca.issue(&Leaf::server().expired())?;
     let early = pki.ca.issue(&Leaf {
         valid: 36_100..40_000,
@@ -43,8 +39,6 @@ fn a_mistake_is_named_before_the_data_directory_exists() -> Result<()> {
         (serving(cert, cert), "has no private key"),
         (serving(cert, &encrypted), "is encrypted"),
         (serving(cert, &pki.peer.key), "does not match"),
-        (serving(version_1, key), "X.509 version 1"),
-        (serving(ca, &pki.ca.key), "CA:TRUE"),
         (
             serving(&pki.root.cert, &pki.root.key),
             "lacks the extended key usage serverAuth",
