@@ -1,5 +1,7 @@
 //! The client port and the metrics port.
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
@@ -8,6 +10,7 @@ use quorate_tests::credentials::Credentials;
 use quorate_tests::pki::{Authority, Leaf, Pki, Tls, rewrite};
 use quorate_tests::server::Server;
 use quorate_tls::{ClientOptions, Connector, read_certificates};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -270,6 +273,46 @@ async fn a_revocation_holds_on_open_connections_and_on_every_listener() -> Resul
 }
 
 #[tokio::test]
+async fn a_certificate_without_its_key_is_rejected_on_both_sides() -> Result<()> {
+    let (pki, provider) = (Pki::new()?, quorate_tls::provider());
+    let other_key = quorate_tls::read_key(pki.peer.key.as_ref())?;
+    let other_key = provider.key_provider.load_private_key(other_key)?;
+    let copy_of = |path: &str| -> Result<Arc<SingleCertAndKey>> {
+        let copy = CertifiedKey::new(read_certificates(path.as_ref())?, Arc::clone(&other_key));
+        Ok(Arc::new(copy.into()))
+    };
+    for version in rustls::ALL_VERSIONS {
+        let server = Server::start_tls(&pki, Tls::Mutual, &[])?;
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(read_certificates(pki.ca.cert.as_ref())?);
+        let config = rustls::ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&[version])?
+            .with_root_certificates(roots)
+            .with_client_cert_resolver(copy_of(&pki.root.cert)?);
+        let socket = TcpStream::connect(server.address()).await?;
+        let client = tokio_rustls::TlsConnector::from(Arc::new(config));
+        let _open = client.connect("localhost".try_into()?, socket).await;
+        until_logged(&server, "BadSignature").await?;
+
+        let config = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&[version])?
+            .with_no_client_auth()
+            .with_cert_resolver(copy_of(&pki.server.cert)?);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        let (address, client) = (listener.local_addr()?.to_string(), connector(&pki, None)?);
+        let serve = async {
+            let (socket, _) = listener.accept().await?;
+            tokio_rustls::TlsAcceptor::from(Arc::new(config))
+                .accept(socket)
+                .await
+        };
+        let (connected, _) = tokio::join!(connect(&client, &address), serve);
+        fails_with(connected, "the server's certificate")?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_session_is_never_resumed() -> Result<()> {
     let pki = Pki::new()?;
     for version in ["TLS1.2", "TLS1.3"] {
@@ -280,7 +323,7 @@ async fn a_session_is_never_resumed() -> Result<()> {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(config));
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
         for _ in 0..2 {
             let socket = TcpStream::connect(server.address()).await?;
             let mut stream = connector.connect("localhost".try_into()?, socket).await?;
