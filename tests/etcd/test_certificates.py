@@ -130,3 +130,11 @@ def test_a_renewed_file_keeps_its_links_owner_and_mode(tmp_path):
 
     (tmp_path / "loop").symlink_to("loop")
     assert "symbolic links" in issue(tmp_path / "loop", check=False).stderr
+
+
+def test_a_saved_snapshot_keeps_the_link_and_mode_of_the_file_that_it_replaces(servers, tmp_path):
+    target, link = tmp_path / "monday.db", tmp_path / "latest.db"
+    target.touch(0o640)
+    link.symlink_to(target.name)
+    run(QUORATE, "snapshot", "save", link, "--endpoints", servers.member("serve").start().wait().client)
+    assert (link.is_symlink(), target.stat().st_size > 0, target.stat().st_mode & 0o777) == (True, True, 0o640)

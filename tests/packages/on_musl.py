@@ -68,8 +68,9 @@ def python(tool):
         apt = ["apt-get", "-qq", *(f"-o{setting}" for setting in settings)]
         package = re.search(r"Depends: (python3\.\d+)\n", run("apt-cache", "depends", "python3"))[1]
         run(*apt, "update")
-        run(*apt, "source", "--download-only", package, cwd=directory)
-        (archive,) = directory.glob("*.orig.tar.?z")
+        files = run(*apt, "source", "--print-uris", package)
+        archive = directory / "source.tar"
+        run("curl", "-fsS", "-o", archive, re.search(r"'(\S+\.orig\.tar\..z)'", files)[1])
         options = [f"CC={tool('musl-gcc')} -D_GNU_SOURCE", "OPT=-O0", "--disable-test-modules", "--without-pkg-config"]
         run(unpack(archive, directory / "source") / "configure", *options, cwd=directory, timeout=BUILD)
         run("make", "-j2", cwd=directory, timeout=BUILD)

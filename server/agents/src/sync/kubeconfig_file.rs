@@ -8,6 +8,7 @@ use std::str::Chars;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use quorate_server_base::replacement;
 use quorate_server_cli::input_file::read_text;
 use serde_json::Value;
 use yaml_rust2::parser::Parser;
@@ -83,7 +84,9 @@ impl File {
             YamlEmitter::new(&mut text)
                 .dump(&file.root)
                 .map_err(|error| error.to_string())?;
-            std::fs::write(path, text + "\n").map_err(|error| error.to_string())
+            let unfinished = format!(".kubeconfig.{}.part", std::process::id());
+            replacement::replace(path, (text + "\n").as_bytes(), 0o600, unfinished)
+                .map_err(|error| error.to_string())
         });
         drop(std::fs::remove_file(lock));
         written

@@ -7,7 +7,6 @@ mod save;
 mod target;
 mod work;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -175,12 +174,4 @@ fn io_failure(action: &str, path: &Path, error: &std::io::Error) -> Failure {
             path.display()
         ),
     )
-}
-
-/// Makes the name of a file or directory that was just made survive a crash.
-fn sync_parent(path: &Path) -> std::io::Result<()> {
-    match path.canonicalize()?.parent() {
-        Some(parent) => File::open(parent)?.sync_all(),
-        None => Ok(()),
-    }
 }

@@ -11,6 +11,7 @@ use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use quorate_server_admin::{Admin, Responses};
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::replacement;
 use quorate_server_base::service_error::ServiceError;
 use quorate_store::snapshot::{
     HashCheck, Progress, SnapshotSummary, convert_to_etcd, is_etcd_snapshot,
@@ -36,6 +37,7 @@ pub(super) async fn save(
     if file.is_dir() {
         return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
     }
+    let file = &replacement::target_of(file).map_err(|error| io_failure("write", file, &error))?;
     let mut unfinished = Unfinished::create(file)?;
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
@@ -137,8 +139,7 @@ impl Unfinished {
         let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
         let summary = work::verify(&self.path, HashCheck::Require).await?;
-        fs::rename(&self.path, wanted)
-            .and_then(|()| super::sync_parent(wanted))
+        replacement::put_in_place(&self.file, &self.path, wanted)
             .map_err(|error| io_failure("write", wanted, &error))?;
         Ok(summary)
     }
