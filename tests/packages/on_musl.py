@@ -20,6 +20,12 @@ ZIG_CC = (sys.executable, "-m", "ziglang", "cc", "-target", "x86_64-linux-musl",
 # Unoptimized code needs more than musl's default.
 STACK = ["-Wl,-z,stack-size=262144"] * (os.environ.get("MUSL_PROFILE") == "dev")
 
+# CPython's build must see neither the platform name nor the directories of glibc.
+PYTHON_CC = """[ "$1" = --print-multiarch ] && exit
+for each; do shift; case $each in -[IL]/usr/*) ;; *) set -- "$@" "$each" ;; esac; done
+exec musl-gcc "$@"
+"""
+
 # musl gives a thread 128 KiB of stack, where glibc gives 8 MiB.
 IN_A_THREAD = """
 #undef main
@@ -71,7 +77,9 @@ def python(tool):
         files = run(*apt, "source", "--print-uris", package)
         archive = directory / "source.tar"
         run("curl", "-fsS", "-o", archive, re.search(r"'(\S+\.orig\.tar\..z)'", files)[1])
-        options = [f"CC={tool('musl-gcc')} -D_GNU_SOURCE", "OPT=-O0", "--disable-test-modules", "--without-pkg-config"]
+        compiler = directory / "cc.sh"
+        compiler.write_text(PYTHON_CC)
+        options = [f"CC=sh {compiler}", "OPT=-O0", "--disable-test-modules", "--without-pkg-config"]
         run(unpack(archive, directory / "source") / "configure", *options, cwd=directory, timeout=BUILD)
         run("make", "-j2", cwd=directory, timeout=BUILD)
     return directory / "python"
