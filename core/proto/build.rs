@@ -56,6 +56,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.CreateJoinTokenResponse",
             ".quorate.v1.Authority",
             ".quorate.v1.CertificateAuthority",
+            ".quorate.v1.CheckSecrets",
+            ".quorate.v1.CheckHeader",
         ])
         .btree_map(".quorate.v1.Alert.labels")
         .btree_map(".quorate.v1.TrafficCounts.statuses")

@@ -1,12 +1,14 @@
 """What the tests of Consul's API share: servers with --listen-consul, backends, and the guide's files."""
 
+import contextlib
+import http.client
 import http.server
 import json
 import re
 import threading
 
 import consul
-from servers import ROOT, fetch, until
+from servers import ROOT, TIMEOUT, fetch, until
 
 
 class Agent:
@@ -46,8 +48,27 @@ class Agent:
             for entry in json.loads(text)
         }
 
+    def checks(self, service, field="Status", **headers):
+        return {check["CheckID"]: check[field] for check in self.get(f"health/checks/{service}", **headers)}
+
     def until(self, service, expected, **headers):
         until(f"{service} has {expected}", lambda: self.statuses(service, **headers) == expected)
+
+
+class Host(Agent):
+    """An agent's API, used from another loopback address."""
+
+    def __init__(self, agent, ip):
+        super().__init__(agent.address, agent.server)
+        self.ip = ip
+
+    def http(self, path, body=None, method=None, **headers):
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT, source_address=(self.ip, 0))
+        with contextlib.closing(connection):
+            connection.request(method or "GET", f"/v1/{path}", body and json.dumps(body), headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
 
 
 def agents(servers, size, *flags):
@@ -65,10 +86,11 @@ def agents(servers, size, *flags):
 
 
 class Backend(http.server.ThreadingHTTPServer):
-    """Responds to every GET with `status` and `body`, and records its path."""
+    """Responds with `status` and `body`, or with a status and a location from `redirects`. Records each request."""
 
     def __init__(self, servers, body="ok", host="127.0.0.1"):
         self.status, self.body, self.paths = 200, body, []
+        self.redirects, self.requests = {}, []
         super().__init__((host, 0), Handler)
         self.port = self.server_address[1]
         self.url = f"http://{host}:{self.port}"
@@ -80,10 +102,18 @@ class Backend(http.server.ThreadingHTTPServer):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.paths.append(self.path)
-        self.send_response(self.server.status)
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+        self.server.requests.append((self.command, self.path, self.headers, body))
+        status, location = self.server.redirects.get(self.path, (self.server.status, None))
+        self.send_response(status)
+        if location:
+            self.send_header("Location", location)
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
         self.wfile.write(self.server.body.encode())
+
+    def do_POST(self):
+        self.do_GET()
 
     def log_message(self, *_):
         pass

@@ -160,7 +160,12 @@ def test_go_style_input_is_accepted(agent):
         ({"Check": {"TTL": "5s", "TLSSkipVerify": "yes"}}, "check.tlsskipverify: invalid type"),
         ({"Check": {"Args": ["true"], "Interval": "1s"}}, "args"),
         ({"Check": {"TCP": "127.0.0.1:1"}}, "Interval"),
-        ({"Checks": [{"TTL": "5s"}, {"TTL": "6s"}]}, "only one check"),
+        ({"Checks": 17 * [{"TTL": "5s"}]}, "16 checks"),
+        ({"Checks": 2 * [{"TTL": "5s", "CheckID": "twice"}]}, "same CheckID"),
+        ({"Check": {"HTTP": "http://127.0.0.1:1", "Interval": "1s", "Header": {"A": "b"}}}, "list of texts"),
+        ({"Check": {"HTTP": "http://127.0.0.1:1", "Interval": "1s", "Header": {"A": ["b\r\nC: d"]}}}, "value"),
+        ({"Check": {"HTTP": "http://127.0.0.1:1", "Interval": "1s", "Method": "CONNECT"}}, "method"),
+        ({"Check": {"HTTP": "http://127.0.0.1:1", "Interval": "1s", "Body": "x" * 20_000}}, "16 KiB"),
     ],
 )
 def test_a_bad_registration_changes_nothing(agent, fields, message):

@@ -2,10 +2,12 @@
 
 import base64
 import json
+import os
 import ssl
 
+import grpc
 import pytest
-from consul_support import Backend, agents
+from consul_support import Backend, Host, agents
 from servers import fetch, until
 
 SHOP, OPERATOR, ROOT = ({"X_Consul_Token": f"{user}:pass:word"} for user in ("shop", "operator", "root"))
@@ -35,7 +37,6 @@ def test_each_kind_of_credential_names_the_user(agent):
         ("?token=", {"Authorization": "Bearer shop:pass:word"}, 200),
         ("", {"Authorization": f"Basic {basic}"}, 200),
         ("", {"X_Consul_Token": login}, 200),
-        ("", {}, 403),
         ("", {"X_Consul_Token": "shop:wrong"}, 403),
         ("", {"X_Consul_Token": "wrong"}, 403),
     ]:
@@ -48,7 +49,6 @@ def test_a_user_sees_and_changes_only_its_services(agent):
     for path in ("catalog/services", "health/state/any", "agent/services", "agent/checks"):
         assert "secret" in agent.http(path, **ROOT)[1]
         assert "secret" not in json.dumps(agent.get(path, **SHOP))
-        assert agent.http(path)[0] == 403
     for path in ("health/service/secret", "health/checks/secret", "catalog/service/secret"):
         assert agent.http(path, **SHOP)[0] == 403
     assert agent.http("agent/service/secret", **SHOP)[0] == 404
@@ -57,6 +57,67 @@ def test_a_user_sees_and_changes_only_its_services(agent):
     agent.register({"Name": "secret", "ID": "new"}, expect=403, **SHOP)
     agent.register({"Name": "shop", "ID": "secret"}, expect=403, **SHOP)
     assert agent.statuses("secret", **ROOT) == {"secret": "critical"}
+    agent.put("service/deregister/shop", **SHOP)
+
+
+def test_a_request_without_a_token_finds_nothing_and_changes_nothing(agent):
+    for path in ("catalog/services", "agent/services", "agent/checks"):
+        assert agent.get(path) == {}
+    for path in ("health/service/secret", "health/checks/secret", "catalog/service/secret", "health/state/any"):
+        assert agent.get(path) == []
+    assert agent.get("catalog/nodes") == []
+    for path in ("service/secret", "health/service/id/secret", "health/service/name/secret"):
+        assert agent.http(f"agent/{path}")[0] == 404
+    assert agent.http("agent/self")[0] == 403
+    for path in ("service/deregister/secret", "check/pass/service:secret", "check/deregister/service:secret"):
+        agent.put(path, expect=403)
+    index = agent.client.catalog.services()[0]
+    assert agent.client.catalog.services(index=index, wait="50ms") == (index, {})
+
+
+def test_another_teams_id_on_another_host_is_no_obstacle(agent):
+    host = Host(agent, "127.0.0.11")
+    host.register({"Name": "shop", "ID": "secret", "Check": {"TTL": "10m"}}, **SHOP)
+    agent.put("check/pass/service:secret", **SHOP)
+    assert (agent.statuses("shop", **SHOP), agent.statuses("secret", **ROOT)) == (
+        {"secret": "passing"},
+        {"secret": "critical"},
+    )
+    host.put("service/deregister/secret", **SHOP)
+    assert agent.statuses("secret", **ROOT) == {"secret": "critical"}
+
+
+def test_without_operate_a_redirect_stays_on_the_checks_address(agent, servers):
+    own, neighbour = Backend(servers), Backend(servers)
+    own.redirects = {"/port": (302, neighbour.url), "/name": (302, f"http://localhost:{own.port}/up")}
+    checks = [
+        {"CheckID": path, "HTTP": f"http://localhost:{own.port}/{path}", "Interval": "100ms", "Status": "warning"}
+        for path in ("port", "name")
+    ]
+    agent.register({"Name": "shop", "Checks": checks}, **SHOP)
+    until("both have a result", lambda: agent.checks("shop", **SHOP) == {"port": "critical", "name": "passing"})
+    assert not neighbour.paths
+    assert {headers["Host"] for _, _, headers, _ in own.requests} == {f"localhost:{own.port}"}
+    other = {"Name": "other", "ServiceID": "shop", "TCP": f"127.0.0.2:{own.port}", "Interval": "1s"}
+    assert "operate" in agent.put("check/register", other, expect=403, **SHOP)
+    agent.put("service/deregister/shop", **SHOP)
+
+
+def test_only_root_can_copy_a_checks_secrets(agent, servers):
+    backend = Backend(servers)
+    check = {"HTTP": backend.url, "Interval": "1h", "Header": {"X-Key": ["hush"]}}
+    agent.register({"Name": "shop", "Check": check}, **SHOP)
+    as_root = {"env": os.environ | {"QUORATE_PASSWORD": "pass:word"}}
+    for command in ("role add reader", "role grant-service reader discover * --all-namespaces"):
+        agent.server.quorate(*command.split(), "--user", "root", **as_root)
+    agent.server.quorate("user", "add", "reader", "--user", "root", stdin="pass:word\n", **as_root)
+    agent.server.quorate("user", "grant-role", "reader", "reader", "--user", "root", **as_root)
+    for user in ("root", "reader"):
+        login = json.dumps({"user": user, "password": "pass:word"})
+        token = json.loads(agent.server.http("/v1/login", login)[1])["token"]
+        with grpc.insecure_channel(agent.server.client) as channel:
+            listing = channel.unary_unary("/quorate.v1.RegistryAdmin/Decisions")(b"", metadata=[("token", token)])
+        assert b"shop" in listing and (b"hush" in listing) == (user == "root")
     agent.put("service/deregister/shop", **SHOP)
 
 

@@ -7,21 +7,28 @@ from consul_support import Agent, Backend, agents
 from servers import TIMEOUT, TOOLS, run, until
 
 #: They describe Consul's own nodes, log and probes, or features that the server lacks.
-NOT_COMPARED = {"Node", "Output", "Definition", "CreateIndex", "ModifyIndex", "Proxy", "Connect", "TaggedAddresses"}
-NOT_COMPARED |= {"NodeMeta", "ServiceKind", "ServiceProxy", "ServiceConnect", "ServiceTaggedAddresses", "ContentHash"}
+NOT_COMPARED = {"Node", "Definition", "CreateIndex", "ModifyIndex", "Proxy", "Connect"}
+NOT_COMPARED |= {"NodeMeta", "ServiceKind", "ServiceProxy", "ServiceConnect", "ContentHash"}
+#: Consul derives these tagged addresses from `Address`. Only its later releases return a check's times.
+NOT_COMPARED |= {"lan_ipv4", "wan_ipv4", "Interval", "Timeout"}
+
+
+def start_consul(servers, **settings):
+    address = servers.address()
+    ports = {"http": address, "server": servers.address(), "serf_lan": servers.address()}
+    ports = {name: int(one.split(":")[1]) for name, one in ports.items()} | {"dns": -1, "grpc": -1, "serf_wan": -1}
+    config = servers.directory / "consul.json"
+    settings |= {"disable_update_check": True, "connect": {"enabled": False}, "check_update_interval": "0s"}
+    config.write_text(json.dumps(settings | {"ports": ports}))
+    flags = ["-dev", "-bind=127.0.0.1", "-log-level=warn", f"-config-file={config}"]
+    return Agent(address, servers.spawn("consul", TOOLS / "consul/bin/consul", "agent", *flags))
 
 
 @pytest.fixture(scope="module")
 def both(module_servers):
-    servers, address = module_servers, module_servers.address()
-    ports = {"http": address, "server": servers.address(), "serf_lan": servers.address()}
-    ports = {name: int(one.split(":")[1]) for name, one in ports.items()} | {"dns": -1, "grpc": -1, "serf_wan": -1}
-    config = servers.directory / "consul.json"
-    config.write_text(json.dumps({"disable_update_check": True, "connect": {"enabled": False}, "ports": ports}))
-    flags = ["-dev", "-bind=127.0.0.1", "-log-level=warn", f"-config-file={config}"]
-    theirs = Agent(address, servers.spawn("consul", TOOLS / "consul/bin/consul", "agent", *flags))
+    theirs = start_consul(module_servers)
     theirs.until("consul", {"consul": "passing"})
-    return agents(servers, 1)[0], theirs
+    return agents(module_servers, 1)[0], theirs
 
 
 def comparable(value):
@@ -29,9 +36,34 @@ def comparable(value):
         return sorted((comparable(one) for one in value), key=lambda one: json.dumps(one, sort_keys=True))
     if not isinstance(value, dict):
         return value
-    left_out = NOT_COMPARED | ({"ID"} if "ServiceAddress" in value else set())
+    left_out = NOT_COMPARED | ({"ID", "TaggedAddresses"} if "ServiceAddress" in value else set())
+    left_out |= set() if value.get("Type") == "ttl" else {"Output"}
     # Consul writes an empty value in several ways.
-    return {name: comparable(one) for name, one in value.items() if name not in left_out and one}
+    fields = {name: comparable(one) for name, one in value.items() if name not in left_out}
+    return {name: one for name, one in fields.items() if one}
+
+
+def response(agent, query, **headers):
+    status, text = agent.http(query, **headers)
+    return status, comparable(json.loads(text)) if text.startswith(("[", "{")) and status != 404 else None
+
+
+def compare(both, steps, queries):
+    """Makes each change at both servers, which must then come to agree on every query."""
+    for path, body in steps:
+        for agent in both:
+            agent.put(path, body)
+        for query in queries:
+            seen = []
+
+            def is_same(query=query, seen=seen):
+                seen[:] = [response(agent, query) for agent in both]
+                return seen[0] == seen[1]
+
+            try:
+                until("both agree", is_same, 15)
+            finally:
+                assert seen[0] == seen[1], f"{query} after {path}: {seen}"
 
 
 def test_responses_are_consuls(both, servers):
@@ -58,20 +90,65 @@ def test_responses_are_consuls(both, servers):
     queries = [f"health/service/web{query}" for query in ("", "?passing", "?tag=a&tag=b", "?tag=C")]
     queries += ["health/checks/web", "health/state/critical", "catalog/service/web", "catalog/datacenters"]
     queries += ["agent/services", "agent/checks", "health/service/unknown"]
-    for path, body in steps:
-        for agent in both:
-            agent.put(path, body)
-        for query in queries:
-            seen = []
+    compare(both, steps, queries)
 
-            def is_same(query=query, seen=seen):
-                seen[:] = [comparable(agent.get(query)) for agent in both]
-                return seen[0] == seen[1]
 
-            try:
-                until("both agree", is_same, 15)
-            finally:
-                assert seen[0] == seen[1], f"{query} after {path}"
+def test_several_checks_and_their_own_routes_are_consuls(both, servers):
+    backend = Backend(servers)
+    backend.redirects = {"/busy": (429, None), "/moved": (302, "/"), "/cached": (304, None), "/ill": (500, None)}
+    checks = [{"HTTP": backend.url + path, "Interval": "1s"} for path in backend.redirects]
+    checks[-1] |= {"Status": "passing", "FailuresBeforeCritical": 100}
+    beat = {"CheckID": "beat", "TTL": "10m", "Notes": "sent by the program"}
+    base = {"Name": "many", "Address": "127.0.0.1", "Port": 80, "EnableTagOverride": True}
+    base["TaggedAddresses"] = {"grpc": {"Address": "grpc://127.0.0.1:81", "Port": 81}}
+    steps = [
+        ("service/register", base | {"Check": beat, "Checks": checks}),
+        ("check/pass/beat?note=well", None),
+        ("check/deregister/service:many:4", None),
+        ("check/deregister/service:many:2", None),
+        ("check/register", {"Name": "disk", "ServiceID": "many", "TTL": "10m", "Status": "warning"}),
+        ("check/update/disk", {"Status": "passing", "Output": "half full"}),
+        (
+            "service/register?replace-existing-checks=true",
+            base | {"Checks": [beat, {"TTL": "1s", "Status": "passing"}]},
+        ),
+        ("check/deregister/service:many:2", None),
+        ("check/register", {"ID": "late", "Name": "Late", "ServiceID": "many", "TTL": "10m"}),
+        ("service/register", base | {"Check": beat}),
+        ("service/maintenance/many?enable=true&reason=why", None),
+        ("service/deregister/many", None),
+    ]
+    queries = ["health/service/many", "health/service/many?passing", "catalog/service/many", "agent/checks"]
+    compare(both, steps, [*queries, "agent/health/service/id/many", "agent/health/service/name/many"])
+
+
+def test_a_probe_sends_consuls_request(both, servers):
+    sent = []
+    for agent in both:
+        backend = Backend(servers)
+        check = {"HTTP": f"http://me:secret@127.0.0.1:{backend.port}/up?a=b", "Interval": "1s", "Method": "POST"}
+        check |= {"Body": "{}", "Header": {"X-Key": ["a", "b"], "Host": ["shop"], "User-Agent": ["mine"]}}
+        agent.register({"Name": "asked", "Check": check})
+        method, path, headers, body = until("it is probed", lambda backend=backend: backend.requests)[0]
+        sent.append([method, path, body, *map(headers.get_all, [*check["Header"], "Authorization"])])
+        agent.put("service/deregister/asked")
+    assert sent[0] == sent[1]
+
+
+def test_requests_without_a_token_get_consuls_responses(servers):
+    token = {"X_Consul_Token": "root:secret"}
+    acl = {"enabled": True, "default_policy": "deny", "tokens": dict.fromkeys(["master", "agent"], "root:secret")}
+    theirs, [ours] = start_consul(servers, primary_datacenter="dc1", acl=acl), agents(servers, 1, "--bcrypt-cost", "4")
+    for command in ("user add root", "user grant-role root root", "auth enable"):
+        ours.server.quorate(*command.split(), stdin="secret\n")
+    theirs.until("consul", {"consul": "passing"}, **token)
+    for agent in (ours, theirs):
+        agent.register({"Name": "web", "Check": {"TTL": "10m"}}, **token)
+        agent.until("web", {"web": "critical"}, **token)
+    queries = ["catalog/services", "catalog/service/web", "catalog/nodes", "catalog/datacenters", "health/service/web"]
+    queries += ["health/checks/web", "health/state/any", "agent/services", "agent/checks", "agent/self"]
+    for query in queries:
+        assert response(ours, query) == response(theirs, query), query
 
 
 def test_the_go_client_sees_the_same(both):

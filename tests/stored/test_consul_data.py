@@ -1,7 +1,8 @@
 """Stored Consul registrations open with their tags, weights, checks and maintenance mode.
 
 To write a release's fixture:
-QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_consul_data.py consul/NAME.tar.xz
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness:../frontends \\
+    python test_consul_data.py consul/NAME.tar.xz
 """
 
 import contextlib
@@ -34,6 +35,9 @@ def describe(client):
     for entry in entries:
         for part in (entry["Service"], *entry["Checks"]):
             part["CreateIndex"] = part["ModifyIndex"] = 0
+        # Outputs are not stored.
+        for check in entry["Checks"]:
+            check["Output"] = ""
     return entries
 
 
@@ -46,6 +50,8 @@ def test_registrations_open(archive, tmp_path, monkeypatch):
 
 
 def write_registrations():
+    from consul_support import Agent, Host
+
     with consul_client() as client, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         service = client.agent.service
@@ -54,6 +60,14 @@ def write_registrations():
         service.register("web", "probed", port=3, check=consul.Check.tcp(*closed.getsockname(), "1h", deregister="1h"))
         # Nothing is probed in maintenance mode.
         service.maintenance("probed", "true", "upgrade")
+        checks = [{"CheckID": "beat", "TTL": "1h", "Notes": "by the program"}, {"CheckID": "slow", "TTL": "30m"}]
+        checks.append({"HTTP": f"http://127.0.0.1:{closed.getsockname()[1]}/?a=b", "Interval": "1h", "Body": "b"})
+        body = {"Name": "web", "ID": "ttl", "Checks": checks, "TaggedAddresses": {"wan": {"Address": "a", "Port": 4}}}
+        other = Host(Agent(f"{client.http.host}:{client.http.port}"), "127.0.0.11")
+        # Another host has the same ID, in maintenance mode.
+        client.agent.check.ttl_pass("service:ttl")
+        other.register(body)
+        other.put("service/maintenance/ttl?enable=true")
         return describe(client)
 
 

@@ -55,3 +55,9 @@ pub mod calls;
 pub mod codec;
 pub mod convert;
 mod session_response;
+
+impl std::fmt::Debug for v1::CheckSecrets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CheckSecrets").finish_non_exhaustive()
+    }
+}

@@ -1,6 +1,8 @@
 //! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, the last two also over
 //! TLS, with rise and fall as HAProxy has them.
 
+pub mod checks;
+mod http;
 mod lookup;
 mod pool;
 pub mod syntax;
@@ -9,33 +11,25 @@ mod tls;
 use std::error::Error as _;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail, ensure};
-use axum::body::Body;
-use futures::StreamExt;
-use http::header::{CONNECTION, HOST, LOCATION, USER_AGENT};
-use quorate_proto::v1::Probe;
+use anyhow::{Context, anyhow, ensure};
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
+use quorate_proto::v1::{CheckRequest, Probe};
 use quorate_tls::Connector;
 use quorate_types::{Error, ErrorCode};
 use tokio::net::TcpStream;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
-use url::{Position, Url};
 
+pub use self::http::Busy;
 pub use self::lookup::resolve;
 pub use self::pool::{Lane, Pool, max_in_flight};
 pub use self::tls::check_version;
 use crate::dial::dial;
-use crate::http_client;
+
 use crate::printable::printable;
 
-/// Redirects that an HTTP probe follows before it fails.
-const MAX_REDIRECTS: usize = 10;
-/// The bytes of an error response's body that are read, and how long they are waited for.
-const MAX_BODY: usize = 256;
-const BODY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The characters that are kept of a failed probe's output.
 const MAX_OUTPUT: usize = 320;
 
@@ -50,6 +44,7 @@ pub fn check(probe: &Probe) -> Result<(), Error> {
                 Request::GrpcService(service) => Kind::GrpcService(service),
             })
         }
+        Some(Kind::Checks(all)) => return checks::check(all),
         kind => kind.clone(),
     };
     let why = match &kind {
@@ -58,7 +53,7 @@ pub fn check(probe: &Probe) -> Result<(), Error> {
             "has a path or name of over 1024 bytes"
         }
         Some(Kind::HttpPath(path))
-            if !path.starts_with('/') || path.parse::<http::Uri>().is_err() =>
+            if !path.starts_with('/') || path.parse::<::http::Uri>().is_err() =>
         {
             "needs a path such as /health"
         }
@@ -85,17 +80,30 @@ pub fn check(probe: &Probe) -> Result<(), Error> {
 /// # Errors
 /// What is wrong with it, for people.
 pub async fn run(probe: &Probe, address: &str, own: &Connector) -> anyhow::Result<()> {
+    run_with(probe, None, address, own).await
+}
+
+/// With `check`, an HTTP probe follows the rules of a Consul check, and may fail with [`Busy`].
+async fn run_with(
+    probe: &Probe,
+    check: Option<&CheckRequest>,
+    address: &str,
+    own: &Connector,
+) -> anyhow::Result<()> {
     let probing = async {
         match &probe.kind {
-            Some(Kind::HttpPath(path)) => get(address, path, None).await,
+            Some(Kind::HttpPath(path)) => http::probe(address, path, None, check, own).await,
             Some(Kind::GrpcService(service)) => ask_health(address, service, None).await,
             Some(Kind::Tls(settings)) => {
                 let tls = tls::connector(settings, own, address)?;
                 match settings.request.as_ref().context("the probe has no kind")? {
-                    Request::HttpPath(path) => get(address, path, Some(&tls.for_http1())).await,
+                    Request::HttpPath(path) => {
+                        http::probe(address, path, Some(tls), check, own).await
+                    }
                     Request::GrpcService(service) => ask_health(address, service, Some(&tls)).await,
                 }
             }
+            Some(Kind::Checks(_)) => Err(anyhow!("the probe belongs to a Consul registration")),
             Some(Kind::Tcp(_)) | None => connect(address).await.map(drop),
         }
     };
@@ -116,80 +124,9 @@ pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 
-/// Follows redirects with the same host and scheme, as the kubelet does. Any other redirect counts as success.
-async fn get(address: &str, path: &str, tls: Option<&Connector>) -> anyhow::Result<()> {
-    let scheme = if tls.is_some() { "https" } else { "http" };
-    let (mut address, mut path) = (address.to_owned(), path.to_owned());
-    for _ in 0..=MAX_REDIRECTS {
-        let response = request(&address, &path, tls).await?;
-        let status = response.status;
-        let location = response.headers.get(LOCATION);
-        let next = location
-            .filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308))
-            .and_then(|location| redirect(scheme, &address, &path, location.as_bytes()));
-        match next {
-            Some(next) => (address, path) = next,
-            None => return Ok(()),
-        }
-    }
-    bail!("more than {MAX_REDIRECTS} redirects")
-}
-
-/// The address and path that `location` names, if it has the same scheme and host.
-fn redirect(scheme: &str, address: &str, path: &str, location: &[u8]) -> Option<(String, String)> {
-    let from = Url::parse(&format!("{scheme}://{address}{path}")).ok()?;
-    let to = from.join(str::from_utf8(location).ok()?).ok()?;
-    if to.scheme() != scheme || to.host() != from.host() {
-        return None;
-    }
-    let address = format!("{}:{}", to.host_str()?, to.port_or_known_default()?);
-    Some((
-        address,
-        to[Position::BeforePath..Position::AfterQuery].to_owned(),
-    ))
-}
-
-/// Fails unless the status is 2xx or 3xx.
-async fn request(
-    address: &str,
-    path: &str,
-    tls: Option<&Connector>,
-) -> anyhow::Result<http::response::Parts> {
-    let socket = connect(address).await?;
-    let request = http::Request::get(path)
-        .header(HOST, address)
-        .header(USER_AGENT, "quorate-probe")
-        .header(CONNECTION, "close");
-    let request = request.body(String::new())?;
-    let (response, _connection) = http_client::send(socket, address, tls, request).await?;
-    let (response, body) = response.into_parts();
-    let status = response.status;
-    if status.is_success() || status.is_redirection() {
-        return Ok(response);
-    }
-    match start_of(body).await.trim() {
-        "" => bail!("the response status is {status}"),
-        body => bail!("the response status is {status}: {body}"),
-    }
-}
-
-/// As much of a body as arrives in time, up to [`MAX_BODY`] bytes.
-async fn start_of(body: Body) -> String {
-    let (mut chunks, mut start) = (body.into_data_stream(), Vec::new());
-    let reading = async {
-        while start.len() < MAX_BODY
-            && let Some(Ok(chunk)) = chunks.next().await
-        {
-            start.extend(chunk.into_iter().take(MAX_BODY - start.len()));
-        }
-    };
-    drop(tokio::time::timeout(BODY_TIMEOUT, reading).await);
-    String::from_utf8_lossy(&start).into_owned()
-}
-
 async fn ask_health(address: &str, service: &str, tls: Option<&Connector>) -> anyhow::Result<()> {
     let scheme = if tls.is_some() { "https" } else { "http" };
-    let origin: http::Uri = format!("{scheme}://{address}").parse()?;
+    let origin: ::http::Uri = format!("{scheme}://{address}").parse()?;
     let mut channel = Err("the host has no address".to_owned());
     for one in resolve(address).await? {
         channel = dial(&one.to_string(), tls, |to| to.origin(origin.clone())).await;
@@ -254,26 +191,6 @@ impl Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_redirects_to_plain_http_on_the_same_host_are_followed() {
-        for (from, location, expected) in [
-            ("db:81", "/ready?deep=1#top", Some("db:81 /ready?deep=1")),
-            ("db:81", "ready", Some("db:81 /a/ready")),
-            ("db:81", "../b c", Some("db:81 /b%20c")),
-            ("db:81", "HTTP://DB", Some("db:80 /")),
-            ("db:81", "//db:82/x", Some("db:82 /x")),
-            ("[::1]:81", "/x", Some("[::1]:81 /x")),
-            ("db:81", "https://db/x", None),
-            ("db:81", "//other/x", None),
-            ("db:81", "http://db:81@other/x", None),
-            ("db:81", "http://[", None),
-        ] {
-            let found = redirect("http", from, "/a/health", location.as_bytes());
-            let found = found.map(|(address, path)| format!("{address} {path}"));
-            assert_eq!(found.as_deref(), expected, "{location}");
-        }
-    }
 
     #[test]
     fn only_a_whole_series_turns_the_verdict() {

@@ -44,6 +44,8 @@ pub const COMPACTS_NEAR_QUOTA: u32 = 5;
 pub const CATALOG_TURNS: u32 = 5;
 /// The first version with quotas of users and namespaces.
 pub const QUOTAS: u32 = 5;
+/// The first version with several checks in a Consul registration, their requests, and IDs that belong to a host.
+pub const CONSUL_CHECKS: u32 = 5;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 5;
 

@@ -183,8 +183,11 @@ impl Service {
             instances: catalog::persistent_instances(&catalog),
             audit: Vec::new(),
         };
-        if !response.audit_withheld {
+        if user.is_root() {
             response.audit = catalog::audit(&catalog);
+        } else {
+            let instances = response.instances.iter_mut();
+            instances.for_each(quorate_server_base::probe::checks::withhold_secrets);
         }
         if response.filtered {
             let (overrides, instances) = (&mut response.overrides, &mut response.instances);

@@ -4,6 +4,7 @@
 //! that it needs. So a handler that skips a check has nothing to call. A front end's background tasks and shared caches
 //! use the [`Trusted`] that it gets at its start.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::{self, Discover, Operate, Register};
 use quorate_auth::{Actor, AuthError};
-use quorate_proto::log::Amendment;
+use quorate_proto::log::{Amendment, Document};
 
 use quorate_proto::{convert, v1};
 use quorate_registry::{
@@ -54,8 +55,7 @@ pub struct Trusted {
 
 /// Removes one persistent instance and stores another, for a user who may register both.
 pub struct Replacement {
-    /// The version that the change was derived from.
-    pub catalog: Catalog,
+    pub user: Permitted,
     pub old: Option<v1::DeregisterRequest>,
     pub new: Option<v1::PersistentInstance>,
     /// Whether `new` stays with the user of `old`.
@@ -247,38 +247,15 @@ impl Permitted {
 
 /// Changes of the catalog, which need a quorum.
 impl Permitted {
-    /// Makes the change that `plan` derives from this member's newest catalog, if any. All callers share one turn, so they
-    /// must take turns among themselves.
-    pub async fn replace_persistent<T>(
-        &self,
-        plan: impl Fn() -> Result<(Option<Replacement>, T), Error>,
-    ) -> Result<T, Error> {
-        let mut turn = self.admin.member.catalog_turn(None).await;
-        loop {
-            let (replacement, result) = plan()?;
-            let planned = replacement.map(|one| self.plan_replacement(one));
-            let Some((amendment, record)) = planned.transpose()?.flatten() else {
-                return Ok(result);
-            };
-            let amended = turn.amend(Actor::Server, Vec::new(), amendment).await;
-            if amended.map_err(|status| to_error(&status))? {
-                if let Some(record) = record {
-                    audit::log(&record.action, &record.signature.unwrap_or_default());
-                }
-                return Ok(result);
-            }
-        }
-    }
-
     fn plan_replacement(
-        &self,
+        catalog: &Catalog,
         change: Replacement,
     ) -> Result<Option<(Amendment, Option<v1::AuditRecord>)>, Error> {
-        let (catalog, user) = (&change.catalog, self.name().unwrap_or_default());
+        let (by, user) = (&change.user, change.user.name().unwrap_or_default());
         // The users and roles are in the catalog too, so the amendment fails if a right has changed since.
         let permit = |service: Option<&v1::ServiceKey>| {
             let key = convert::service_key(service)?;
-            self.require_in(catalog, &key, Register).map(|()| key)
+            by.require_in(catalog, &key, Register).map(|()| key)
         };
         let mut old_owner = Owner::default();
         if let Some(old) = &change.old {
@@ -293,13 +270,13 @@ impl Permitted {
         if is_repeat && !change.must_write {
             return Ok(None);
         }
-        let max = self.admin.member.options().limits.persistent_instances;
+        let max = by.admin.member.options().limits.persistent_instances;
         let (amendment, action) =
             catalog::replace_instance(catalog, change.old, change.new, &owner, max)?;
-        self.admin
+        by.admin
             .member
             .quotas()
-            .admit_persistent(&self.admin.registry, catalog, &amendment)?;
+            .admit_persistent(&by.admin.registry, catalog, &amendment)?;
         if is_repeat {
             return Ok(Some((amendment, None)));
         }
@@ -399,6 +376,49 @@ impl Trusted {
 
     pub(crate) fn member_and_links(&self) -> (Member, Arc<PeerLinks>) {
         (self.admin.member.clone(), Arc::clone(&self.links))
+    }
+
+    /// Makes the replacements that `plan` derives from a version of the catalog, in one amendment and each with the rights
+    /// of its own user. Returns a result for each; one that is rejected does not affect the others.
+    pub async fn replace_persistent<T>(
+        &self,
+        plan: impl Fn() -> (Catalog, Vec<Result<(Option<Replacement>, T), Error>>),
+    ) -> Result<Vec<Result<T, Error>>, Error> {
+        let mut turn = self.admin.member.catalog_turn(None).await;
+        loop {
+            let (before, planned) = plan();
+            // Each replacement meets the limits as those before it have left them.
+            let mut after = before.clone();
+            let (mut names, mut records) = (BTreeSet::new(), Vec::new());
+            let results = Vec::from_iter(planned.into_iter().map(|one| {
+                let (replacement, result) = one?;
+                let planned = replacement.map(|one| Permitted::plan_replacement(&after, one));
+                if let Some((amendment, record)) = planned.transpose()?.flatten() {
+                    names.extend(amendment.put.iter().map(|one| one.name.clone()));
+                    names.extend(amendment.delete.iter().cloned());
+                    records.extend(record);
+                    after.amend(amendment);
+                }
+                Ok(result)
+            }));
+            if names.is_empty() {
+                return Ok(results);
+            }
+            let mut amendment = catalog::unchanged(&before);
+            for name in names {
+                match after.get(&name).map(<[u8]>::to_vec) {
+                    Some(content) => amendment.put.push(Document { name, content }),
+                    None => amendment.delete.push(name),
+                }
+            }
+            let amended = turn.amend(Actor::Server, Vec::new(), amendment).await;
+            if amended.map_err(|status| to_error(&status))? {
+                for record in records {
+                    audit::log(&record.action, &record.signature.unwrap_or_default());
+                }
+                return Ok(results);
+            }
+        }
     }
 
     /// This member's copy of the catalog.

@@ -89,6 +89,10 @@ impl Service {
     ) -> Result<v1::MirrorWriteResponse, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
         super::policies::require_version(member, request.put_policies.iter()).await?;
+        if (request.put_instances.iter()).any(quorate_server_base::probe::checks::are_in) {
+            let needed = quorate_server_base::version::CONSUL_CHECKS;
+            member.require_version(needed, "Consul checks").await?;
+        }
         let max_instances = member.options().limits.persistent_instances;
         for _ in 0..ATTEMPTS {
             // The amendment is for this version of the catalog, so it fails after a promotion.

@@ -35,7 +35,7 @@ pub fn parse_kind(text: &str) -> Result<Kind, String> {
     }
 }
 
-/// The inverse of [`parse_kind`].
+/// The inverse of [`parse_kind`]. A Consul registration's probes are listed, without their secrets.
 pub fn kind_text(kind: Kind) -> String {
     match kind {
         Kind::Tls(tls) => match tls.request {
@@ -43,6 +43,10 @@ pub fn kind_text(kind: Kind) -> String {
             Some(Request::GrpcService(service)) => format!("grpcs:{service}"),
             None => "tls".to_owned(),
         },
+        Kind::Checks(all) => {
+            let kinds = all.probes.into_iter().filter_map(|one| one.probe?.kind);
+            Vec::from_iter(kinds.map(kind_text)).join(", ")
+        }
         Kind::Tcp(_) => "tcp".to_owned(),
         Kind::HttpPath(path) => format!("http:{path}"),
         Kind::GrpcService(service) => format!("grpc:{service}"),

@@ -30,8 +30,14 @@ pub(super) fn check(settings: &TlsProbe) -> Result<(), Error> {
     ))
 }
 
-/// Rejects a TLS probe while a member may run a release that would take it for a TCP probe.
+/// Rejects a TLS probe while a member may run a release that would take it for a TCP probe, and the probes that only
+/// Consul's API defines.
 pub fn check_version(change: &What, cluster_version: u32) -> Result<(), ServiceError> {
+    if matches!(change, What::PutInstance(instance) if super::checks::are_in(instance)) {
+        return Err(ServiceError::invalid_argument(
+            "this kind of probe belongs to a Consul registration; register it through Consul's API",
+        ));
+    }
     if let What::PutInstance(instance) = change
         && let Some(Kind::Tls(_)) = instance
             .probe

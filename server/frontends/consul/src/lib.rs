@@ -1,12 +1,14 @@
 //! Consul's catalog, health and agent API, on the addresses of `--listen-consul`.
 //!
-//! - `api`: the routes and their documents; `service`: the operations; `record`: a registration in an instance's metadata.
+//! - `api`: the routes and their documents; `service`: the operations;
+//! - `record`, `status`: a registration, and the states of its checks, in an instance's metadata.
 
 mod api;
 mod methods;
 mod record;
 mod service;
 mod settings;
+mod status;
 
 use std::sync::atomic::Ordering;
 
@@ -52,7 +54,7 @@ impl FrontEnd for Consul {
     }
 
     fn extend(&self, extensions: &mut Extensions) {
-        extensions.upkeep.push(record::upkeep);
+        extensions.upkeep.push(service::upkeep_of);
     }
 
     fn bind(&mut self, config: &mut Config) -> Result<(), Failure> {

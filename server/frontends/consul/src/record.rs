@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_proto::v1;
-use quorate_server_base::extensions::Upkeep;
+use quorate_server_base::address;
 use quorate_types::input;
 use serde::{Deserialize, Serialize};
 
-type Metadata = BTreeMap<String, String>;
+pub(crate) type Metadata = BTreeMap<String, String>;
 
 /// How the keys below start.
 pub(crate) const PREFIX: &str = "consul.";
@@ -15,15 +14,15 @@ pub(crate) const PREFIX: &str = "consul.";
 pub(crate) const TAGS: &str = "consul.tags";
 /// A [`Record`] in JSON. It marks the persistent instances that Consul's API may change.
 pub(crate) const RECORD: &str = "consul.registration";
-/// The [`CheckStatus`] of the last heartbeat, in an instance with a TTL check.
+/// The worst [`CheckStatus`] of a live instance's checks.
 pub(crate) const STATUS: &str = "consul.status";
 /// In the place of that status: the instance is deregistered, but its definition cannot be removed without a quorum.
 pub(crate) const DEREGISTERED: &str = "deregistered";
 /// In a live instance that was changed without a quorum: the revision of the definition that no longer applies.
 pub(crate) const REPLACES: &str = "consul.replaces";
 
-/// A registration's check and maintenance mode. On disk.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// A registration's checks and maintenance mode. On disk.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) check: Option<Check>,
@@ -35,6 +34,54 @@ pub(crate) struct Record {
     /// When a client last changed it, in Unix ms. It orders the changes that members make without a quorum.
     #[serde(default)]
     pub(crate) changed_at_ms: u64,
+
+    // The fields below need cluster version 5.
+    /// The checks after the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) more_checks: Vec<Check>,
+    /// The ID that clients use, if another registration had it as its instance's ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<String>,
+    /// The host that sent the registration, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
+    /// The last hosts that had a registration with this ID. Their late requests do not apply to another one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_hosts: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) given: Given,
+}
+
+/// The fields of a registration that are only returned. On disk.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Given {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) tagged_addresses: BTreeMap<String, TaggedAddress>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) enable_tag_override: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) locality: Option<Locality>,
+}
+
+/// On disk and in responses. The aliases are for requests.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct TaggedAddress {
+    #[serde(alias = "address")]
+    address: String,
+    #[serde(alias = "port")]
+    port: u16,
+}
+
+/// As [`TaggedAddress`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Locality {
+    #[serde(alias = "region")]
+    region: String,
+    #[serde(alias = "zone")]
+    zone: String,
 }
 
 /// On disk.
@@ -49,6 +96,35 @@ pub(crate) struct Check {
     /// How long the check may be critical before the instance is deregistered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) deregister_after_s: Option<u64>,
+    /// Needs cluster version 5.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) details: CheckDetails,
+}
+
+/// On disk.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct CheckDetails {
+    /// Of a TTL check among several. A single one has its instance's TTL.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) ttl_ms: u32,
+    /// The failures in a row that make a probe warning, if they are fewer than make it critical.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) warn_after: Option<u32>,
+    /// Whether it was added by itself, and so outlasts the next registration of its instance.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_separate: bool,
+    /// These three are as they were given.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) notes: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) interval: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) timeout: String,
+}
+
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,11 +136,13 @@ pub(crate) enum CheckKind {
     Grpc,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// From best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CheckStatus {
     Passing,
     Warning,
+    #[default]
     Critical,
 }
 
@@ -74,10 +152,36 @@ impl Record {
         serde_json::from_str(metadata.get(RECORD)?).ok()
     }
 
-    pub(crate) fn has_ttl(&self) -> bool {
-        let kind = self.check.as_ref().map(|check| check.kind);
-        kind == Some(CheckKind::Ttl)
+    pub(crate) fn checks(&self) -> impl Iterator<Item = &Check> {
+        self.check.iter().chain(&self.more_checks)
     }
+
+    pub(crate) fn has_check(&self, id: &str) -> bool {
+        self.checks().any(|check| check.id == id)
+    }
+
+    pub(crate) fn has_ttl(&self) -> bool {
+        self.checks().any(|check| check.kind == CheckKind::Ttl)
+    }
+
+    /// Whether the leader of its slot decides on its status. A single TTL check is the instance's lease instead.
+    pub(crate) fn is_monitored(&self) -> bool {
+        !self.more_checks.is_empty() || (self.check.is_some() && !self.has_ttl())
+    }
+
+    /// The host that it belongs to. `address` is the instance's.
+    pub(crate) fn host<'a>(&'a self, address: &'a str) -> &'a str {
+        self.host.as_deref().unwrap_or_else(|| host_of(address))
+    }
+
+    /// Whether a host sent it, or is the instance's. A loopback address does not identify a host.
+    pub(crate) fn is_from(&self, address: &str, host: &str) -> bool {
+        self.host(address) == host || (host_of(address) == host && !address::is_local(address))
+    }
+}
+
+pub(crate) fn host_of(address: &str) -> &str {
+    address::split(address).0.trim_matches(['[', ']'])
 }
 
 impl CheckKind {
@@ -104,22 +208,6 @@ impl CheckStatus {
         let all = [Self::Passing, Self::Warning, Self::Critical];
         all.into_iter().find(|status| status.name() == name)
     }
-
-    /// The status of the last heartbeat, if the instance has a TTL check.
-    pub(crate) fn of(metadata: &Metadata) -> Option<Self> {
-        Self::from_name(metadata.get(STATUS)?)
-    }
-}
-
-/// How the leader of its slot treats an instance that was registered through Consul's API.
-pub(crate) fn upkeep(instance: &v1::Instance) -> Option<Upkeep> {
-    let record = Record::of(&instance.metadata)?;
-    Some(Upkeep {
-        has_heartbeats: record.has_ttl(),
-        probe_target: record.check.and_then(|check| check.target),
-        is_probe_paused: record.maintenance.is_some(),
-        replaced_key: Some(REPLACES),
-    })
 }
 
 /// An instance's tags, in their order.

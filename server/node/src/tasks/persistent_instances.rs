@@ -3,6 +3,8 @@
 //!
 //! So what there is needs a quorum to change, and how it is does not.
 
+mod monitored;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -201,22 +203,24 @@ fn name(one: &v1::PersistentInstance) -> Option<Name> {
 async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInstance) {
     use v1::InstanceStatus::{Down, Up};
     let registry = &shared.registry;
-    let instance = one.instance.unwrap_or_default();
     let mut extensions = shared.extensions.upkeep.iter();
-    let upkeep = extensions.find_map(|of| of(&instance)).unwrap_or_default();
+    let upkeep = extensions.find_map(|of| of(&one)).unwrap_or_default();
+    let instance = one.instance.unwrap_or_default();
     if upkeep.has_heartbeats {
         return;
     }
+    let marker = upkeep.replaced_key;
+    let marks = |live: &v1::Instance| {
+        marker.is_some_and(|key| live.metadata.get(key) == Some(&instance.revision.to_string()))
+    };
     let is_replaced = async || {
-        let Some(marker) = upkeep.replaced_key else {
-            return false;
-        };
-        let live = registry.instance(&key, &id).await;
-        live.is_some_and(|live| live.metadata.get(marker) == Some(&instance.revision.to_string()))
+        marker.is_some() && (registry.instance(&key, &id).await).is_some_and(|live| marks(&live))
     };
     let owner = InstanceOwner::of(&shared.catalog.borrow(), &key, &id);
-    let target = upkeep.probe_target.as_ref().unwrap_or(&instance.address);
-    let probe = one.probe.filter(|_| !upkeep.is_probe_paused);
+    if let Some(monitor) = upkeep.monitor {
+        return Box::pin(monitored::keep(&shared, &key, &id, &owner, monitor, &marks)).await;
+    }
+    let (target, probe) = (&instance.address, one.probe);
     let known = match probe {
         Some(_) => registry
             .instance(&key, &id)
@@ -227,7 +231,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
     let (verdicts, mut status) = watch::channel(known);
     let probing = async {
         let Some(probe) = &probe else { return };
-        let interval = Duration::from_millis(probe.interval_ms.into());
+
         let mut verdict = Verdict::new(known.map(|status| status == Up));
         let mut lane = Lane::default();
         let holder = Holder::new(&owner.name, key.namespace());
@@ -249,8 +253,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
                     }
                 }
             }
-            // Those that began together drift apart.
-            sleep(interval.mul_f64(0.9 + fastrand::f64() / 5.0)).await;
+            pause(probe).await;
         }
     };
     let registering = async {
@@ -274,6 +277,12 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         }
     };
     tokio::join!(probing, registering);
+}
+
+/// Waits for about a probe's interval, so that probes which began together drift apart.
+async fn pause(probe: &v1::Probe) {
+    let interval = Duration::from_millis(probe.interval_ms.into());
+    sleep(interval.mul_f64(0.9 + fastrand::f64() / 5.0)).await;
 }
 
 #[cfg(test)]

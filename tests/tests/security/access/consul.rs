@@ -4,7 +4,7 @@ use super::closed::{CALLERS, Outcome, Rule, everybody_and_nobody};
 use super::*;
 
 #[rustfmt::skip]
-pub(super) const ROUTES: [(&str, &str, Rule); 16] = [
+pub(super) const ROUTES: [(&str, &str, Rule); 20] = [
     ("/v1/health/service/{*service}", "GET", Rule::Right),
     ("/v1/health/checks/{*service}", "GET", Rule::Right),
     ("/v1/health/state/{state}", "GET", Rule::Right),
@@ -17,14 +17,19 @@ pub(super) const ROUTES: [(&str, &str, Rule); 16] = [
     ("/v1/agent/services", "GET", Rule::Right),
     ("/v1/agent/checks", "GET", Rule::Right),
     ("/v1/agent/service/{id}", "GET", Rule::Right),
+    ("/v1/agent/health/service/id/{*id}", "GET", Rule::Right),
+    ("/v1/agent/health/service/name/{*service}", "GET", Rule::Right),
     ("/v1/agent/service/register", "PUT", Rule::Right),
+    ("/v1/agent/check/register", "PUT", Rule::Right),
     ("/v1/agent/check/{verb}/{*id}", "PUT", Rule::Right),
+    ("/v1/agent/check/deregister/{*id}", "PUT", Rule::Right),
     ("/v1/agent/service/maintenance/{*id}", "PUT", Rule::Right),
     ("/v1/agent/service/deregister/{*id}", "PUT", Rule::Right),
 ];
 
 const REGISTRATION: &[u8] =
-    br#"{"Name": "web", "Port": 1, "Check": {"CheckID": "web", "TTL": "1h"}}"#;
+    br#"{"Name": "web", "Port": 1, "Check": {"CheckID": "web", "TTL": "1h", "Status": "passing"}}"#;
+const CHECK: &[u8] = br#"{"Name": "web", "ServiceID": "web", "TTL": "1h"}"#;
 
 fn example_path(template: &str) -> String {
     let example = |segment| match segment {
@@ -62,10 +67,19 @@ async fn every_route_follows_its_rule() -> Result<()> {
             let line = format!("{method} {}?enable=true", example_path(template));
             let body = if line.starts_with(register) {
                 REGISTRATION
+            } else if template == "/v1/agent/check/register" {
+                CHECK
             } else {
                 b""
             };
             let mut response = Exchange::send_to(address, &line, &[&header], body).await?;
+            // As in Consul with ACLs, a query of services finds nothing without a token.
+            if caller.is_empty() && method == "GET" && matches!(rule, Rule::Right) {
+                let (status, body) = (response.status(), response.body().await?);
+                let is_empty = status == 404 || (status == 200 && body.len() == "[]".len());
+                ensure!(is_empty, "{line} without a token: {status} {body}");
+                continue;
+            }
             let found = match response.status() {
                 200 => Outcome::Admitted,
                 403 if response.body().await?.starts_with("unauthenticated") => {

@@ -49,6 +49,14 @@ pub(super) async fn respond(
     let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
     let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
     let deadline = Instant::now() + wait.min(MAX_WAIT);
+    if query.is_anonymous {
+        let body = render(&[])?;
+        let index = next_index(known, crc32c::crc32c(&body));
+        if index == known {
+            drop(timeout_at(deadline, api.consul.stopping()).await);
+        }
+        return Ok(with_index(index, body));
+    }
     let mut reader = api.consul.reader(&query.caller, subject)?;
     let mut may_wait = known != 0;
     loop {

@@ -6,7 +6,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
 use super::registration::WEIGHT_UNIT;
-use crate::record::{CheckStatus, PREFIX};
+use crate::record::{CheckStatus, Locality, PREFIX, TaggedAddress};
 use crate::service::{Entry, ServiceView};
 
 /// An instance, with what its documents need to know of its service.
@@ -71,6 +71,10 @@ pub(super) struct AgentService<'a> {
     meta: Meta<'a>,
     weights: Weights,
     enable_tag_override: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tagged_addresses: Option<&'a BTreeMap<String, TaggedAddress>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    locality: Option<&'a Locality>,
     create_index: u64,
     modify_index: u64,
 }
@@ -90,6 +94,10 @@ pub(super) struct CatalogService<'a> {
     service_meta: Meta<'a>,
     service_weights: Weights,
     service_enable_tag_override: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service_tagged_addresses: Option<&'a BTreeMap<String, TaggedAddress>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service_locality: Option<&'a Locality>,
     create_index: u64,
     modify_index: u64,
 }
@@ -118,6 +126,10 @@ pub(super) struct Check<'a> {
     service_tags: &'a [String],
     #[serde(rename = "Type")]
     kind: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    interval: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    timeout: &'a str,
     /// Traefik learns from it that the instance has changed.
     modify_index: u64,
 }
@@ -177,6 +189,8 @@ impl<'a> Listed<'a> {
             service_name: "",
             service_tags: &[],
             kind: "",
+            interval: "",
+            timeout: "",
             modify_index: 0,
         };
         Health {
@@ -187,18 +201,22 @@ impl<'a> Listed<'a> {
     }
 
     pub(super) fn agent_service(self) -> AgentService<'a> {
-        let Entry { instance, tags, .. } = self.entry;
+        let Entry { record, tags, .. } = self.entry;
+        let given = record.as_ref().map(|record| &record.given);
+        let tagged = given.map(|given| &given.tagged_addresses);
         AgentService {
-            id: &instance.id,
+            id: self.entry.id(),
             service: self.service,
             tags,
             address: self.host,
             port: self.port,
             meta: Meta(self.entry),
             weights: self.weights(),
-            enable_tag_override: false,
-            create_index: instance.revision,
-            modify_index: instance.revision,
+            enable_tag_override: given.is_some_and(|given| given.enable_tag_override),
+            tagged_addresses: tagged.filter(|all| !all.is_empty()),
+            locality: given.and_then(|given| given.locality.as_ref()),
+            create_index: self.entry.index(),
+            modify_index: self.entry.index(),
         }
     }
 
@@ -214,46 +232,56 @@ impl<'a> Listed<'a> {
             service_port: service.port,
             service_meta: service.meta,
             service_weights: service.weights,
-            service_enable_tag_override: false,
+            service_enable_tag_override: service.enable_tag_override,
+            service_tagged_addresses: service.tagged_addresses,
+            service_locality: service.locality,
             create_index: service.create_index,
             modify_index: service.modify_index,
         }
     }
 
-    /// Its own check, which stands for its status if it was registered without one, and that of its maintenance mode.
+    /// Its checks, or one that stands for its status if it was registered without any; and that of its maintenance mode.
     pub(super) fn checks(self) -> impl Iterator<Item = Check<'a>> {
-        let Entry {
-            instance,
-            record,
-            tags,
-            status,
-        } = self.entry;
-        let defined = record.as_ref().and_then(|record| record.check.as_ref());
-        let own = Check {
+        let (entry, id) = (self.entry, self.entry.id());
+        let plain = Check {
             node: self.host,
-            check_id: match defined {
-                Some(check) => check.id.as_str().into(),
-                None => ["service:", &instance.id].concat().into(),
-            },
-            name: defined.map_or("Instance status", |check| &check.name),
-            status: *status,
+            check_id: ["service:", id].concat().into(),
+            name: "Instance status",
+            status: entry.status,
             notes: "",
             output: "",
-            service_id: &instance.id,
+            service_id: id,
             service_name: self.service,
-            service_tags: tags,
-            kind: defined.map_or("", |check| check.kind.name()),
-            modify_index: instance.revision,
+            service_tags: &entry.tags,
+            kind: "",
+            interval: "",
+            timeout: "",
+            modify_index: entry.index(),
         };
-        let maintenance = self.entry.maintenance().map(|notes| Check {
-            check_id: ["_service_maintenance:", &instance.id].concat().into(),
+        let defined = entry.record.iter().flat_map(|record| record.checks());
+        let mut checks = Vec::from_iter(defined.map(|check| Check {
+            check_id: check.id.as_str().into(),
+            name: &check.name,
+            status: entry.states.status(&check.id),
+            notes: &check.details.notes,
+            output: entry.states.0.get(&check.id).map_or("", |it| &it.output),
+            kind: check.kind.name(),
+            interval: &check.details.interval,
+            timeout: &check.details.timeout,
+            ..plain
+        }));
+        let maintenance = entry.maintenance().map(|notes| Check {
+            check_id: ["_service_maintenance:", id].concat().into(),
             name: "Service Maintenance Mode",
             status: CheckStatus::Critical,
             notes,
             kind: "maintenance",
-            ..own.clone()
+            ..plain
         });
-        [own].into_iter().chain(maintenance)
+        if checks.is_empty() {
+            checks.push(plain);
+        }
+        checks.into_iter().chain(maintenance)
     }
 
     /// The weight for the current status is the one after overrides.

@@ -2,9 +2,12 @@
 //!
 //! - `request`: the caller and the parameters that all routes share; `error`: error responses;
 //! - `reads`: the queries; `blocking`: their index and wait; `json`: their documents;
-//! - `writes`: registration, maintenance mode and heartbeats; `registration`: the body of a registration.
+//! - `writes`: registration, maintenance mode and heartbeats; `registration`, `check`: their bodies;
+//! - `agent_health`: an instance's health as a status code.
 
+mod agent_health;
 mod blocking;
+mod check;
 mod error;
 mod json;
 mod reads;
@@ -66,6 +69,19 @@ pub(crate) fn routes(
             "/v1/agent/service/maintenance/{*id}",
             put(writes::maintenance),
         )
+        .route(
+            "/v1/agent/health/service/id/{*id}",
+            get(agent_health::by_id),
+        )
+        .route(
+            "/v1/agent/health/service/name/{*service}",
+            get(agent_health::by_name),
+        )
+        .route("/v1/agent/check/register", put(writes::add_check))
+        .route(
+            "/v1/agent/check/deregister/{*id}",
+            put(writes::remove_check),
+        )
         .route("/v1/agent/check/{verb}/{*id}", put(writes::heartbeat))
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(async || unsupported())
@@ -90,6 +106,6 @@ async fn check_host(
 /// Not 404, which Consul's clients take for a key that does not exist.
 fn unsupported() -> Rejection {
     let why = "Quorate does not implement this part of Consul's API; it has service registration at \
-               /v1/agent/service/register and the catalog and health queries, but no KV store, sessions, Connect or ACLs";
+               /v1/agent/service/register and the catalog and health queries, but no Connect, ACLs or prepared queries";
     Error::new(ErrorCode::Unimplemented, why).into()
 }

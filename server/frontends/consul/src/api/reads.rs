@@ -15,7 +15,7 @@ use super::Api;
 use super::blocking::{encode, respond};
 use super::error::{Rejection, invalid};
 use super::json::{self, Listed, listed};
-use super::request::Query;
+use super::request::{Listing, Query};
 use crate::record::CheckStatus;
 use crate::service::ServiceView;
 
@@ -33,17 +33,20 @@ fn tagged<'a>(views: &'a [Arc<ServiceView>], query: &'a Query) -> impl Iterator<
     all.filter(move |one| query.all("tag").all(|tag| has(one, tag)))
 }
 
-/// Those of them that were registered through this API.
-fn registered<'a>(
+/// Those of them that were registered through this API. A host's own come last, so they win among those with one ID.
+pub(super) fn registered<'a>(
     views: &'a [Arc<ServiceView>],
     query: &'a Query,
-) -> impl Iterator<Item = Listed<'a>> {
-    tagged(views, query).filter(|one| one.entry.record.is_some())
+    host: Option<&str>,
+) -> std::vec::IntoIter<Listed<'a>> {
+    let mut all = Vec::from_iter(tagged(views, query).filter(|one| one.entry.record.is_some()));
+    all.sort_by_cached_key(|one| one.entry.is_from(host));
+    all.into_iter()
 }
 
 pub(super) async fn health(
     State(api): State<Api>,
-    query: Query,
+    Listing(query): Listing,
     Path(service): Path<String>,
 ) -> Reply {
     let only_passing = query.flag("passing")?.unwrap_or_default();
@@ -58,7 +61,7 @@ pub(super) async fn health(
 
 pub(super) async fn service_checks(
     State(api): State<Api>,
-    query: Query,
+    Listing(query): Listing,
     Path(service): Path<String>,
 ) -> Reply {
     respond(&api, &query, query.service(&service)?, &|views| {
@@ -71,7 +74,7 @@ pub(super) async fn service_checks(
 
 pub(super) async fn checks_in_state(
     State(api): State<Api>,
-    query: Query,
+    Listing(query): Listing,
     Path(state): Path<String>,
 ) -> Reply {
     let wanted = CheckStatus::from_name(&state);
@@ -88,7 +91,7 @@ pub(super) async fn checks_in_state(
 
 pub(super) async fn catalog(
     State(api): State<Api>,
-    query: Query,
+    Listing(query): Listing,
     Path(service): Path<String>,
 ) -> Reply {
     respond(&api, &query, query.service(&service)?, &|views| {
@@ -98,7 +101,7 @@ pub(super) async fn catalog(
     .await
 }
 
-pub(super) async fn services(State(api): State<Api>, query: Query) -> Reply {
+pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) -> Reply {
     respond(&api, &query, query.all_services(), &|views| {
         let services = views
             .iter()
@@ -112,7 +115,7 @@ pub(super) async fn services(State(api): State<Api>, query: Query) -> Reply {
     .await
 }
 
-pub(super) async fn nodes(State(api): State<Api>, query: Query) -> Reply {
+pub(super) async fn nodes(State(api): State<Api>, Listing(query): Listing) -> Reply {
     respond(&api, &query, query.all_services(), &|views| {
         let hosts = BTreeSet::from_iter(tagged(views, &query).map(|one| one.host));
         let nodes = hosts
@@ -123,10 +126,11 @@ pub(super) async fn nodes(State(api): State<Api>, query: Query) -> Reply {
     .await
 }
 
-pub(super) async fn agent_services(State(api): State<Api>, query: Query) -> Reply {
+pub(super) async fn agent_services(State(api): State<Api>, Listing(query): Listing) -> Reply {
+    let host = query.sender(&api).host;
     respond(&api, &query, query.all_services(), &|views| {
-        let found =
-            registered(views, &query).map(|one| (&one.entry.instance.id, one.agent_service()));
+        let found = registered(views, &query, host.as_deref())
+            .map(|one| (one.entry.id(), one.agent_service()));
         encode(&BTreeMap::from_iter(found))
     })
     .await
@@ -134,11 +138,12 @@ pub(super) async fn agent_services(State(api): State<Api>, query: Query) -> Repl
 
 pub(super) async fn agent_service(
     State(api): State<Api>,
-    query: Query,
+    Listing(query): Listing,
     Path(id): Path<String>,
 ) -> Reply {
+    let host = query.sender(&api).host;
     respond(&api, &query, query.all_services(), &|views| {
-        let found = registered(views, &query).find(|one| one.entry.instance.id == id);
+        let found = registered(views, &query, host.as_deref()).rfind(|one| one.entry.id() == id);
         let unknown = || {
             Error::new(
                 ErrorCode::NotFound,
@@ -150,9 +155,10 @@ pub(super) async fn agent_service(
     .await
 }
 
-pub(super) async fn agent_checks(State(api): State<Api>, query: Query) -> Reply {
+pub(super) async fn agent_checks(State(api): State<Api>, Listing(query): Listing) -> Reply {
+    let host = query.sender(&api).host;
     respond(&api, &query, query.all_services(), &|views| {
-        let checks = registered(views, &query).flat_map(Listed::checks);
+        let checks = registered(views, &query, host.as_deref()).flat_map(Listed::checks);
         encode(&BTreeMap::from_iter(
             checks.map(|check| (check.check_id.clone(), check)),
         ))

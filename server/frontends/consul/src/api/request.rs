@@ -7,11 +7,11 @@ use http::request::Parts;
 use quorate_server_api::caller;
 use quorate_server_api::http::basic;
 use quorate_server_service::Caller;
-use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey, input};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 
 use super::Api;
 use super::error::{Rejection, invalid};
-use crate::service::{Name, Subject};
+use crate::service::{Name, Sender, Subject};
 
 /// Ignoring one of these would return instances that the client has excluded.
 const UNSUPPORTED: [&str; 4] = ["filter", "node-meta", "peer", "sameness-group"];
@@ -20,17 +20,37 @@ const UNSUPPORTED: [&str; 4] = ["filter", "node-meta", "peer", "sameness-group"]
 pub(super) struct Query {
     pub(super) caller: Caller,
     pub(super) namespace: String,
+    /// Only in a [`Listing`].
+    pub(super) is_anonymous: bool,
     parameters: Vec<(String, String)>,
+}
+
+/// A query that may come without credentials. It then finds nothing, as in Consul with ACLs.
+pub(super) struct Listing(pub(super) Query);
+
+impl FromRequestParts<Api> for Listing {
+    type Rejection = Rejection;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Rejection> {
+        Ok(Self(Query::read(parts, api, true).await?))
+    }
 }
 
 impl FromRequestParts<Api> for Query {
     type Rejection = Rejection;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Rejection> {
+        Ok(Self::read(parts, api, false).await?)
+    }
+}
+
+impl Query {
+    async fn read(parts: &Parts, api: &Api, may_be_anonymous: bool) -> Result<Self, Error> {
         let pairs = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
         let mut query = Self {
             caller: Caller::default(),
             namespace: String::new(),
+            is_anonymous: false,
             parameters: pairs.into_owned().collect(),
         };
         let header = |name: &str| {
@@ -43,7 +63,9 @@ impl FromRequestParts<Api> for Query {
             .or_else(|| header("x-consul-token"))
             .or_else(bearer);
         let mut caller = caller::from_headers(&parts.headers);
-        if parts.uri.path().starts_with("/v1/agent/check/") {
+        let verb = parts.uri.path().strip_prefix("/v1/agent/check/");
+        if verb.is_some_and(|verb| !verb.starts_with("register") && !verb.starts_with("deregister"))
+        {
             caller.exempt();
         }
         let login = match token.map(|token| token.split_once(':').ok_or(token)) {
@@ -59,13 +81,21 @@ impl FromRequestParts<Api> for Query {
         let namespace = query.get("ns").or_else(|| header("x-consul-namespace"));
         query.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).to_owned();
         caller.namespace = Some(query.namespace.as_str().into());
-        query.caller = Box::pin(api.consul.identify(&caller, login)).await?;
+        let may_be_anonymous =
+            may_be_anonymous && login.is_none() && !caller.credentials.has_token();
+        match Box::pin(api.consul.identify(&caller, login)).await {
+            Err(error) if may_be_anonymous && error.code() == ErrorCode::Unauthenticated => {
+                query.is_anonymous = true;
+            }
+            known => query.caller = known?,
+        }
         query.check(&api.datacenter)?;
         Ok(query)
     }
-}
 
-impl Query {
+    pub(super) fn sender(&self, api: &Api) -> Sender<'_> {
+        api.consul.sender(&self.caller, &api.node_name)
+    }
     fn check(&self, datacenter: &str) -> Result<(), Error> {
         self.service("any")?;
         if let Some(name) = UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {

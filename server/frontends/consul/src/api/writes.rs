@@ -9,11 +9,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::check::CheckDefinition;
 use super::error::{Rejection, invalid};
 use super::registration::ServiceDefinition;
 use super::request::Query;
 use super::{Api, unsupported};
 use crate::record::CheckStatus;
+use crate::status::CheckState;
 
 const MAX_BODY: usize = 64 << 10;
 
@@ -22,12 +24,16 @@ type Reply = Result<(), Rejection>;
 #[derive(Deserialize)]
 struct CheckUpdate {
     status: CheckStatus,
+    #[serde(default)]
+    output: String,
 }
 
 pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -> Reply {
     let definition: ServiceDefinition = read(body).await?;
-    let (new, status) = definition.registration(&query.namespace, query.caller.source)?;
-    Ok(Box::pin(api.consul.register(&query.caller, new, status)).await?)
+    let (new, checks) = definition.registration(&query.namespace, query.caller.source)?;
+    let replaces_checks = query.flag("replace-existing-checks")?.unwrap_or_default();
+    let sender = query.sender(&api);
+    Ok(Box::pin(api.consul.register(&sender, new, checks, replaces_checks)).await?)
 }
 
 pub(super) async fn deregister(
@@ -35,10 +41,8 @@ pub(super) async fn deregister(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    Ok(api
-        .consul
-        .deregister(&query.caller, &query.name(&id))
-        .await?)
+    let (sender, id) = (query.sender(&api), query.name(&id));
+    Ok(api.consul.deregister(&sender, &id).await?)
 }
 
 pub(super) async fn maintenance(
@@ -49,11 +53,25 @@ pub(super) async fn maintenance(
     let enable = query.flag("enable")?;
     let enable = enable.ok_or_else(|| invalid("pass enable=true or enable=false"))?;
     let reason = enable.then(|| query.get("reason").unwrap_or_default().to_owned());
-    let name = query.name(&id);
-    Ok(api
-        .consul
-        .set_maintenance(&query.caller, &name, reason)
-        .await?)
+    let (sender, id) = (query.sender(&api), query.name(&id));
+    Ok(api.consul.set_maintenance(&sender, &id, reason).await?)
+}
+
+pub(super) async fn add_check(State(api): State<Api>, query: Query, body: Body) -> Reply {
+    let (service, new) = read::<CheckDefinition>(body)
+        .await?
+        .separate(&query.namespace)?;
+    let sender = query.sender(&api);
+    Ok(Box::pin(api.consul.add_check(&sender, &service, new)).await?)
+}
+
+pub(super) async fn remove_check(
+    State(api): State<Api>,
+    query: Query,
+    Path(id): Path<String>,
+) -> Reply {
+    let (sender, id) = (query.sender(&api), query.name(&id));
+    Ok(api.consul.remove_check(&sender, &id).await?)
 }
 
 pub(super) async fn heartbeat(
@@ -62,17 +80,19 @@ pub(super) async fn heartbeat(
     Path((verb, id)): Path<(String, String)>,
     body: Body,
 ) -> Reply {
-    let status = match verb.as_str() {
-        "pass" => CheckStatus::Passing,
-        "warn" => CheckStatus::Warning,
-        "fail" => CheckStatus::Critical,
-        "update" => read::<CheckUpdate>(body).await?.status,
+    let noted = |status| CheckState::new(status, query.get("note").unwrap_or_default());
+    let state = match verb.as_str() {
+        "pass" => noted(CheckStatus::Passing),
+        "warn" => noted(CheckStatus::Warning),
+        "fail" => noted(CheckStatus::Critical),
+        "update" => {
+            let update: CheckUpdate = read(body).await?;
+            CheckState::new(update.status, &update.output)
+        }
         _ => return Err(unsupported()),
     };
-    Ok(api
-        .consul
-        .heartbeat(&query.caller, &query.name(&id), status)
-        .await?)
+    let (sender, id) = (query.sender(&api), query.name(&id));
+    Ok(Box::pin(api.consul.heartbeat(&sender, &id, state)).await?)
 }
 
 /// Reads JSON of any content type.
@@ -100,8 +120,15 @@ fn normalize(value: Value) -> Value {
         Value::Object(fields) => {
             let fields = fields.into_iter().map(|(name, value)| {
                 let name = name.to_ascii_lowercase().replace('_', "");
-                let is_data = matches!(name.as_str(), "meta" | "tags");
-                (name, if is_data { value } else { normalize(value) })
+                let value = match (name.as_str(), value) {
+                    ("meta" | "tags" | "header", data) => data,
+                    ("taggedaddresses", Value::Object(all)) => {
+                        let all = all.into_iter().map(|(tag, one)| (tag, normalize(one)));
+                        all.collect()
+                    }
+                    (_, value) => normalize(value),
+                };
+                (name, value)
             });
             fields.filter(|(_, value)| !is_zero(value)).collect()
         }

@@ -1,90 +1,229 @@
 //! The writes of Consul's agent API.
 
-use quorate_auth::ServiceRight::{Operate, Register};
-use quorate_server_service::Caller;
+use std::sync::Arc;
+
+use quorate_auth::ServiceRight::Register;
+use quorate_server_base::service_error::to_error;
+use quorate_server_base::version;
+use quorate_server_service::{Caller, Permitted};
 use quorate_types::{Error, ErrorCode};
 
 use super::commit::Change;
-use super::edit::{Edit, unknown};
-use super::{ConsulService, Name, Registration, probe_target};
-use crate::record::CheckStatus;
+use super::edit::Edit;
+use super::ownership::find;
+use super::{ConsulService, DefinedCheck, Name, Registration, probe_target};
+use crate::record::{CheckKind, CheckStatus};
+use crate::status::{CheckState, States};
+
+/// How often a request chooses its registration, while other members change that.
+const ATTEMPTS: usize = 8;
+
+/// A caller, and the host that it stands for.
+pub(crate) struct Sender<'a> {
+    pub(crate) caller: &'a Caller,
+    /// `None` behind a proxy.
+    pub(crate) host: Option<String>,
+}
+
+/// A check with its first status.
+pub(crate) type NewCheck = (DefinedCheck, CheckStatus);
 
 impl ConsulService {
-    /// Adds or replaces a registration. `status` is the first status of a new TTL check.
+    /// Adds or replaces a registration. `new` has no checks yet.
     pub(crate) async fn register(
         &self,
-        caller: &Caller,
+        sender: &Sender<'_>,
         mut new: Registration,
-        status: CheckStatus,
+        checks: Vec<NewCheck>,
+        replaces_checks: bool,
     ) -> Result<(), Error> {
-        let user = self.service.permit(caller)?;
+        let user = self.service.permit(sender.caller)?;
         user.require(&new.service, Register)?;
-        let mut right = Register;
-        if let Some(target) = new
-            .record
-            .check
-            .as_mut()
-            .and_then(|check| check.target.as_mut())
-        {
-            *target = probe_target::as_seen_by_servers(target, caller.source);
-            if user.require(&new.service, Operate).is_ok() {
-                right = Operate;
-            } else {
-                *target = probe_target::require_own(&user, target, caller.source).await?;
-            }
+        let first = first_states(&checks);
+        let mut checks = Vec::from_iter(checks.into_iter().map(|(check, _)| check));
+        let source = sender.caller.source;
+        let right = probe_target::admit(&user, &new.service, &mut checks, source).await?;
+        new.set_checks(checks)?;
+        new.record.host.clone_from(&sender.host);
+        new.clone().settled()?;
+        if user.has_leader() {
+            // A new cluster gets its version a moment after its start.
+            drop(require_version(&user, version::POLICIES).await);
         }
-        let new = new.settled()?;
-        let name = new.name();
-        let change = Change {
-            right,
-            status,
-            ..Change::new(&name, &user, Edit::Register(Box::new(new)))
-        };
-        self.state.change(change).await
+        let is_old = user.cluster_version() < version::CONSUL_CHECKS;
+        let old_form = is_old.then(|| new.for_version_4()).flatten();
+        if old_form.is_none() {
+            require_version(&user, version::CONSUL_CHECKS).await?;
+        }
+        let id = new.client_name();
+        let _turn = self.state.id_turns.first(&id).await;
+        let (user, first, id, new, old_form) = (&user, &first, &id, &new, &old_form);
+        until_current(move || async move {
+            let (new, chosen) = match old_form {
+                Some(new) => (new.clone(), None),
+                None => {
+                    let (mut new, old) = (new.clone(), self.state.predecessor(new).await?);
+                    new.instance.id = match &old {
+                        Some(old) => old.instance.id.clone(),
+                        None => self.state.free_id(&new),
+                    };
+                    new.record.id = (new.instance.id != id.id).then(|| id.id.clone());
+                    (new, Some(old))
+                }
+            };
+            let (name, new) = (new.name(), Box::new(new));
+            let edit = Edit::Register {
+                new,
+                replaces_checks,
+            };
+            let change = Change {
+                right,
+                first: first.clone(),
+                chosen,
+                ..Change::new(name, user, edit)
+            };
+            Box::pin(self.state.change(change)).await
+        })
+        .await
     }
 
-    pub(crate) async fn deregister(&self, caller: &Caller, name: &Name) -> Result<(), Error> {
-        self.update(caller, name, Edit::Deregister).await
+    pub(crate) async fn deregister(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
+        let user = &self.service.permit(sender.caller)?;
+        let _turn = self.state.id_turns.first(id).await;
+        until_current(move || async move {
+            let one = self.service_of(user, sender, id).await?;
+            self.state.remove(user, one, Edit::Deregister).await
+        })
+        .await
     }
 
     /// Starts maintenance mode, with a reason, or ends it.
     pub(crate) async fn set_maintenance(
         &self,
-        caller: &Caller,
-        name: &Name,
+        sender: &Sender<'_>,
+        id: &Name,
         reason: Option<String>,
     ) -> Result<(), Error> {
-        self.update(caller, name, Edit::Maintenance(reason)).await
+        let (user, reason) = (&self.service.permit(sender.caller)?, &reason);
+        until_current(move || async move {
+            let one = self.service_of(user, sender, id).await?;
+            let change = Change::of(one, user, Edit::Maintenance(reason.clone()));
+            Box::pin(self.state.change(change)).await
+        })
+        .await
     }
 
-    /// Sets the status of a TTL check, and restarts its TTL. Needs no quorum.
+    /// Adds a check to the registration with the ID `service`, or replaces the one with its own ID.
+    pub(crate) async fn add_check(
+        &self,
+        sender: &Sender<'_>,
+        service: &Name,
+        new: NewCheck,
+    ) -> Result<(), Error> {
+        let (user, new) = (&self.service.permit(sender.caller)?, &new);
+        require_version(user, version::CONSUL_CHECKS).await?;
+        until_current(move || async move {
+            let one = self.service_of(user, sender, service).await?;
+            let (mut added, source) = ([new.0.clone()], sender.caller.source);
+            let right = probe_target::admit(user, &one.service, &mut added, source).await?;
+            let [added] = added;
+            let change = Change {
+                right,
+                first: first_states(std::slice::from_ref(new)),
+                ..Change::of(one, user, Edit::AddCheck(Box::new(added)))
+            };
+            Box::pin(self.state.change(change)).await
+        })
+        .await
+    }
+
+    pub(crate) async fn remove_check(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
+        let user = &self.service.permit(sender.caller)?;
+        until_current(move || async move {
+            self.service.catch_up().await;
+            let one = self.owner_of_check(user, sender, id)?;
+            let change = Change::of(one, user, Edit::RemoveCheck(id.id.clone()));
+            Box::pin(self.state.change(change)).await
+        })
+        .await
+    }
+
+    /// Sets the state of a TTL check, and restarts its TTL. Needs no quorum.
     pub(crate) async fn heartbeat(
         &self,
-        caller: &Caller,
-        check: &Name,
-        status: CheckStatus,
+        sender: &Sender<'_>,
+        id: &Name,
+        state: CheckState,
     ) -> Result<(), Error> {
-        let user = self.service.permit(caller)?;
-        let find = || self.state.directory().by_check.get(check).cloned();
-        let mut found = find();
+        let user = self.service.permit(sender.caller)?;
+        let mut found = self.owner_of_check(&user, sender, id);
         // It may have been registered through another member a moment ago.
-        if found.is_none() && self.service.catch_up().await {
-            found = find();
+        if found.is_err() && self.service.catch_up().await {
+            found = self.owner_of_check(&user, sender, id);
         }
-        let one = found.ok_or_else(|| unknown("check", check))?;
-        user.require(&one.service, Register)?;
-        if !one.record.has_ttl() {
+        let one = found?;
+        if !(one.record.checks()).any(|check| check.id == id.id && check.kind == CheckKind::Ttl) {
             let why = "this check is a probe; only a TTL check can be updated";
             return Err(Error::new(ErrorCode::FailedPrecondition, why));
         }
-        let instance = (&one.reporting(status)).into();
-        user.register_persistent(&one.service, instance).await
+        self.state.beat(&user, one, &id.id, state).await
     }
 
-    /// Changes a registration that must exist.
-    async fn update(&self, caller: &Caller, name: &Name, edit: Edit) -> Result<(), Error> {
-        let user = self.service.permit(caller)?;
-        let change = Change::new(name, &user, edit);
-        self.state.change(change).await
+    /// Fails with `Unavailable` for an ID that only other members may know.
+    async fn service_of(
+        &self,
+        user: &Permitted,
+        sender: &Sender<'_>,
+        id: &Name,
+    ) -> Result<Arc<Registration>, Error> {
+        let is_current = self.service.catch_up().await;
+        let (directory, host) = (self.state.directory(), sender.host.as_deref());
+        match find(&directory.by_client_id, ("service", id), user, host) {
+            Err(error) if error.code() == ErrorCode::NotFound && !is_current => {
+                Err(super::commit::no_quorum())
+            }
+            found => found,
+        }
+    }
+
+    fn owner_of_check(
+        &self,
+        user: &Permitted,
+        sender: &Sender<'_>,
+        id: &Name,
+    ) -> Result<Arc<Registration>, Error> {
+        let directory = self.state.directory();
+        find(
+            &directory.by_check,
+            ("check", id),
+            user,
+            sender.host.as_deref(),
+        )
+    }
+}
+
+fn first_states(checks: &[NewCheck]) -> States {
+    let state = |(one, status): &NewCheck| (one.check.id.clone(), CheckState::new(*status, ""));
+    States(checks.iter().map(state).collect())
+}
+
+async fn require_version(user: &Permitted, version: u32) -> Result<(), Error> {
+    let gate = Box::pin(user.require_version(version, "these Consul checks"));
+    gate.await.map_err(|status| to_error(&status))
+}
+
+/// Repeats an attempt that chose its registration from an outdated directory.
+async fn until_current<F: Future<Output = Result<(), Error>>>(
+    attempt: impl Fn() -> F,
+) -> Result<(), Error> {
+    let mut left = ATTEMPTS;
+    loop {
+        match Box::pin(attempt()).await {
+            Err(error) if error.code() == ErrorCode::Conflict && left == 0 => {
+                return Err(Error::new(ErrorCode::Unavailable, error.message()));
+            }
+            Err(error) if error.code() == ErrorCode::Conflict => left -= 1,
+            result => return result,
+        }
     }
 }

@@ -14,39 +14,45 @@ use quorate_server_service::{Permitted, Replacement};
 use quorate_share::Tally;
 use quorate_types::{Error, ErrorCode};
 
+use super::batch::outdated;
 use super::directory::{Directory, Held, HeldChange};
 use super::edit::{Edit, Version};
 use super::{Name, Registration, State};
-use crate::record::{CheckStatus, REPLACES, Record};
+use crate::record::{REPLACES, Record};
+use crate::status::States;
 
 /// How long a repeated registration waits for the other members, before it is stored to be safe.
 const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The changes that one member holds without a quorum. Holders share them.
 const MAX_HELD: usize = 10_000;
 
-pub(super) struct Change<'a> {
-    pub(super) name: &'a Name,
-    pub(super) user: &'a Permitted,
+pub(super) struct Change {
+    /// Of the instance.
+    pub(super) name: Name,
+    pub(super) user: Permitted,
     /// A right that the user needs on the new registration's service, beside `register`.
     pub(super) right: ServiceRight,
-    /// The first status of a new TTL check.
-    pub(super) status: CheckStatus,
+    /// The first states of new checks.
+    pub(super) first: States,
+    /// What the instance was when it was chosen for a client's ID. The change fails if it has another host by now.
+    pub(super) chosen: Option<Version>,
     pub(super) edit: Edit,
 }
 
 /// The registration with one ID: in the catalog, as clients see it, and after a change.
-struct Plan {
+pub(super) struct Plan {
     stored: Version,
     old: Version,
-    new: Version,
+    pub(super) new: Version,
     at_ms: u64,
 }
 
 impl State {
-    pub(super) async fn change(&self, change: Change<'_>) -> Result<(), Error> {
+    /// Changes of different instances do not wait for each other.
+    pub(super) async fn change(&self, change: Change) -> Result<(), Error> {
+        let change = Arc::new(change);
         let may_skip = Box::pin(self.may_skip(&change)).await;
-        let _first = self.holders.first(holder(change.user, change.name)).await;
-        let _turn = self.turn.lock().await;
+        let _turn = self.instance_turns.first(&change.name).await;
         let Plan {
             stored, old, new, ..
         } = match Box::pin(self.store(&change, may_skip)).await {
@@ -55,31 +61,72 @@ impl State {
             }
             stored => stored?,
         };
+        let moved = old.as_ref().zip(new.as_ref());
+        let moved = moved.filter(|(old, new)| !old.shares_host(new));
+        if let Some((old, new)) = moved {
+            let (id, from, to) = (&change.name.id, old.host(), new.host());
+            tracing::warn!(
+                id,
+                from,
+                to,
+                "a Consul registration replaces one on another host"
+            );
+        }
+        let is_new = moved.is_some() || old.is_none();
         let service = new.as_ref().map(|new| &new.service);
         for gone in [old, stored].into_iter().flatten() {
             if Some(&gone.service) != service {
+                let _turn = self.live_turns.first(&change.name).await;
                 // If that fails, the slot's leader removes it.
                 drop(change.user.deregister(&gone.removal()).await);
             }
         }
-        Box::pin(self.publish(change.user, change.name, change.status)).await;
+        Box::pin(self.publish(&change.user, &change.name, &change.first, is_new)).await;
         Ok(())
+    }
+
+    /// Removes a registration. One that has the same ID remembers its host, whose late requests would else apply to it.
+    pub(super) async fn remove(
+        &self,
+        user: &Permitted,
+        one: Arc<Registration>,
+        edit: Edit,
+    ) -> Result<(), Error> {
+        let heir = {
+            let directory = self.directory();
+            let mut others = directory.by_client_id.of(&one.client_name());
+            let heir = others.find(|other| {
+                other.instance.id != one.instance.id
+                    && !directory.held.contains_key(&other.name())
+                    && user.require(&other.service, Register).is_ok()
+            });
+            heir.cloned()
+        };
+        if let Some(heir) = heir {
+            let outlast = Change::of(heir, user, Edit::Outlast(Arc::clone(&one)));
+            // A deregistration must work without a quorum.
+            drop(Box::pin(self.change(outlast)).await);
+        }
+        Box::pin(self.change(Change::of(one, user, edit))).await
     }
 
     /// Whether a change repeats the stored registration, and its time is of no use. The time must be stored if it
     /// restarts `DeregisterCriticalServiceAfter`, or has to outrank a change that some member may hold without a quorum.
     /// Such a member is either unreachable, or has marked the live instance.
-    async fn may_skip(&self, change: &Change<'_>) -> bool {
-        let stored = self.directory().stored(change.name);
-        let Some(stored) = stored.filter(|stored| change.edit.repeats(stored)) else {
+    async fn may_skip(&self, change: &Change) -> bool {
+        let stored = {
+            let directory = self.directory();
+            let stored = directory.stored(&change.name);
+            stored.filter(|stored| change.edit.repeats(&directory, stored))
+        };
+        let Some(stored) = stored else {
             return false;
         };
-        let user = change.user;
+        let user = &change.user;
         if !user.has_leader() || !user.reaches_all_members(MEMBERS_TIMEOUT).await {
             return false;
         }
-        let check = stored.record.check.as_ref();
-        let is_timed = check.is_some_and(|check| check.deregister_after_s.is_some());
+        let is_timed = (stored.record.checks()).any(|check| check.deregister_after_s.is_some());
         let live = user.instance(&stored.service, &change.name.id).await;
         live.is_some_and(|live| {
             !live.metadata.contains_key(REPLACES)
@@ -87,10 +134,9 @@ impl State {
         })
     }
 
-    async fn store(&self, change: &Change<'_>, may_skip: bool) -> Result<Plan, Error> {
+    async fn store(&self, change: &Arc<Change>, may_skip: bool) -> Result<Plan, Error> {
         if !change.user.has_leader() {
-            let why = "there is no quorum, which this change needs; try again later";
-            return Err(Error::new(ErrorCode::Unavailable, why));
+            return Err(no_quorum());
         }
         let failed = |status| to_error(&status);
         let gate = change
@@ -98,27 +144,22 @@ impl State {
             .require_version(version::POLICIES, "Consul registrations");
         gate.await.map_err(failed)?;
         change.user.read_barrier().await.map_err(failed)?;
-        let plan = || {
-            let directory = self.directory();
-            let plan = change.plan(&directory)?;
-            Ok((change.replacement(&directory, &plan, may_skip), plan))
-        };
-        let plan = change.user.replace_persistent(plan).await?;
-        self.directory().release(change.name);
+        let plan = self.queue.commit(Arc::clone(change), may_skip).await?;
+        self.directory().release(&change.name);
         // The background loop repeats a removal that fails.
-        drop(self.journal.remove(change.name).await);
+        drop(self.journal.remove(&change.name).await);
         Ok(plan)
     }
 
     /// Makes a change on this member only. `None` if it needs a quorum.
-    async fn hold(&self, change: &Change<'_>) -> Result<Option<Plan>, Error> {
+    async fn hold(&self, change: &Change) -> Result<Option<Plan>, Error> {
         let (plan, held) = {
             let directory = self.directory();
-            let earlier = directory.held.get(change.name);
+            let earlier = directory.held.get(&change.name);
             let is_maintenance = match change.edit {
-                Edit::Register(_) | Edit::Deregister => false,
+                Edit::Register { .. } | Edit::Deregister => false,
                 Edit::Maintenance(_) => earlier.is_none_or(|held| held.is_maintenance),
-                Edit::Resume | Edit::Reap(_) => return Ok(None),
+                _ => return Ok(None),
             };
             let can_hold = change.user.cluster_version() >= version::POLICIES
                 && (earlier.is_some() || change.may_be_held(&directory));
@@ -137,7 +178,11 @@ impl State {
             };
             (plan, held)
         };
-        if plan.new.as_ref().is_some_and(|new| new.probe.is_some()) {
+        if plan
+            .new
+            .as_ref()
+            .is_some_and(|new| new.record.is_monitored())
+        {
             return Ok(None);
         }
         let change = HeldChange {
@@ -151,15 +196,28 @@ impl State {
     }
 }
 
-impl<'a> Change<'a> {
-    pub(super) fn new(name: &'a Name, user: &'a Permitted, edit: Edit) -> Self {
+impl Change {
+    pub(super) fn new(name: Name, user: &Permitted, edit: Edit) -> Self {
         Self {
             name,
-            user,
+            user: user.clone(),
             right: Register,
-            status: CheckStatus::Critical,
+            first: States::default(),
+            chosen: None,
             edit,
         }
+    }
+
+    pub(super) fn of(chosen: Arc<Registration>, user: &Permitted, edit: Edit) -> Self {
+        let change = Self::new(chosen.name(), user, edit);
+        Self {
+            chosen: Some(Some(chosen)),
+            ..change
+        }
+    }
+
+    pub(super) fn holder(&self) -> Holder {
+        holder(&self.user, &self.name)
     }
 
     fn may_be_held(&self, directory: &Directory) -> bool {
@@ -170,13 +228,13 @@ impl<'a> Change<'a> {
         let all: Tally<_> = all
             .map(|(name, held)| (holder(&held.user, name), 1))
             .collect();
-        let own = holder(self.user, self.name);
+        let own = self.holder();
         let is_root = own.is_root(directory.catalog.auth());
         all.usage(&own, is_root).admits(1, MAX_HELD)
     }
 
     /// `None` if the catalog stays as it is.
-    fn replacement(
+    pub(super) fn replacement(
         &self,
         directory: &Directory,
         plan: &Plan,
@@ -185,47 +243,59 @@ impl<'a> Change<'a> {
         if plan.stored.as_ref().map(Arc::as_ptr) == plan.new.as_ref().map(Arc::as_ptr) {
             return None;
         }
-        let (catalog, held) = (directory.catalog.clone(), directory.held.get(self.name));
+        let (catalog, held) = (&directory.catalog, directory.held.get(&self.name));
         let new = plan.new.as_deref().map(|new| {
             let mut new = new.clone().replacing(None);
             new.instance.revision = catalog.version() + 1;
             new.definition()
         });
-        // The mode of a held registration is stored together with it.
-        let is_maintenance = matches!(self.edit, Edit::Maintenance(_) | Edit::Resume)
+        // A held registration is stored together with a change of its mode or its checks.
+        let keeps_owner = !matches!(self.edit, Edit::Register { .. })
             && held.is_none_or(|held| held.is_maintenance);
         let both = plan.new.as_ref().zip(plan.stored.as_ref());
         Some(Replacement {
-            catalog,
+            user: self.user.clone(),
             old: plan.stored.as_ref().map(|stored| stored.removal()),
             new,
-            keeps_owner: is_maintenance,
+            keeps_owner,
             is_repeat: both.is_some_and(|(new, stored)| new.repeats(stored)),
             must_write: !may_skip || held.is_some(),
             author: catalog::CONSUL_AUTHOR,
             why: match self.edit {
                 Edit::Reap(_) => "critical for too long",
-                _ if is_maintenance => "change of maintenance mode",
+                Edit::AddCheck(_) | Edit::RemoveCheck(_) => "change of checks",
+                Edit::Maintenance(_) | Edit::Resume if keeps_owner => "change of maintenance mode",
                 _ => "",
             },
         })
     }
 
     /// Fails unless the change is allowed.
-    fn plan(&self, directory: &Directory) -> Result<Plan, Error> {
+    pub(super) fn plan(&self, directory: &Directory) -> Result<Plan, Error> {
         let catalog = &directory.catalog;
         let (stored, old) = (
-            directory.stored(self.name),
-            directory.by_id.get(self.name).cloned(),
+            directory.stored(&self.name),
+            directory.by_id.get(&self.name).cloned(),
         );
+        if let (Some(chosen), Some(old)) = (&self.chosen, &old)
+            && !chosen.as_ref().is_some_and(|chosen| {
+                chosen.host() == old.host() && chosen.client_name() == old.client_name()
+            })
+        {
+            return Err(outdated());
+        }
         for one in stored.iter().chain(&old) {
             self.user.require_in(catalog, &one.service, Register)?;
         }
         // A change comes after those that this member knows, whatever its clock says.
-        let at_ms = now_ms().max(directory.changed_at_ms(self.name).saturating_add(1));
-        let new = self.edit.apply(directory, self.name, at_ms)?;
+        let at_ms = now_ms().max(directory.changed_at_ms(&self.name).saturating_add(1));
+        let new = self.edit.apply(directory, &self.name, at_ms)?;
         if let Some(new) = &new {
-            self.check(directory, new)?;
+            let mut same_id = directory.by_client_id.of(&new.client_name());
+            if old.is_none() && same_id.any(|other| other.shares_host(new)) {
+                return Err(outdated());
+            }
+            self.check(directory, stored.as_deref(), new)?;
         }
         Ok(Plan {
             stored,
@@ -235,26 +305,41 @@ impl<'a> Change<'a> {
         })
     }
 
-    fn check(&self, directory: &Directory, new: &Registration) -> Result<(), Error> {
+    fn check(
+        &self,
+        directory: &Directory,
+        stored: Option<&Registration>,
+        new: &Registration,
+    ) -> Result<(), Error> {
         let catalog = &directory.catalog;
         self.user.require_in(catalog, &new.service, Register)?;
         self.user.require_in(catalog, &new.service, self.right)?;
         let defined = catalog::persistent_instance(catalog, &new.service, &self.name.id);
         let defined = defined.and_then(|one| one.instance);
-        let rival = new
-            .check_name()
-            .and_then(|check| directory.by_check.get(&check));
+        let added = new.check_names();
+        let added =
+            added.filter(|check| !stored.is_some_and(|one| one.record.has_check(&check.id)));
+        let mut rivals = added.flat_map(|check| directory.by_check.of(&check));
+        let has_rival = rivals.any(|rival| {
+            rival.instance.id != self.name.id
+                && (new.record.host.is_none() || rival.shares_host(new))
+        });
         let why = if catalog.is_standby() {
             "this cluster is a standby, and gets its persistent instances from its source; register there"
         } else if defined.is_some_and(|one| Record::of(&one.metadata).is_none()) {
             "an operator's persistent instance has this ID; choose another ID, or run 'quorate persistent remove'"
-        } else if rival.is_some_and(|rival| rival.instance.id != self.name.id) {
-            "another instance has a check with this CheckID; make it unique in the cluster"
+        } else if has_rival {
+            "another instance has a check with this CheckID; make it unique"
         } else {
             return Ok(());
         };
         Err(Error::new(ErrorCode::FailedPrecondition, why))
     }
+}
+
+pub(super) fn no_quorum() -> Error {
+    let why = "there is no quorum, which this change needs; try again later";
+    Error::new(ErrorCode::Unavailable, why)
 }
 
 fn holder(user: &Permitted, name: &Name) -> Holder {

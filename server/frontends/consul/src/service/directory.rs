@@ -29,14 +29,40 @@ impl Name {
 /// A service's registrations, by ID.
 pub(super) type Registrations = Arc<BTreeMap<String, Arc<Registration>>>;
 
+/// The registrations that use each service ID or check ID, by their instances' IDs.
+#[derive(Default)]
+pub(super) struct Users(HashMap<Name, BTreeMap<String, Arc<Registration>>>);
+
+impl Users {
+    pub(super) fn of(&self, name: &Name) -> impl Iterator<Item = &Arc<Registration>> + use<'_> {
+        self.0.get(name).into_iter().flat_map(BTreeMap::values)
+    }
+
+    fn add(&mut self, name: Name, one: &Arc<Registration>) {
+        let users = self.0.entry(name).or_default();
+        users.insert(one.instance.id.clone(), Arc::clone(one));
+    }
+
+    fn remove(&mut self, name: &Name, one: &Registration) {
+        if let Some(users) = self.0.get_mut(name) {
+            users.remove(&one.instance.id);
+            if users.is_empty() {
+                self.0.remove(name);
+            }
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Directory {
     /// The version that is indexed.
     pub(super) catalog: Catalog,
     pub(super) overrides: Arc<Vec<v1::Override>>,
     pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
+    /// By the instance's ID.
     pub(super) by_id: HashMap<Name, Arc<Registration>>,
-    pub(super) by_check: HashMap<Name, Arc<Registration>>,
+    pub(super) by_client_id: Users,
+    pub(super) by_check: Users,
     /// The changes that are not stored yet. The maps above include them.
     pub(super) held: HashMap<Name, Held>,
     /// What the catalog has under the IDs of those changes.
@@ -130,8 +156,9 @@ impl Directory {
         self.remove(&new.name());
         let of_service = self.by_service.entry(new.service.clone()).or_default();
         Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
-        if let Some(check) = new.check_name() {
-            self.by_check.insert(check, Arc::clone(&new));
+        self.by_client_id.add(new.client_name(), &new);
+        for check in new.check_names() {
+            self.by_check.add(check, &new);
         }
         self.by_id.insert(new.name(), new);
     }
@@ -142,9 +169,9 @@ impl Directory {
         let Some(old) = self.by_id.remove(name) else {
             return;
         };
-        let is_own = |check: &Name| self.by_check.get(check) == Some(&old);
-        if let Some(check) = old.check_name().filter(is_own) {
-            self.by_check.remove(&check);
+        self.by_client_id.remove(&old.client_name(), &old);
+        for check in old.check_names() {
+            self.by_check.remove(&check, &old);
         }
         if let Some(of_service) = self.by_service.get_mut(&old.service) {
             Arc::make_mut(of_service).remove(&name.id);

@@ -1,24 +1,35 @@
-//! The kinds of change of one ID, and the registration that each leaves.
+//! The kinds of change of one registration, and the registration that each leaves.
 
 use std::sync::Arc;
 
-use quorate_server_base::address;
 use quorate_server_base::printable::printable;
 use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 
 use super::directory::Directory;
-use super::{Name, Registration};
+use super::{DefinedCheck, Name, Registration};
+
+/// How many former hosts of its ID a registration remembers.
+const MAX_FORMER_HOSTS: usize = 16;
 
 /// `None` stands for no registration.
 pub(super) type Version = Option<Arc<Registration>>;
 
 pub(super) enum Edit {
-    /// Keeps the maintenance mode of the registration that it replaces.
-    Register(Box<Registration>),
+    /// Keeps the maintenance mode of the registration that it replaces. Unless it `replaces_checks`, it also keeps the
+    /// checks that were added to its host's registration by themselves.
+    Register {
+        new: Box<Registration>,
+        replaces_checks: bool,
+    },
     Deregister,
     /// Starts maintenance mode, with a reason, or ends it.
     Maintenance(Option<String>),
+    /// Adds a check, or replaces the one with its ID.
+    AddCheck(Box<DefinedCheck>),
+    RemoveCheck(String),
+    /// Takes over the former hosts of another registration with its ID, which is about to go.
+    Outlast(Arc<Registration>),
     /// Stores the change that is held.
     Resume,
     /// Deregisters this registration, unless it has been replaced.
@@ -27,13 +38,9 @@ pub(super) enum Edit {
 
 impl Edit {
     /// Whether a client's change would leave a stored registration as it is, except for its time.
-    pub(super) fn repeats(&self, stored: &Registration) -> bool {
-        let new = match self {
-            Self::Register(new) => changed(new, stored.record.maintenance.as_ref(), 0),
-            Self::Maintenance(reason) => changed(stored, reason.as_ref(), 0),
-            Self::Deregister | Self::Resume | Self::Reap(_) => return false,
-        };
-        matches!(new, Ok(Some(new)) if new.repeats(stored))
+    pub(super) fn repeats(&self, directory: &Directory, stored: &Registration) -> bool {
+        matches!(self, Self::Register { .. } | Self::Maintenance(_))
+            && matches!(self.apply(directory, &stored.name(), 0), Ok(Some(new)) if new.repeats(stored))
     }
 
     /// `at_ms` is the time of a client's change.
@@ -41,35 +48,88 @@ impl Edit {
         &self,
         directory: &Directory,
         name: &Name,
-        at_ms: u64,
+        mut at_ms: u64,
     ) -> Result<Version, Error> {
         let old = directory.by_id.get(name);
-        let existing = || old.ok_or_else(|| unknown("service", name));
-        let mode = || old.and_then(|old| old.record.maintenance.as_ref());
+        let existing = || match old {
+            Some(old) => Ok(Registration::clone(old)),
+            None => Err(unknown("service", name)),
+        };
+        let mut new;
         match self {
-            Self::Register(new) => {
-                old.inspect(|old| warn_if_moved(old, new));
-                changed(new, mode(), at_ms)
+            Self::Register {
+                new: given,
+                replaces_checks,
+            } => {
+                new = Registration::clone(given);
+                if let Some(old) = old {
+                    inherit(&mut new, old, *replaces_checks)?;
+                }
             }
-            Self::Deregister => existing().map(|_| None),
-            Self::Maintenance(reason) => changed(existing()?, reason.as_ref(), at_ms),
+            Self::Deregister => return existing().map(|_| None),
+            Self::Maintenance(reason) => {
+                new = existing()?;
+                new.record.maintenance.clone_from(reason);
+            }
+            Self::AddCheck(added) => {
+                new = existing()?;
+                let mut checks = new.checks();
+                match checks.iter_mut().find(|one| one.check.id == added.check.id) {
+                    Some(same) => *same = DefinedCheck::clone(added),
+                    None => checks.push(DefinedCheck::clone(added)),
+                }
+                new.set_checks(checks)?;
+            }
+            Self::RemoveCheck(id) => {
+                new = existing()?;
+                let mut checks = new.checks();
+                checks.retain(|one| one.check.id != *id);
+                new.set_checks(checks)?;
+            }
+            Self::Outlast(other) => {
+                new = existing()?;
+                remember(&mut new, &other.record.former_hosts);
+                remember(&mut new, &[other.host().to_owned()]);
+                at_ms = new.record.changed_at_ms;
+            }
             Self::Resume => match (directory.held.get(name), directory.stored(name)) {
                 // The mode alone must not undo a registration or a deregistration that this member had missed.
-                (Some(held), stored) if held.is_maintenance => {
-                    stored.map_or(Ok(None), |stored| changed(&stored, mode(), held.at_ms))
+                (Some(held), None) if held.is_maintenance => return Ok(None),
+                (Some(held), Some(stored)) if held.is_maintenance => {
+                    new = Arc::unwrap_or_clone(stored);
+                    new.record.maintenance = old.and_then(|old| old.record.maintenance.clone());
+                    at_ms = held.at_ms;
                 }
-                _ => Ok(old.cloned()),
+                _ => return Ok(old.cloned()),
             },
-            Self::Reap(one) => Ok(old.filter(|old| *old != one).cloned()),
+            Self::Reap(one) => return Ok(old.filter(|old| *old != one).cloned()),
         }
+        new.record.changed_at_ms = at_ms;
+        Ok(Some(Arc::new(new.settled()?)))
     }
 }
 
-fn changed(one: &Registration, maintenance: Option<&String>, at_ms: u64) -> Result<Version, Error> {
-    let mut new = one.clone();
-    new.record.maintenance = maintenance.cloned();
-    new.record.changed_at_ms = at_ms;
-    Ok(Some(Arc::new(new.settled()?)))
+fn inherit(new: &mut Registration, old: &Registration, replaces_checks: bool) -> Result<(), Error> {
+    new.record.maintenance.clone_from(&old.record.maintenance);
+    remember(new, &old.record.former_hosts);
+    if !old.shares_host(new) {
+        // Only cluster version 5 records hosts.
+        if new.record.host.is_some() {
+            remember(new, &[old.host().to_owned()]);
+        }
+    } else if !replaces_checks && old.service == new.service {
+        let mut kept = old.checks();
+        kept.retain(|one| one.check.details.is_separate && !new.record.has_check(&one.check.id));
+        new.set_checks([new.checks(), kept].concat())?;
+    }
+    Ok(())
+}
+
+fn remember(one: &mut Registration, hosts: &[String]) {
+    let mut all = std::mem::take(&mut one.record.former_hosts);
+    all.retain(|host| !hosts.contains(host));
+    all.extend(hosts.iter().filter(|host| !one.is_from(host)).cloned());
+    one.record.former_hosts = all.split_off(all.len().saturating_sub(MAX_FORMER_HOSTS));
 }
 
 pub(super) fn unknown(kind: &str, name: &Name) -> Error {
@@ -77,18 +137,4 @@ pub(super) fn unknown(kind: &str, name: &Name) -> Error {
     let why =
         format!("unknown {kind} ID {id:?}; pass an ID that was registered through Consul's API");
     Error::new(ErrorCode::NotFound, why)
-}
-
-/// With an agent on each host, instances can share an ID. Here they replace each other.
-fn warn_if_moved(old: &Registration, new: &Registration) {
-    let [from, to] = [old, new].map(|one| address::split(&one.instance.address).0);
-    if from != to {
-        let id = &new.instance.id;
-        tracing::warn!(
-            id,
-            from,
-            to,
-            "a Consul registration replaces one on another host; IDs must be unique in the cluster"
-        );
-    }
 }

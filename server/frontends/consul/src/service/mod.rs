@@ -1,20 +1,24 @@
 //! The operations of Consul's catalog, health and agent API. The whole cluster acts as one Consul agent.
 //!
-//! A registration is a persistent instance, because Consul's clients never register again by themselves. The status of
-//! its check is in the available plane: a probe's verdict, or a lease that each heartbeat renews.
+//! A registration is a persistent instance, because Consul's clients never register again by themselves. The states of
+//! its checks are in the available plane, in its live instance.
 //!
-//! - `registration`: a definition, and the instance that it stands for; `directory`: finds one by its ID;
-//! - `agent`: registers, deregisters and takes heartbeats; `commit`: stores a change, or holds it without a quorum;
-//! - `edit`: the kinds of change; `journal`: the held changes on disk;
-//! - `publish`: updates the live instance; `probe_target`: which address a user may have probed; `upkeep`: the background loop;
+//! - `registration`: a definition, and the instance that it stands for; `directory`: their index;
+//! - `agent`: registers, deregisters and takes heartbeats; `ownership`: which registration a client's ID means;
+//! - `edit`: the kinds of change; `commit`: stores one, or holds it without a quorum; `batch`: stores many at once;
+//! - `journal`: the held changes on disk; `probe_target`: which address a user may have probed;
+//! - `publish`: updates the live instance; `monitor`: what its slot's leader does; `upkeep`: the background loop;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
 
 mod agent;
+mod batch;
 mod commit;
 mod directory;
 mod edit;
 mod journal;
+mod monitor;
 mod overview;
+mod ownership;
 mod probe_target;
 mod publish;
 mod reader;
@@ -22,6 +26,7 @@ mod registration;
 mod upkeep;
 mod view;
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,12 +37,14 @@ use quorate_server_base::turns::Turns;
 use quorate_server_service::{Caller, Service, Trusted};
 use quorate_types::{Error, ErrorCode};
 
+pub(crate) use self::agent::{NewCheck, Sender};
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
 use self::journal::Journal;
+pub(crate) use self::monitor::upkeep_of;
 use self::overview::Overviews;
 pub(crate) use self::reader::Subject;
-pub(crate) use self::registration::Registration;
+pub(crate) use self::registration::{DefinedCheck, Registration};
 pub(crate) use self::upkeep::PENDING;
 pub(crate) use self::view::{Entry, ServiceView};
 
@@ -54,10 +61,14 @@ struct State {
     directory: Mutex<Directory>,
     journal: Journal,
     overviews: Overviews,
-    /// Only the first change of each holder waits for `turn`, so that holders alternate.
-    holders: Turns,
-    /// Orders the changes of the catalog, the journal and the live instances that are made here.
-    turn: tokio::sync::Mutex<()>,
+    queue: batch::Queue,
+    /// Those that are not confirmed yet.
+    heartbeats: Mutex<publish::Heartbeats>,
+    /// These order this member's work on one client's ID, on one instance's definition, and on one live instance. Each is
+    /// taken before the next.
+    id_turns: Turns,
+    instance_turns: Turns,
+    live_turns: Turns,
 }
 
 impl ConsulService {
@@ -69,19 +80,23 @@ impl ConsulService {
         pending: PathBuf,
     ) -> Result<(Self, bool, impl Future<Output = ()>), Failure> {
         let (journal, changes) = Journal::open(pending, &server)?;
+        let (queue, jobs) = batch::Queue::new();
         let state = Arc::new(State {
             server,
             directory: Mutex::default(),
             journal,
             overviews: Overviews::default(),
-            holders: Turns::default(),
-            turn: tokio::sync::Mutex::default(),
+            queue,
+            heartbeats: Mutex::default(),
+            id_turns: Turns::default(),
+            instance_turns: Turns::default(),
+            live_turns: Turns::default(),
         });
         let has_changes = !changes.is_empty();
         for change in changes {
             state.directory().hold(change);
         }
-        let task = upkeep::run(Arc::clone(&state));
+        let task = upkeep::run(Arc::clone(&state), jobs);
         Ok((Self { service, state }, has_changes, task))
     }
 
@@ -99,6 +114,16 @@ impl ConsulService {
                 "the credentials are missing or wrong; set the Consul token to USER:PASSWORD",
             ),
         })
+    }
+
+    /// The host that a caller stands for. Over loopback that is the host of this `member`.
+    pub(crate) fn sender<'a>(&self, caller: &'a Caller, member: &str) -> Sender<'a> {
+        let host = caller.source.map(|source| match source {
+            _ if source.is_loopback() && !self.state.server.is_on_one_host() => member.to_owned(),
+            IpAddr::V6(_) if source.is_loopback() => Ipv4Addr::LOCALHOST.to_string(),
+            _ => source.to_string(),
+        });
+        Sender { caller, host }
     }
 
     /// Needs no user, as in Consul.

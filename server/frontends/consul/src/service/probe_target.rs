@@ -3,14 +3,46 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use quorate_auth::ServiceRight::{self, Operate, Register};
 use quorate_server_base::{address, probe};
 use quorate_server_service::Permitted;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::DefinedCheck;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Sets the addresses that the checks' probes connect to. Returns the right that allows them.
+pub(super) async fn admit(
+    user: &Permitted,
+    service: &ServiceKey,
+    checks: &mut [DefinedCheck],
+    source: Option<IpAddr>,
+) -> Result<ServiceRight, Error> {
+    let (may_operate, mut right) = (user.require(service, Operate).is_ok(), Register);
+    for DefinedCheck { check, probe } in checks {
+        let Some(given) = check.target.take() else {
+            continue;
+        };
+        let mut target = as_seen_by_servers(&given, source);
+        if may_operate {
+            right = Operate;
+        } else {
+            target = require_own(user, &target, source).await?;
+        }
+        if let Some(request) = probe.as_mut().and_then(|probe| probe.request.as_mut()) {
+            request.is_pinned = !may_operate;
+            if given != target {
+                request.authority = given;
+            }
+        }
+        check.target = Some(target);
+    }
+    Ok(right)
+}
+
 /// Replaces `localhost` and its like with the client's address: in Consul, they mean the host of the client's own agent.
-pub(super) fn as_seen_by_servers(target: &str, source: Option<IpAddr>) -> String {
+fn as_seen_by_servers(target: &str, source: Option<IpAddr>) -> String {
     let remote = source.filter(|source| !source.is_loopback());
     match (remote, address::split(target).1.parse()) {
         (Some(source), Ok(port)) if address::is_local(target) => {
@@ -22,7 +54,7 @@ pub(super) fn as_seen_by_servers(target: &str, source: Option<IpAddr>) -> String
 
 /// Requires `target` to be on the client's own host. Returns it as an IP address, so that a later change in DNS cannot
 /// redirect the probe.
-pub(super) async fn require_own(
+async fn require_own(
     user: &Permitted,
     target: &str,
     source: Option<IpAddr>,

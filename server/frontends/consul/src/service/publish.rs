@@ -1,30 +1,41 @@
-//! Brings a live instance in line with its registration, without waiting for its slot's leader or its next heartbeat.
+//! Writes a registration's live instance: after a change, without waiting for its slot's leader, and at a heartbeat.
 
-use quorate_proto::v1;
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use quorate_server_service::Permitted;
-use quorate_types::Instance;
+use quorate_types::{Error, Instance};
 
+use super::edit::unknown;
 use super::{Name, Registration, State};
-use crate::record::CheckStatus;
+use crate::status::{CheckState, States};
 
-/// The lease of an instance without heartbeats. Its slot's leader renews it, or the member that holds its change.
-const LEASE_MS: u32 = 30_000;
+/// The last heartbeats of checks that share their instance with others, by instance and check ID.
+pub(super) type Heartbeats = HashMap<(Name, String), (Arc<Registration>, CheckState)>;
 
 impl State {
-    /// A TTL check keeps its status, or gets `first`.
-    pub(super) async fn publish(&self, user: &Permitted, name: &Name, first: CheckStatus) {
+    /// A check keeps its state, or gets the one in `first`. Nothing is kept if the instance `is_new`.
+    pub(super) async fn publish(
+        &self,
+        user: &Permitted,
+        name: &Name,
+        first: &States,
+        is_new: bool,
+    ) {
         self.renew(user, name).await;
+        let _turn = self.live_turns.first(name).await;
         let current = self.directory().by_id.get(name).cloned();
-        if let Some(one) = current.filter(|one| one.record.has_ttl()) {
-            let live = user.instance(&one.service, &name.id).await;
-            let status = live.and_then(|live| CheckStatus::of(&live.metadata));
-            let instance = one.reporting(status.unwrap_or(first));
-            register(user, &one, &instance, instance.ttl.as_millis()).await;
+        if let Some(one) = current.filter(|one| one.record.check.is_some()) {
+            let mut states = first.clone();
+            if !is_new {
+                let live = user.instance(&one.service, &name.id).await;
+                states.0.extend(States::of(live.as_ref()).0);
+            }
+            register(user, &one, &one.live(&states)).await;
         }
     }
 
-    /// Registers what neither a heartbeat nor a probe keeps alive: an instance without a check, one whose probe is
-    /// paused, or a held removal.
+    /// Registers what neither a heartbeat nor a probe keeps alive: an instance without a check, or a held removal.
     pub(super) async fn renew(&self, user: &Permitted, name: &Name) {
         let (stored, current) = {
             let directory = self.directory();
@@ -32,23 +43,69 @@ impl State {
         };
         let service = current.as_ref().map(|one| &one.service);
         if let Some(gone) = stored.filter(|one| Some(&one.service) != service) {
-            register(user, &gone, &gone.deregistered(), LEASE_MS).await;
+            register(user, &gone, &gone.deregistered()).await;
         }
-        let is_paused =
-            |one: &Registration| one.probe.is_some() && one.record.maintenance.is_some();
-        if let Some(one) = current.filter(|one| one.record.check.is_none() || is_paused(one)) {
-            register(user, &one, &one.instance, LEASE_MS).await;
+        if let Some(one) = current.filter(|one| one.record.check.is_none()) {
+            register(user, &one, &one.live(&States::default())).await;
+        }
+    }
+
+    /// Sets the state of a TTL check, and restarts its TTL.
+    pub(super) async fn beat(
+        &self,
+        user: &Permitted,
+        one: Arc<Registration>,
+        check: &str,
+        mut state: CheckState,
+    ) -> Result<(), Error> {
+        let name = one.name();
+        let _turn = self.live_turns.first(&name).await;
+        // A heartbeat must not bring back what a change has just removed.
+        let current = self.directory().by_id.get(&name).cloned();
+        let one = current.filter(|one| one.record.has_check(check));
+        let one = one.ok_or_else(|| unknown("check", &Name::new(&name.namespace, check)))?;
+        let is_shared = one.record.is_monitored();
+        let mut states = States::default();
+        if is_shared {
+            states = States::of(user.instance(&one.service, &name.id).await.as_ref());
+            state.beats = beats(&states, check).wrapping_add(1);
+        }
+        states.0.insert(check.to_owned(), state.clone());
+        let live = (&one.live(&states)).into();
+        user.register_persistent(&one.service, live).await?;
+        if is_shared {
+            let key = (name, check.to_owned());
+            self.heartbeats.lock().insert(key, (one, state));
+        }
+        Ok(())
+    }
+
+    /// Repeats the heartbeats that another member has overwritten, when it wrote another check's state at the same time.
+    pub(super) async fn confirm(&self, heartbeats: Heartbeats) {
+        for ((name, check), (one, state)) in heartbeats {
+            tokio::task::consume_budget().await;
+            let _turn = self.live_turns.first(&name).await;
+            let Some(live) = self.server.instance(&one.service, &name.id).await else {
+                continue;
+            };
+            let mut states = States::of(Some(&live));
+            let is_current = self.directory().by_id.get(&name) == Some(&one);
+            if is_current && beats(&states, &check) < state.beats {
+                states.0.insert(check, state);
+                register(&self.server, &one, &one.live(&states)).await;
+            }
         }
     }
 }
 
+fn beats(states: &States, check: &str) -> u32 {
+    states.0.get(check).map_or(0, |state| state.beats)
+}
+
 /// After a failure the registration stands all the same, and the next renewal or heartbeat tries again.
-async fn register(user: &Permitted, one: &Registration, instance: &Instance, ttl_ms: u32) {
-    let live = v1::Instance {
-        ttl_ms,
-        ..instance.into()
-    };
-    if let Err(error) = user.register_persistent(&one.service, live).await {
+async fn register(user: &Permitted, one: &Registration, instance: &Instance) {
+    let registered = user.register_persistent(&one.service, instance.into());
+    if let Err(error) = registered.await {
         tracing::warn!(service = %one.service, id = instance.id, %error, "cannot register a Consul instance");
     }
 }

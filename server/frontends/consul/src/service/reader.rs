@@ -42,6 +42,11 @@ impl ConsulService {
             has_waited: false,
         })
     }
+
+    /// Returns when this member begins to shut down.
+    pub(crate) async fn stopping(&self) {
+        self.state.server.stopping().cancelled_owned().await;
+    }
 }
 
 impl Reader<'_> {

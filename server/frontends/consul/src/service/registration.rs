@@ -1,16 +1,36 @@
 //! A Consul registration, and the persistent and live instances that stand for it.
 
+use std::time::Duration;
+
+use quorate_proto::v1::probe::Kind;
 use quorate_proto::{convert, v1};
-use quorate_server_base::probe;
-use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
+use quorate_server_base::probe::checks::MAX_CHECKS;
+use quorate_server_base::{address, probe};
+use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey, Ttl};
 
 use super::Name;
-use crate::record::{CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS};
+use crate::record::{
+    Check, CheckDetails, CheckKind, CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS,
+    host_of,
+};
+use crate::status::States;
+
+/// The lease of an instance without heartbeats. Its slot's leader renews it, or the member that holds its change.
+const LEASE: Duration = Duration::from_secs(30);
+/// With a TTL check among several, the slot's leader renews seldom, because its write can cross a heartbeat's.
+const LONG_LEASE: Duration = Duration::from_secs(60);
+
+/// A check with its probe. A TTL check has its `ttl_ms`.
+#[derive(Clone, Debug)]
+pub(crate) struct DefinedCheck {
+    pub(crate) check: Check,
+    pub(crate) probe: Option<v1::CheckProbe>,
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) service: ServiceKey,
-    /// Its TTL is that of a TTL check. Its status and weight follow from `record`. Its revision is the catalog
+    /// Its TTL is that of a single TTL check. Its status and weight follow from `record`. Its revision is the catalog
     /// version that stored it, which distinguishes it from an earlier one that is otherwise the same.
     pub(crate) instance: Instance,
     pub(crate) record: Record,
@@ -39,27 +59,138 @@ impl Registration {
             Some(_) => CheckStatus::Critical,
             None => CheckStatus::Passing,
         });
-        // This form has the most metadata.
-        self.deregistered().validate()?;
+        // No live form has more metadata, apart from outputs.
+        let mut largest = self.deregistered();
+        States::longest(&self.record).write(&self.record, &mut largest.metadata);
+        (largest.metadata).insert(STATUS.to_owned(), DEREGISTERED.to_owned());
+        largest.validate()?;
         self.probe.iter().try_for_each(probe::check)?;
         Ok(self)
     }
 
-    /// Whether it differs from a stored one only in its time and its revision.
+    /// Whether it differs from a stored one only in its time, its revision and its former hosts.
     pub(super) fn repeats(&self, stored: &Self) -> bool {
         let mut same = self.clone().replacing(None);
         same.record.changed_at_ms = stored.record.changed_at_ms;
+        same.record.former_hosts = stored.record.former_hosts.clone();
         same.instance.revision = stored.instance.revision;
         same.settled().is_ok_and(|same| same == *stored)
     }
 
+    pub(super) fn checks(&self) -> Vec<DefinedCheck> {
+        let mut probes = match self.probe.clone() {
+            Some(v1::Probe {
+                kind: Some(Kind::Checks(all)),
+                ..
+            }) => all.probes,
+            probe => vec![v1::CheckProbe {
+                probe,
+                request: None,
+            }],
+        }
+        .into_iter();
+        let defined = self.record.checks().cloned().map(|mut check| {
+            let is_ttl = check.kind == CheckKind::Ttl;
+            if is_ttl && self.record.more_checks.is_empty() {
+                check.details.ttl_ms = self.instance.ttl.as_millis();
+            }
+            let probe = if is_ttl { None } else { probes.next() };
+            DefinedCheck { check, probe }
+        });
+        defined.collect()
+    }
+
+    /// A single check has the stored form of cluster version 4, as far as that can express it.
+    pub(super) fn set_checks(&mut self, all: Vec<DefinedCheck>) -> Result<(), Error> {
+        if all.len() > MAX_CHECKS {
+            let why = format!("an instance may have {MAX_CHECKS} checks; remove some");
+            return Err(Error::new(ErrorCode::InvalidArgument, why));
+        }
+        let (mut checks, probes): (Vec<_>, Vec<_>) =
+            all.into_iter().map(|one| (one.check, one.probe)).unzip();
+        let probes = Vec::from_iter(probes.into_iter().flatten());
+        self.instance.ttl = match &mut checks[..] {
+            [only] if only.kind == CheckKind::Ttl => {
+                let ttl_ms = std::mem::take(&mut only.details.ttl_ms);
+                Ttl::from_duration(Duration::from_millis(ttl_ms.into()))?
+            }
+            _ => Ttl::DEFAULT,
+        };
+        let is_plain = checks.len() == 1 && probes.iter().all(|one| one.request.is_none());
+        self.probe = probes.first().and_then(|first| first.probe.clone());
+        if let Some(probe) = self.probe.as_mut().filter(|_| !is_plain) {
+            probe.kind = Some(Kind::Checks(v1::CheckProbes { probes }));
+        }
+        let mut checks = checks.into_iter();
+        (self.record.check, self.record.more_checks) = (checks.next(), checks.collect());
+        Ok(())
+    }
+
+    /// Without the fields that members of cluster version 4 ignore in a request. `None` if they would reject it.
+    pub(super) fn for_version_4(&self) -> Option<Self> {
+        if !self.record.more_checks.is_empty() {
+            return None;
+        }
+        let mut checks = self.checks();
+        for DefinedCheck { check, probe } in &mut checks {
+            check.details = CheckDetails {
+                ttl_ms: check.details.ttl_ms,
+                ..CheckDetails::default()
+            };
+            let Some(probe) = probe else { continue };
+            let request = probe.request.take().unwrap_or_default();
+            let secrets = request.secrets.unwrap_or_default();
+            let is_plain = request.method.is_empty() && !request.disable_redirects;
+            if !is_plain || !secrets.headers.is_empty() || !secrets.body.is_empty() {
+                return None;
+            }
+            if let Some(
+                Kind::HttpPath(path)
+                | Kind::Tls(v1::TlsProbe {
+                    request: Some(v1::tls_probe::Request::HttpPath(path)),
+                    ..
+                }),
+            ) = &mut probe.probe.as_mut()?.kind
+            {
+                path.push_str(&secrets.query);
+            }
+        }
+        let mut old = self.clone();
+        old.record = Record {
+            weights: self.record.weights,
+            ..Record::default()
+        };
+        old.set_checks(checks).ok().map(|()| old)
+    }
+
+    /// Its instance's ID, which is unique in the namespace.
     pub(super) fn name(&self) -> Name {
         Name::new(self.service.namespace(), &self.instance.id)
     }
 
-    pub(super) fn check_name(&self) -> Option<Name> {
-        let check = self.record.check.as_ref()?;
-        Some(Name::new(self.service.namespace(), &check.id))
+    /// The ID that its clients use, which is unique on its host.
+    pub(super) fn client_name(&self) -> Name {
+        let id = self.record.id.as_ref().unwrap_or(&self.instance.id);
+        Name::new(self.service.namespace(), id)
+    }
+
+    pub(super) fn check_names(&self) -> impl Iterator<Item = Name> {
+        let checks = self.record.checks();
+        checks.map(|check| Name::new(self.service.namespace(), &check.id))
+    }
+
+    pub(super) fn host(&self) -> &str {
+        self.record.host(&self.instance.address)
+    }
+
+    pub(super) fn is_from(&self, host: &str) -> bool {
+        self.record.is_from(&self.instance.address, host)
+    }
+
+    pub(super) fn shares_host(&self, other: &Self) -> bool {
+        let address = &other.instance.address;
+        self.is_from(other.host())
+            || (!address::is_local(address) && self.is_from(host_of(address)))
     }
 
     pub(super) fn definition(&self) -> v1::PersistentInstance {
@@ -78,20 +209,30 @@ impl Registration {
         }
     }
 
-    /// The live instance after a heartbeat of its TTL check.
-    pub(super) fn reporting(&self, status: CheckStatus) -> Instance {
+    /// The live instance while its checks have these states. Outputs that do not fit in its metadata are left out.
+    pub(super) fn live(&self, states: &States) -> Instance {
         let mut instance = self.instance.clone();
-        instance.status = self.status(status);
-        instance.weight = self.record.weights[usize::from(status == CheckStatus::Warning)];
-        let name = status.name().to_owned();
-        instance.metadata.insert(STATUS.to_owned(), name);
+        let worst = states.worst(&self.record).unwrap_or(CheckStatus::Passing);
+        instance.status = self.status(worst);
+        instance.weight = self.record.weights[usize::from(worst == CheckStatus::Warning)];
+        instance.ttl = match (self.record.has_ttl(), self.record.is_monitored()) {
+            (true, false) => instance.ttl,
+            (true, true) => lease(LONG_LEASE),
+            (false, _) => lease(LEASE),
+        };
+        states.write(&self.record, &mut instance.metadata);
+        if instance.validate().is_err() {
+            instance.metadata = self.instance.metadata.clone();
+            let states = states.clone().without_outputs();
+            states.write(&self.record, &mut instance.metadata);
+        }
         instance
     }
 
     /// The live instance while the removal of its definition waits for a quorum.
     pub(super) fn deregistered(&self) -> Instance {
         let mut instance = self.clone().replacing(Some(self)).instance;
-        instance.status = InstanceStatus::Down;
+        (instance.status, instance.ttl) = (InstanceStatus::Down, lease(LEASE));
         instance
             .metadata
             .insert(STATUS.to_owned(), DEREGISTERED.to_owned());
@@ -117,4 +258,8 @@ impl Registration {
             CheckStatus::Passing | CheckStatus::Warning => InstanceStatus::Up,
         }
     }
+}
+
+fn lease(time: Duration) -> Ttl {
+    Ttl::from_duration(time).unwrap_or(Ttl::DEFAULT)
 }

@@ -1,28 +1,31 @@
-//! The background loop: stores the changes that were held without a quorum, and applies Consul's
-//! `DeregisterCriticalServiceAfter`.
+//! The background loop: commits changes, stores those that were held without a quorum, confirms heartbeats, and applies
+//! Consul's `DeregisterCriticalServiceAfter`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use quorate_proto::v1::InstanceStatus;
 use quorate_server_base::version;
-use quorate_server_service::Trusted;
-use quorate_types::Error;
+
+use quorate_types::{Error, ErrorCode};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
 use super::edit::Edit;
-use super::{Name, Registration, State};
+use super::{Name, Registration, State, batch};
+use crate::record::CheckStatus;
 
 const HELD_INTERVAL: Duration = Duration::from_secs(1);
+/// Long enough for a write that crossed a heartbeat to arrive.
+const CONFIRM_DELAY: Duration = Duration::from_millis(500);
 const CRITICAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number of held changes, for `/metrics`.
 pub(crate) static PENDING: AtomicI64 = AtomicI64::new(0);
 
-pub(super) async fn run(state: Arc<State>) {
+pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::Job>) {
     let storing = async {
         let mut logged = None;
         loop {
@@ -44,7 +47,19 @@ pub(super) async fn run(state: Arc<State>) {
             critical = reap_critical(&state, critical).await;
         }
     };
-    tokio::join!(Box::pin(storing), Box::pin(reaping));
+    let confirming = async {
+        loop {
+            let heartbeats = std::mem::take(&mut *state.heartbeats.lock());
+            sleep(CONFIRM_DELAY).await;
+            state.confirm(heartbeats).await;
+        }
+    };
+    tokio::join!(
+        Box::pin(batch::run(&state, jobs)),
+        Box::pin(storing),
+        Box::pin(confirming),
+        Box::pin(reaping)
+    );
 }
 
 fn count_held(state: &State) {
@@ -70,9 +85,13 @@ async fn store_held(state: &State) -> Option<Error> {
         let Some(user) = user else { continue };
         // After --force-new-cluster, the cluster version starts low.
         if server.has_leader() && server.cluster_version() >= version::POLICIES {
-            match state.change(Change::new(&name, &user, Edit::Resume)).await {
+            match state
+                .change(Change::new(name.clone(), &user, Edit::Resume))
+                .await
+            {
                 Ok(()) => continue,
                 Err(error) if error.is_retryable() => obstacle = Some(error),
+                Err(error) if error.code() == ErrorCode::Conflict => {}
                 Err(error) => {
                     tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
                     state.directory().release(&name);
@@ -81,7 +100,7 @@ async fn store_held(state: &State) -> Option<Error> {
             }
         }
         // A change must not come between the lookup and the renewal.
-        let _turn = state.turn.lock().await;
+        let _turn = state.instance_turns.first(&name).await;
         state.renew(server, &name).await;
     }
     obstacle
@@ -93,7 +112,7 @@ async fn remove_spent_files(state: &State) {
     for name in state.journal.names().await {
         if !is_held(&name) {
             // A change is saved before it is held.
-            let _turn = state.turn.lock().await;
+            let _turn = state.instance_turns.first(&name).await;
             if !is_held(&name) && state.journal.remove(&name).await.is_err() {
                 return;
             }
@@ -101,45 +120,42 @@ async fn remove_spent_files(state: &State) {
     }
 }
 
-/// The registrations that are critical, each with the time since which this member has seen it so.
-type Critical = HashMap<Name, (Arc<Registration>, Instant)>;
+/// The checks that are critical, by instance and check ID, each with the time since which this member has seen it so.
+type Critical = HashMap<(Name, String), (Arc<Registration>, Instant)>;
 
 /// Every member with the Consul API counts for itself, since the Raft leader may not be one of them.
 async fn reap_critical(state: &State, before: Critical) -> Critical {
-    let limit = |one: &Registration| {
-        let check = one.record.check.as_ref();
-        let check = check.filter(|_| one.record.maintenance.is_none())?;
-        check.deregister_after_s.map(Duration::from_secs)
+    let is_timed = |one: &&Arc<Registration>| {
+        one.record.maintenance.is_none()
+            && (one.record.checks()).any(|check| check.deregister_after_s.is_some())
     };
-    let watched: Vec<_> = {
-        let directory = state.directory();
-        let all = directory.by_id.values();
-        all.filter_map(|one| Some((limit(one)?, Arc::clone(one))))
-            .collect()
-    };
+    let watched = Vec::from_iter(state.directory().by_id.values().filter(is_timed).cloned());
     let mut critical = Critical::new();
-    for (limit, one) in watched {
+    for one in watched {
         tokio::task::consume_budget().await;
-        if !state.server.has_leader() || !is_critical(&state.server, &one).await {
+        let states = state.states(&one).await;
+        let Some(states) = states.filter(|_| state.server.has_leader()) else {
             continue;
-        }
-        let name = one.name();
-        let known = before.get(&name).filter(|(known, _)| *known == one);
-        let since = known.map_or_else(Instant::now, |(_, since)| *since);
-        if since.elapsed() >= limit {
-            let reaping = Change::new(&name, &state.server, Edit::Reap(Arc::clone(&one)));
-            if state.change(reaping).await.is_ok() {
-                tracing::info!(service = %one.service, id = name.id, "deregistered a Consul instance that stayed critical");
+        };
+        let mut is_over = false;
+        for check in one.record.checks() {
+            if let Some(limit) = check.deregister_after_s
+                && states.status(&check.id) == CheckStatus::Critical
+            {
+                let key = (one.name(), check.id.clone());
+                let known = before.get(&key).filter(|(known, _)| *known == one);
+                let since = known.map_or_else(Instant::now, |(_, since)| *since);
+                is_over |= since.elapsed() >= Duration::from_secs(limit);
+                critical.insert(key, (Arc::clone(&one), since));
             }
         }
-        critical.insert(name, (one, since));
+        if is_over {
+            let edit = Edit::Reap(Arc::clone(&one));
+            let reaping = state.remove(&state.server, Arc::clone(&one), edit);
+            if reaping.await.is_ok() {
+                tracing::info!(service = %one.service, id = one.instance.id, "deregistered a Consul instance that stayed critical");
+            }
+        }
     }
     critical
-}
-
-/// False while this member cannot know.
-async fn is_critical(server: &Trusted, one: &Registration) -> bool {
-    let live = server.instance(&one.service, &one.instance.id).await;
-    live.is_none_or(|live| live.status() != InstanceStatus::Up)
-        && matches!(server.revision(&one.service).await, Ok(Some(_)))
 }

@@ -11,6 +11,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 use super::State;
 use super::directory::Registrations;
 use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, tags};
+use crate::status::States;
 
 pub(crate) struct ServiceView {
     pub(crate) key: ServiceKey,
@@ -25,7 +26,8 @@ pub(crate) struct Entry {
     /// `None` unless it was registered through Consul's API.
     pub(crate) record: Option<Record>,
     pub(crate) tags: Vec<String>,
-    /// Of its check, whatever its maintenance mode.
+    pub(crate) states: States,
+    /// The worst of its checks', whatever its maintenance mode.
     pub(crate) status: CheckStatus,
 }
 
@@ -96,20 +98,45 @@ impl ServiceView {
 impl Entry {
     fn of(instance: v1::Instance) -> Self {
         let record = Record::of(&instance.metadata);
-        let is_unchecked = record.as_ref().is_some_and(|record| record.check.is_none());
-        let status = match CheckStatus::of(&instance.metadata) {
-            Some(CheckStatus::Warning) if record.is_some() => CheckStatus::Warning,
-            // Consul has no passing weight of 0, and most of its clients ignore weights.
-            _ if instance.weight == 0 => CheckStatus::Critical,
-            Some(reported) if record.is_some() => reported,
-            _ if is_unchecked || instance.status() == InstanceStatus::Up => CheckStatus::Passing,
-            _ => CheckStatus::Critical,
+        let mut states = States::default();
+        let mut status = match &record {
+            Some(record) => {
+                states = States::read(&instance, record);
+                states.worst(record).unwrap_or(CheckStatus::Passing)
+            }
+            None if instance.status() == InstanceStatus::Up => CheckStatus::Passing,
+            None => CheckStatus::Critical,
         };
+        // Consul has no passing weight of 0, and most of its clients ignore weights.
+        if status == CheckStatus::Passing && instance.weight == 0 {
+            (status, states) = (CheckStatus::Critical, States::default());
+        }
         Self {
             tags: tags(&instance.metadata),
             instance,
             record,
+            states,
             status,
+        }
+    }
+
+    /// The ID that Consul's clients know it by.
+    pub(crate) fn id(&self) -> &str {
+        let given = self.record.as_ref().and_then(|record| record.id.as_ref());
+        given.unwrap_or(&self.instance.id)
+    }
+
+    /// Whether a host has registered it through Consul's API.
+    pub(crate) fn is_from(&self, host: Option<&str>) -> bool {
+        let both = self.record.as_ref().zip(host);
+        both.is_some_and(|(record, host)| record.is_from(&self.instance.address, host))
+    }
+
+    /// Changes with its definition. Where heartbeats are counted, the revision would change with each of them.
+    pub(crate) fn index(&self) -> u64 {
+        match &self.record {
+            Some(record) if record.has_ttl() && record.is_monitored() => record.changed_at_ms,
+            _ => self.instance.revision,
         }
     }
 

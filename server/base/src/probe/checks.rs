@@ -1,0 +1,63 @@
+//! The probes of a Consul registration's checks: their limits, their secrets, and running one.
+
+use prost::Message as _;
+use quorate_proto::v1::probe::Kind;
+use quorate_proto::v1::{CheckProbe, CheckProbes, CheckRequest, PersistentInstance};
+use quorate_tls::Connector;
+use quorate_types::{Error, ErrorCode};
+
+/// The checks of one registration.
+pub const MAX_CHECKS: usize = 16;
+/// The definitions of all persistent instances share one size limit.
+const MAX_BYTES: usize = 16 << 10;
+
+pub(super) fn check(all: &CheckProbes) -> Result<(), Error> {
+    let invalid = |why: &str| Error::new(ErrorCode::InvalidArgument, why);
+    if all.probes.len() > MAX_CHECKS || all.encoded_len() > MAX_BYTES {
+        return Err(invalid(
+            "an instance may have 16 checks, with 16 KiB of URLs, headers and bodies; remove or shorten some",
+        ));
+    }
+    for one in &all.probes {
+        let probe = one.probe.as_ref();
+        let probe = probe.filter(|probe| !matches!(probe.kind, Some(Kind::Checks(_))));
+        super::check(probe.ok_or_else(|| invalid("a check needs exactly one probe"))?)?;
+        let Some(request) = &one.request else {
+            continue;
+        };
+        if request.secrets_withheld {
+            return Err(invalid(
+                "a check's secrets were withheld from its reader; read the instance with the role root",
+            ));
+        }
+        request.upgrade.iter().try_for_each(super::tls::check)?;
+        super::http::head(request)
+            .map_err(|error| invalid(&format!("in an HTTP check, {error}; correct it")))?;
+    }
+    Ok(())
+}
+
+/// Whether an instance needs [`CONSUL_CHECKS`](crate::version::CONSUL_CHECKS).
+pub fn are_in(instance: &PersistentInstance) -> bool {
+    let probe = instance.probe.as_ref();
+    probe.is_some_and(|probe| matches!(probe.kind, Some(Kind::Checks(_))))
+}
+
+pub fn withhold_secrets(instance: &mut PersistentInstance) {
+    let kind = instance.probe.as_mut().and_then(|one| one.kind.as_mut());
+    if let Some(Kind::Checks(all)) = kind {
+        for request in all.probes.iter_mut().filter_map(|one| one.request.as_mut()) {
+            request.secrets_withheld = request.secrets.take().is_some();
+        }
+    }
+}
+
+/// As [`probe::run`](super::run), by Consul's rules: only 2xx passes, and 429 fails with [`Busy`](super::Busy).
+pub async fn run(check: &CheckProbe, address: &str, own: &Connector) -> anyhow::Result<()> {
+    let Some(probe) = &check.probe else {
+        anyhow::bail!("the check has no probe");
+    };
+    let plain = CheckRequest::default();
+    let request = check.request.as_ref().unwrap_or(&plain);
+    super::run_with(probe, Some(request), address, own).await
+}

@@ -1,0 +1,100 @@
+//! `agent/health/service/...`: the health of registrations as a status code, for load balancers.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Response};
+use http::header::ACCEPT;
+use http::{HeaderMap, StatusCode};
+use quorate_types::{Error, ErrorCode};
+use serde::Serialize;
+
+use super::Api;
+use super::error::Rejection;
+use super::json::{AgentService, Check, Listed};
+use super::reads::registered;
+use super::request::{Listing, Query};
+use crate::record::CheckStatus;
+use crate::service::Subject;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Health<'a> {
+    aggregated_status: &'static str,
+    service: AgentService<'a>,
+    checks: Vec<Check<'a>>,
+}
+
+pub(super) async fn by_id(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+) -> Result<Response, Rejection> {
+    Ok(respond(&api, &query, &headers, query.all_services(), Some(&id)).await?)
+}
+
+pub(super) async fn by_name(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    headers: HeaderMap,
+    Path(service): Path<String>,
+) -> Result<Response, Rejection> {
+    Ok(respond(&api, &query, &headers, query.service(&service)?, None).await?)
+}
+
+/// Reports on the sending host's registrations if it has any, as its own agent would.
+async fn respond(
+    api: &Api,
+    query: &Query,
+    headers: &HeaderMap,
+    subject: Subject,
+    id: Option<&str>,
+) -> Result<Response, Error> {
+    let views = match query.is_anonymous {
+        true => Default::default(),
+        false => api.consul.reader(&query.caller, subject)?.read().await?,
+    };
+    let host = query.sender(api).host;
+    let all = registered(&views, query, host.as_deref());
+    let mut found = Vec::from_iter(all.filter(|one| id.is_none_or(|id| one.entry.id() == id)));
+    let is_own = |one: &Listed<'_>| one.entry.is_from(host.as_deref());
+    if found.iter().any(is_own) {
+        found.retain(is_own);
+    }
+    let Some(worst) = found.iter().max_by_key(|one| severity(one)) else {
+        let why = "no such service is registered; /v1/agent/services lists them";
+        return Err(Error::new(ErrorCode::NotFound, why));
+    };
+    let (code, status) = aggregated(worst);
+    let accepts = headers.get(ACCEPT).map(|accept| accept.as_bytes());
+    if query.get("format") == Some("text")
+        || accepts.is_some_and(|it| it.starts_with(b"text/plain"))
+    {
+        return Ok((code, status).into_response());
+    }
+    Ok(match id {
+        Some(_) => (code, Json(health(worst))).into_response(),
+        None => (code, Json(Vec::from_iter(found.iter().map(health)))).into_response(),
+    })
+}
+
+fn severity(one: &Listed<'_>) -> (bool, CheckStatus) {
+    (one.entry.maintenance().is_some(), one.entry.status)
+}
+
+fn aggregated(one: &Listed<'_>) -> (StatusCode, &'static str) {
+    match severity(one) {
+        (true, _) => (StatusCode::SERVICE_UNAVAILABLE, "maintenance"),
+        (_, status @ CheckStatus::Critical) => (StatusCode::SERVICE_UNAVAILABLE, status.name()),
+        (_, status @ CheckStatus::Warning) => (StatusCode::TOO_MANY_REQUESTS, status.name()),
+        (_, status @ CheckStatus::Passing) => (StatusCode::OK, status.name()),
+    }
+}
+
+fn health<'a>(one: &Listed<'a>) -> Health<'a> {
+    Health {
+        aggregated_status: aggregated(one).1,
+        service: one.agent_service(),
+        checks: one.checks().collect(),
+    }
+}

@@ -1,0 +1,137 @@
+//! Which registration a client's ID means. In Consul an ID belongs to an agent; here it belongs to a host.
+//!
+//! The first registration of an ID gives it to its instance. Another host's gets `ID@HOST` as its instance's ID, and
+//! Consul's clients see both under the same ID.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_auth::ServiceRight::Register;
+use quorate_server_base::clock::now_ms;
+use quorate_server_base::printable::printable;
+use quorate_server_service::Permitted;
+use quorate_types::instance::MAX_ID;
+use quorate_types::{Error, ErrorCode};
+use tokio::time::{Instant, sleep};
+
+use super::directory::Users;
+use super::edit::{Version, unknown};
+use super::{Name, Registration, State};
+use crate::record::{CheckStatus, RECORD};
+use crate::status::States;
+
+/// How long a new registration gets to pass a check before another host's may replace it.
+const FIRST_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The sending host's registration with a service ID or a check ID, or else the only one that the user may change.
+pub(super) fn find(
+    users: &Users,
+    (kind, name): (&str, &Name),
+    user: &Permitted,
+    host: Option<&str>,
+) -> Result<Arc<Registration>, Error> {
+    let is_permitted = |one: &&Arc<Registration>| user.require(&one.service, Register).is_ok();
+    let own = users.of(name);
+    let own = own.filter(|one| host.is_some_and(|host| one.is_from(host)));
+    let own = own.filter(is_permitted);
+    if let Some(own) = own.min_by_key(|one| Some(one.host()) != host) {
+        return Ok(Arc::clone(own));
+    }
+    let mut others = Vec::from_iter(users.of(name).filter(is_permitted));
+    if others.is_empty() {
+        (users.of(name)).try_for_each(|one| user.require(&one.service, Register))?;
+        return Err(unknown(kind, name));
+    }
+    let id = printable(&name.id, MAX_ID);
+    let mut former = others.iter().flat_map(|one| &one.record.former_hosts);
+    if former.any(|former| Some(&**former) == host) {
+        let why = format!(
+            "this host's {kind} {id:?} is gone, and the ID is another host's; register the instance again"
+        );
+        return Err(Error::new(ErrorCode::NotFound, why));
+    }
+    if others.len() > 1 {
+        // Any sender may be the host of a registration that has not recorded one.
+        others.retain(|one| one.record.host.is_none());
+    }
+    match others[..] {
+        [only] => Ok(Arc::clone(only)),
+        _ => Err(Error::new(
+            ErrorCode::FailedPrecondition,
+            format!(
+                "several hosts have a {kind} {id:?}; send the request from the instance's own host, or run \
+                 'quorate persistent remove'"
+            ),
+        )),
+    }
+}
+
+impl State {
+    /// The registration that a new one replaces: its host's, or one of its service that has no passing check.
+    pub(super) async fn predecessor(&self, new: &Registration) -> Result<Version, Error> {
+        let name = new.client_name();
+        let all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
+        let own = all.iter().filter(|one| one.shares_host(new));
+        if let Some(own) = own.min_by_key(|one| one.host() != new.host()) {
+            return Ok(Some(Arc::clone(own)));
+        }
+        for one in &all {
+            if one.service == new.service && !self.may_be_alive(one).await {
+                return Ok(Some(Arc::clone(one)));
+            }
+        }
+        if new.record.host.is_none() && !all.is_empty() {
+            let why = "another host has this ID, and a proxy hides which host sends a request; choose a unique ID";
+            return Err(Error::new(ErrorCode::FailedPrecondition, why));
+        }
+        Ok(None)
+    }
+
+    /// Whether one of its checks is passing or warning, or this member cannot know. Hosts often start together, so this
+    /// waits for the first results of a registration that is new, or whose live instance has not appeared.
+    async fn may_be_alive(&self, one: &Registration) -> bool {
+        if one.record.check.is_none() {
+            return false;
+        }
+        let age = Duration::from_millis(now_ms().abs_diff(one.record.changed_at_ms));
+        let (started, record) = (Instant::now(), one.instance.metadata.get(RECORD));
+        loop {
+            let live = self.server.instance(&one.service, &one.instance.id).await;
+            let is_published = live.is_some_and(|live| live.metadata.get(RECORD) == record);
+            let is_alive = self.states(one).await.is_none_or(|states| {
+                (one.record.checks()).any(|check| states.status(&check.id) != CheckStatus::Critical)
+            });
+            let waited = started.elapsed() + if is_published { age } else { Duration::ZERO };
+            if is_alive || waited >= FIRST_RESULT_TIMEOUT {
+                return is_alive;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// `None` while this member cannot know.
+    pub(super) async fn states(&self, one: &Registration) -> Option<States> {
+        let live = self.server.instance(&one.service, &one.instance.id).await;
+        let is_known = matches!(self.server.revision(&one.service).await, Ok(Some(_)));
+        is_known.then(|| States::of(live.as_ref()))
+    }
+
+    /// An instance ID that no registration has.
+    pub(super) fn free_id(&self, new: &Registration) -> String {
+        let (directory, mut name) = (self.directory(), new.client_name());
+        let mut stem = format!("{}@{}", name.id, new.host());
+        let mut count = 1;
+        while directory.by_id.contains_key(&name) {
+            let suffix = match count {
+                1 => String::new(),
+                _ => format!("-{count}"),
+            };
+            while stem.len() + suffix.len() > MAX_ID {
+                stem.pop();
+            }
+            (name.id, count) = (format!("{stem}{suffix}"), count + 1);
+        }
+        name.id
+    }
+}

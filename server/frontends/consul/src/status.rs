@@ -1,0 +1,99 @@
+//! The states of a registration's checks, in the metadata of its live instance.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1::{self, InstanceStatus};
+use serde::{Deserialize, Serialize};
+
+use crate::record::{CheckStatus, Metadata, Record, STATUS, is_default};
+
+/// A JSON array with a [`CheckState`] or `null` for each check. Absent if [`STATUS`] says the same.
+const CHECKS: &str = "consul.checks";
+/// The bytes that are kept of a check's output.
+const MAX_OUTPUT: usize = 512;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CheckState {
+    pub(crate) status: CheckStatus,
+    /// Counts the heartbeats of a TTL check among several, so that the slot's leader can time it on its own clock.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) beats: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) output: String,
+}
+
+/// By check ID. A check without a state has had no result yet, and is critical.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct States(pub(crate) BTreeMap<String, CheckState>);
+
+impl CheckState {
+    pub(crate) fn new(status: CheckStatus, output: &str) -> Self {
+        let mut ends = (0..=MAX_OUTPUT.min(output.len())).rev();
+        Self {
+            status,
+            beats: 0,
+            output: (ends.find_map(|end| output.get(..end)))
+                .unwrap_or_default()
+                .to_owned(),
+        }
+    }
+}
+
+impl States {
+    pub(crate) fn of(live: Option<&v1::Instance>) -> Self {
+        let read = |live: &v1::Instance| Some(Self::read(live, &Record::of(&live.metadata)?));
+        live.and_then(read).unwrap_or_default()
+    }
+
+    /// `record` is the instance's own.
+    pub(crate) fn read(live: &v1::Instance, record: &Record) -> Self {
+        let listed = live.metadata.get(CHECKS);
+        let listed = listed.and_then(|text| serde_json::from_str(text).ok());
+        let states: Vec<Option<CheckState>> = listed.unwrap_or_else(|| {
+            let status = match live.metadata.get(STATUS) {
+                Some(name) => CheckStatus::from_name(name),
+                // The probe of an earlier release sets only the instance's status.
+                None => (live.status() == InstanceStatus::Up).then_some(CheckStatus::Passing),
+            };
+            vec![status.map(|status| CheckState::new(status, ""))]
+        });
+        let known = record.checks().zip(states);
+        let known = known.filter_map(|(check, state)| Some((check.id.clone(), state?)));
+        Self(known.collect())
+    }
+
+    /// The states that take the most room, apart from outputs.
+    pub(crate) fn longest(record: &Record) -> Self {
+        let state = CheckState {
+            beats: u32::MAX,
+            ..CheckState::default()
+        };
+        let all = record.checks().map(|one| (one.id.clone(), state.clone()));
+        Self(all.collect())
+    }
+
+    pub(crate) fn status(&self, check: &str) -> CheckStatus {
+        self.0.get(check).map(|one| one.status).unwrap_or_default()
+    }
+
+    /// `None` without a check.
+    pub(crate) fn worst(&self, record: &Record) -> Option<CheckStatus> {
+        record.checks().map(|check| self.status(&check.id)).max()
+    }
+
+    pub(crate) fn without_outputs(mut self) -> Self {
+        self.0.values_mut().for_each(|state| state.output.clear());
+        self
+    }
+
+    pub(crate) fn write(&self, record: &Record, metadata: &mut Metadata) {
+        let states = Vec::from_iter(record.checks().map(|check| self.0.get(&check.id)));
+        if let Some(worst) = self.worst(record) {
+            metadata.insert(STATUS.to_owned(), worst.name().to_owned());
+        }
+        if states.len() > 1 || states.iter().flatten().any(|one| !one.output.is_empty()) {
+            let text = serde_json::to_string(&states).unwrap_or_default();
+            metadata.insert(CHECKS.to_owned(), text);
+        }
+    }
+}
