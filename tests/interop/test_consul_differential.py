@@ -1,6 +1,7 @@
 """The same requests, and the same program with Consul's Go client, against Consul and against the server."""
 
 import json
+import re
 
 import pytest
 from consul_support import Agent, Backend, agents
@@ -45,6 +46,9 @@ def comparable(value):
 
 def response(agent, query, **headers):
     status, text = agent.http(query, **headers)
+    if query.startswith("agent/health/"):
+        # Consul 1.7 leaves a check's type empty on these routes.
+        text = re.sub(r'"Type": ?"\w*"', '"Type": ""', text)
     return status, comparable(json.loads(text)) if text.startswith(("[", "{")) and status != 404 else None
 
 
