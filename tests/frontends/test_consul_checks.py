@@ -3,6 +3,7 @@
 import base64
 import json
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from consul_support import Agent, Backend, agents
@@ -52,6 +53,21 @@ def test_an_instance_has_the_worst_status_of_its_checks(servers):
     one.register(body)
     becomes(two, "web", http="passing", slow="critical", beat="passing")
     assert two.checks("web", "Output")["slow"] == "TTL expired"
+
+
+def test_no_state_is_lost_when_members_write_an_instances_checks_at_once(servers):
+    members, backend = agents(servers, 3), Backend(servers)
+
+    def start(number):
+        checks = [{"CheckID": f"{name}{number}", "TTL": "10m"} for name in "ab"]
+        checks += [{"TTL": "10m", "Status": "passing"}, {"HTTP": backend.url, "Interval": "1m"}]
+        members[number % 3].register({"Name": f"web{number}", "Checks": checks})
+        members[(number + 1) % 3].put(f"check/pass/a{number}")
+        members[(number + 2) % 3].put(f"check/pass/b{number}")
+
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(start, range(30)))
+    until("all checks pass", lambda: all(len(one.get("health/state/passing")) == 4 * 30 for one in members))
 
 
 def test_heartbeats_keep_a_check_passing_and_wake_no_blocking_query(agent):

@@ -8,7 +8,7 @@ use quorate_server_base::clock::now_ms;
 use quorate_server_base::extensions::{Monitor, Outcome, Upkeep};
 
 use super::{DefinedCheck, Registration};
-use crate::record::{CheckStatus, RECORD, REPLACES};
+use crate::record::{CheckStatus, REPLACES};
 use crate::status::{CheckState, States};
 
 /// How long the member that stored a registration gets to publish its first statuses, and how often that is checked.
@@ -171,8 +171,8 @@ impl Monitor for Checks {
         now: Instant,
     ) -> (Option<v1::Instance>, Duration) {
         let age = now - *self.first_review.get_or_insert(now);
-        let record = self.registration.instance.metadata.get(RECORD);
-        if age < PUBLISH_TIMEOUT && live.is_none_or(|live| live.metadata.get(RECORD) != record) {
+
+        if age < PUBLISH_TIMEOUT && !self.registration.is_published(live) {
             return (None, PUBLISH_POLL);
         }
         let interval = match self.timers[..] {

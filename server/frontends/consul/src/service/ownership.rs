@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::directory::Users;
 use super::edit::{Version, unknown};
 use super::{Name, Registration, State};
-use crate::record::{CheckStatus, RECORD};
+use crate::record::CheckStatus;
 use crate::status::States;
 
 /// How long a new registration gets to pass a check before another host's may replace it.
@@ -95,10 +95,10 @@ impl State {
             return false;
         }
         let age = Duration::from_millis(now_ms().abs_diff(one.record.changed_at_ms));
-        let (started, record) = (Instant::now(), one.instance.metadata.get(RECORD));
+        let started = Instant::now();
         loop {
             let live = self.server.instance(&one.service, &one.instance.id).await;
-            let is_published = live.is_some_and(|live| live.metadata.get(RECORD) == record);
+            let is_published = one.is_published(live.as_ref());
             let is_alive = self.states(one).await.is_none_or(|states| {
                 (one.record.checks()).any(|check| states.status(&check.id) != CheckStatus::Critical)
             });

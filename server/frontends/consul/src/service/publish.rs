@@ -2,15 +2,20 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_server_service::Permitted;
 use quorate_types::{Error, Instance};
+use tokio::time::{Instant, sleep};
 
 use super::edit::unknown;
 use super::{Name, Registration, State};
 use crate::status::{CheckState, States};
 
-/// The last heartbeats of checks that share their instance with others, by instance and check ID.
+const REPLICATION_TIMEOUT: Duration = Duration::from_millis(250);
+const REPLICATION_POLL: Duration = Duration::from_millis(10);
+
+/// The last heartbeats, or first states, of checks that share their instance with others, by instance and check ID.
 pub(super) type Heartbeats = HashMap<(Name, String), (Arc<Registration>, CheckState)>;
 
 impl State {
@@ -32,6 +37,13 @@ impl State {
                 states.0.extend(States::of(live.as_ref()).0);
             }
             register(user, &one, &one.live(&states)).await;
+            // A heartbeat at a member that has not received this write would drop the other checks' first states.
+            if one.record.is_monitored() {
+                let mut heartbeats = self.heartbeats.lock();
+                for (check, state) in states.0 {
+                    heartbeats.insert((name.clone(), check), (Arc::clone(&one), state));
+                }
+            }
         }
     }
 
@@ -67,7 +79,7 @@ impl State {
         let is_shared = one.record.is_monitored();
         let mut states = States::default();
         if is_shared {
-            states = States::of(user.instance(&one.service, &name.id).await.as_ref());
+            states = published_states(user, &one).await;
             state.beats = beats(&states, check).wrapping_add(1);
         }
         states.0.insert(check.to_owned(), state.clone());
@@ -90,11 +102,27 @@ impl State {
             };
             let mut states = States::of(Some(&live));
             let is_current = self.directory().by_id.get(&name) == Some(&one);
-            if is_current && beats(&states, &check) < state.beats {
-                states.0.insert(check, state);
+            let is_lost = (states.0.get(&check)).is_none_or(|live| live.beats < state.beats);
+            if is_current && is_lost && one.record.has_check(&check) {
+                states.0.insert(check.clone(), state.clone());
                 register(&self.server, &one, &one.live(&states)).await;
+                // This write can be crossed too.
+                let key = (name.clone(), check);
+                self.heartbeats.lock().entry(key).or_insert((one, state));
             }
         }
+    }
+}
+
+/// The states in the live instance. Waits briefly for one that another member has just published.
+async fn published_states(user: &Permitted, one: &Registration) -> States {
+    let deadline = Instant::now() + REPLICATION_TIMEOUT;
+    loop {
+        let live = user.instance(&one.service, &one.instance.id).await;
+        if one.is_published(live.as_ref()) || Instant::now() >= deadline {
+            return States::of(live.as_ref());
+        }
+        sleep(REPLICATION_POLL).await;
     }
 }
 

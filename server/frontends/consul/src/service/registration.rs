@@ -229,6 +229,11 @@ impl Registration {
         instance
     }
 
+    /// Whether a live instance was derived from this very registration.
+    pub(super) fn is_published(&self, live: Option<&v1::Instance>) -> bool {
+        live.is_some_and(|live| live.metadata.get(RECORD) == self.instance.metadata.get(RECORD))
+    }
+
     /// The live instance while the removal of its definition waits for a quorum.
     pub(super) fn deregistered(&self) -> Instance {
         let mut instance = self.clone().replacing(Some(self)).instance;
