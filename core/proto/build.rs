@@ -58,6 +58,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.CreateJoinTokenResponse",
             ".quorate.v1.Authority",
             ".quorate.v1.CertificateAuthority",
+            ".quorate.v1.CheckSecrets",
+            ".quorate.v1.CheckHeader",
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")

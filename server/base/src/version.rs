@@ -46,6 +46,8 @@ pub const CATALOG_TURNS: u32 = 5;
 pub const QUOTAS: u32 = 5;
 /// The first version with writes of Consul's keys and sessions.
 pub const CONSUL_KEYS: u32 = 5;
+/// The first version with several checks in a Consul registration, their requests, and IDs that belong to a host.
+pub const CONSUL_CHECKS: u32 = 5;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 5;
 
