@@ -9,12 +9,17 @@ import { QueryClientProvider } from '@tanstack/react-query';
 import { createRoot } from 'react-dom/client';
 import { queryClient } from './api/queries';
 import { App } from './app/App';
+import { finishLogin, isCallback } from './app/singleSignOn';
 
-const root = document.getElementById('root');
-if (root) {
+function render(loginError?: Error) {
+  const root = document.getElementById('root');
+  if (!root) return;
   createRoot(root).render(
     <QueryClientProvider client={queryClient}>
-      <App />
+      <App loginError={loginError} />
     </QueryClientProvider>,
   );
 }
+
+if (isCallback()) finishLogin().then(() => render(), render);
+else render();

@@ -7,7 +7,8 @@ from urllib.parse import urlencode
 import jsonschema
 import openapi_spec_validator
 import pytest
-from console_support import FAST, PASSWORD, secure, token
+from console_support import FAST, PASSWORD, as_root, secure, token
+from issuer import REDIRECT, Issuer, grant_of
 from servers import ROOT, TIMEOUT, until
 
 DOCUMENT = json.loads((ROOT / "docs/reference/openapi.json").read_text())
@@ -94,10 +95,14 @@ def test_errors_are_as_described_and_an_undescribed_field_is_noticed(server):
 
 
 def test_every_operation_responds_as_described(servers, connect, traffic):
-    server = secure(servers.start("serve", *FAST, "--alert-webhook", f"http://{servers.address()}"))
+    server = secure(
+        servers.start("serve", *FAST, *Issuer(servers).flags, "--alert-webhook", f"http://{servers.address()}")
+    )
     call = Api(server)
     call("logIn", {"user": "root", "password": PASSWORD})
-    call.each("logOut", "getMe", "getReference", "getPolicySchema")
+    call.each("logOut", "getMe", "getReference", "getPolicySchema", "getSso")
+    as_root(server, "sso", "map", "dev", "root")
+    call("finishSso", grant_of(call("beginSso", {"redirect_uri": REDIRECT})))
 
     traffic(server, "default", "orders", error_rate=0.1, user="root")
     call("registerInstance", {"zone": "fra-2", "metadata": {"tier": "gold"}, "ttl": "10m"})

@@ -17,7 +17,8 @@ import { useSessionEnd } from './sessionEnd';
 
 const HIDDEN_POLL_MS = 30_000;
 
-export function App() {
+/** `loginError` is why the single sign-on that loaded this page has failed. */
+export function App({ loginError }: { loginError?: Error }) {
   const session = useQuery<Me, ApiError>({
     queryKey: ME,
     queryFn: ({ signal }) => call(api.GET('/v1/me', { signal })),
@@ -30,7 +31,13 @@ export function App() {
   const hasEnded = useSessionEnd(me?.user);
 
   if (hasEnded) return null;
-  if (!me) return error && <Entrance>{needsLogin ? <LoginForm /> : <ErrorNotice error={error} />}</Entrance>;
+  if (!me) {
+    return (
+      error && (
+        <Entrance>{needsLogin ? <LoginForm earlierError={loginError} /> : <ErrorNotice error={error} />}</Entrance>
+      )
+    );
+  }
 
   const lost = needsLogin ? null : error;
   return (

@@ -1,9 +1,11 @@
-// Logging in with a password. The token is in a cookie that scripts cannot read.
+// Logging in with a password or by single sign-on. The token is in a cookie that scripts cannot read.
 
+import { useQuery } from '@tanstack/react-query';
 import { type FormEvent, type ReactNode, useState } from 'react';
 import { api, call, useAction } from '../api';
-import { Button, ErrorNotice, Field, Notice } from '../ui';
+import { Button, ErrorNotice, Field, Notice, Text } from '../ui';
 import { Logo } from './Logo';
+import { beginLogin, checkSession } from './singleSignOn';
 
 /** What is shown before there is a session. */
 export function Entrance({ children }: { children: ReactNode }) {
@@ -17,13 +19,22 @@ export function Entrance({ children }: { children: ReactNode }) {
   );
 }
 
-/** Throws `failure` if the browser's requests still have no user. */
-async function checkSession(failure: string) {
-  const { response } = await api.GET('/v1/me');
-  if (!response.ok) throw new Error(failure);
+/** Shown only if the server has a provider. */
+function SingleSignOn() {
+  const offer = useQuery({ queryKey: ['sso'], queryFn: () => call(api.GET('/v1/login/sso')) });
+  const begin = useAction(beginLogin);
+  if (!offer.data?.enabled) return null;
+  return (
+    <>
+      <Button variant="primary" busy={begin.isPending} onClick={() => begin.mutate()}>
+        Use single sign-on
+      </Button>
+      <ErrorNotice error={begin.error} />
+    </>
+  );
 }
 
-export function LoginForm({ previousUser = '' }: { previousUser?: string }) {
+export function LoginForm({ previousUser = '', earlierError }: { previousUser?: string; earlierError?: Error }) {
   const [user, setUser] = useState(previousUser);
   const [password, setPassword] = useState('');
   const login = useAction(async () => {
@@ -47,6 +58,12 @@ export function LoginForm({ previousUser = '' }: { previousUser?: string }) {
 
   return (
     <form className="stack login" onSubmit={submit}>
+      {earlierError && (
+        <Notice tone="bad" title="Single sign-on failed">
+          <Text>{earlierError.message}</Text>
+        </Notice>
+      )}
+      <SingleSignOn />
       <Field label="User">
         <input
           required

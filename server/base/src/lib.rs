@@ -23,6 +23,7 @@ pub mod extensions;
 pub mod failure;
 pub mod group;
 pub mod http_client;
+pub mod http_json;
 pub mod instance_event;
 pub mod peer_client;
 pub mod policy_json;

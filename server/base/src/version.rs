@@ -44,6 +44,8 @@ pub const COMPACTS_NEAR_QUOTA: u32 = 5;
 pub const CATALOG_TURNS: u32 = 5;
 /// The first version with quotas of users and namespaces.
 pub const QUOTAS: u32 = 5;
+/// The first version with groups, and with users that an identity provider or Kubernetes vouches for.
+pub const SINGLE_SIGN_ON: u32 = 5;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 5;
 

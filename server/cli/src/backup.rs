@@ -33,13 +33,24 @@ pub(super) struct Backup {
 }
 
 impl Backup {
-    pub(super) fn apply(&self, builder: Builder, endpoints: &[String]) -> Builder {
+    /// The standby in the environment belongs to the cluster in the environment, not to one named by --endpoints.
+    fn is_of_another_cluster(&self, endpoints: &[String]) -> bool {
         let variable = |name| std::env::var(name).ok();
-        // The standby in the environment belongs to the cluster in the environment, not to one named by --endpoints.
         let usual = variable("QUORATE_ENDPOINTS").unwrap_or_else(|| "127.0.0.1:2379".to_owned());
-        if variable("QUORATE_BACKUP_ENDPOINTS") == Some(self.backup_endpoints.join(","))
+        variable("QUORATE_BACKUP_ENDPOINTS") == Some(self.backup_endpoints.join(","))
             && usual != endpoints.join(",")
-        {
+    }
+
+    /// Whether the client's credentials would reach a standby too.
+    pub(super) fn is_used(&self, endpoints: &[String]) -> bool {
+        self.backup_endpoints
+            .iter()
+            .any(|one| !one.trim().is_empty())
+            && !self.is_of_another_cluster(endpoints)
+    }
+
+    pub(super) fn apply(&self, builder: Builder, endpoints: &[String]) -> Builder {
+        if self.is_of_another_cluster(endpoints) {
             return builder;
         }
         let builder = builder.backup_endpoints(&self.backup_endpoints);

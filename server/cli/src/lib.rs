@@ -28,6 +28,7 @@ mod kv;
 mod lease;
 mod lock;
 mod locks;
+mod login;
 mod member;
 
 mod once;
@@ -49,6 +50,7 @@ mod security;
 mod services;
 mod slots;
 mod snapshot;
+mod sso;
 mod standby;
 mod status;
 mod survey;
@@ -139,7 +141,9 @@ impl Connection {
                 .endpoints(self.endpoints.clone())
                 .request_timeout(self.request_timeout);
             let builder = self.backup.apply(builder, &self.endpoints);
-            self.security.apply(builder)?.dialer()
+            self.security
+                .apply(login::saved::apply(self, builder))?
+                .dialer()
         });
         dialer.as_ref().map_err(failure)
     }
@@ -217,6 +221,14 @@ pub enum ClientCommand {
     Xds(xds::XdsArguments),
     /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
+    /// Log in by single sign-on, and save the login for the other commands
+    #[command(after_help = login::EXAMPLES)]
+    Login(With<login::LoginArguments>),
+    /// Remove the saved login for the servers in --endpoints
+    Logout(Connection),
+    /// Map groups of the identity provider to roles, or bind users to Kubernetes service accounts
+    #[command(after_help = sso::EXAMPLES)]
+    Sso(sso::SsoArguments),
     /// Manage users, their passwords and their roles
     #[command(after_help = user::EXAMPLES)]
     User(user::UserArguments),
@@ -356,6 +368,9 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Gateway(arguments) => Box::pin(gateway::run(*arguments)).await,
         ClientCommand::Xds(arguments) => Box::pin(xds::run(arguments)).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
+        ClientCommand::Login(with) => Box::pin(login::log_in(with)).await,
+        ClientCommand::Logout(connection) => login::log_out(&connection),
+        ClientCommand::Sso(arguments) => Box::pin(sso::run(arguments)).await,
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,
         ClientCommand::Auth(arguments) => auth::run(arguments).await,
@@ -454,7 +469,7 @@ pub fn failure(error: &Error) -> Failure {
     } else if Kind::NoLeader.is_quoted_in(error.message()) {
         reach::QUORUM_ADVICE
     } else if code == ErrorCode::Unauthenticated {
-        "check --credentials, or --tls-ca with --user or --tls-cert"
+        "check --credentials, or --tls-ca with --user or --tls-cert; for single sign-on, run 'quorate login'"
     } else {
         code.next_step()
     };

@@ -132,6 +132,14 @@ impl Security {
         Ok(Some(format!("Basic {}", STANDARD.encode(pair))))
     }
 
+    /// Whether a flag or a variable gives a user or a token. An empty `--user` gives the anonymous one.
+    pub(super) fn names_a_user(&self) -> bool {
+        let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+        flag(&self.user, "QUORATE_USER").is_some()
+            || is_set("QUORATE_USER")
+            || is_set("QUORATE_TOKEN")
+    }
+
     /// Sets the options of the flags; may prompt for the password.
     pub(super) fn apply(&self, mut builder: Builder) -> Result<Builder, Error> {
         if let Some(file) = flag(&self.credentials, "QUORATE_CREDENTIALS") {

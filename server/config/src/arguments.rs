@@ -40,6 +40,8 @@ macro_rules! settings {
             $($(#[$meta])* pub $name: Option<$kind>,)*
             #[command(flatten)]
             pub tls: TlsArguments,
+            #[command(flatten)]
+            pub sso: super::sso::SsoArguments,
             #[arg(skip)]
             pub front_ends: FrontEndSettings,
             #[arg(skip)]
@@ -59,6 +61,7 @@ macro_rules! settings {
                     force_new_cluster: self.force_new_cluster,
                     $($name: self.$name.or(below.$name),)*
                     tls: self.tls.over(below.tls),
+                    sso: self.sso.over(below.sso),
                     front_ends: self.front_ends.over(below.front_ends),
                     from_etcd: self.from_etcd,
                     etcd: self.etcd,

@@ -9,6 +9,7 @@ use jsonwebtoken::Algorithm;
 use quorate_types::input;
 
 use super::ServeArguments;
+use super::sso::SsoOptions;
 use super::values::cause;
 
 const METHODS: [&str; 12] = [
@@ -26,6 +27,7 @@ pub struct AuthOptions {
     pub bcrypt_cost: u32,
     /// `--expect-auth`: an empty data directory does not mean that the cluster has no users.
     pub is_expected: bool,
+    pub sso: SsoOptions,
 }
 
 impl Default for AuthOptions {
@@ -35,6 +37,7 @@ impl Default for AuthOptions {
             token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,
             is_expected: false,
+            sso: SsoOptions::default(),
         }
     }
 }
@@ -48,13 +51,14 @@ pub struct JwtOptions {
     pub ttl: Duration,
 }
 
-pub(super) fn options(settings: &ServeArguments) -> AuthOptions {
+pub(super) fn options(settings: &ServeArguments, sso: SsoOptions) -> AuthOptions {
     let default = AuthOptions::default();
     AuthOptions {
         jwt: settings.auth_token.clone().and_then(|kind| kind.0),
         token_ttl: settings.auth_token_ttl.unwrap_or(default.token_ttl),
         bcrypt_cost: settings.bcrypt_cost.unwrap_or(default.bcrypt_cost),
         is_expected: settings.expect_auth.unwrap_or(false),
+        sso,
     }
 }
 

@@ -15,6 +15,7 @@ mod limits;
 mod listen;
 mod retention;
 mod secure;
+pub mod sso;
 mod tls;
 mod trace_url;
 pub mod values;
@@ -152,7 +153,10 @@ impl Config {
         let limits = CountLimits::of(&settings);
         let secure = SecureSettings::of(&settings).map_err(usage)?;
         let discovery_access = discovery::DiscoveryAccess::of(&settings);
-        let auth = auth::options(&settings);
+        let auth = auth::options(
+            &settings,
+            sso::SsoOptions::of(&settings.sso).map_err(usage)?,
+        );
         let receivers = alerts::receivers(&settings).map_err(usage)?;
         let backups = BackupSettings::of(&settings).map_err(usage)?;
         let join = settings.join.unwrap_or_default().into_iter();

@@ -46,9 +46,19 @@ impl Service {
         change: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        let member = &admin.member;
-        let (action, signature) = (printable(&action, MAX_TEXT), signed(signature, &user));
+        let signature = signed(signature, &user);
         catalog::check_signature(&signature).map_err(from_error)?;
+        Self::recorded(&admin.member, action, signature, Box::pin(change)).await
+    }
+
+    /// Makes a change, and records it for the signature's user, who need not have a token yet.
+    pub(super) async fn recorded<T>(
+        member: &Member,
+        action: String,
+        signature: v1::Signature,
+        change: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let action = printable(&action, MAX_TEXT);
         log(&action, &signature);
         let name = timeout(RECORD_TIMEOUT, append(member, &action, &signature)).await;
         let result = change.await;

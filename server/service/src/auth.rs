@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use quorate_auth::{AuthError, AuthState, Change, ROOT, Rights};
+use quorate_auth::{AuthError, AuthState, Change, External, ROOT, Rights};
 use quorate_proto::authpb::{Permission, permission};
 use quorate_proto::etcdserverpb as pb;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
 use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
-use quorate_server_node::auth::{imported_hash, new_token_key};
+use quorate_server_node::auth::{imported_hash, new_token_key, random_text};
 use quorate_types::ErrorCode;
 
 use super::{Caller, Service};
@@ -124,7 +124,15 @@ impl Service {
         self.admit_root(caller).await?;
         match hashed {
             "" => self.auth().hash_password(password).await,
-            hashed => imported_hash(hashed),
+            // Not base64, so etcd's clients never send these. Only a login sets a person's credential.
+            hashed => match External::decode(hashed) {
+                Some(External::Group) => Ok(hashed.to_owned()),
+                Some(External::ServiceAccount { account, .. }) => {
+                    let salt = &random_text()?;
+                    Ok(External::ServiceAccount { salt, account }.encode())
+                }
+                _ => imported_hash(hashed),
+            },
         }
     }
 

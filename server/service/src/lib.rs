@@ -55,6 +55,7 @@ mod registry_admission;
 mod rollouts;
 mod session;
 mod spellings;
+pub mod sso;
 mod standby;
 mod throttle;
 mod top;

@@ -22,7 +22,10 @@ const GROUPS: [(&str, &str); 8] = [
         "Cluster",
         "status doctor member resize wait slots cluster-version",
     ),
-    ("Security", "user role auth quota cert token"),
+    (
+        "Security",
+        "login logout user role sso auth quota cert token",
+    ),
     ("Storage", "snapshot mirror standby compact defrag"),
 ];
 

@@ -6,7 +6,12 @@ import { Card, Empty, Loaded, Pager, Table } from '../../ui';
 import { StaleCopy } from '../keys/notes';
 import { NameLink, roleHref, userHref } from './names';
 
-export const login = (user: Schema<'User'>) => (user.has_password ? 'Password or certificate' : 'Certificate only');
+export function login({ external, has_password }: Schema<'User'>): string {
+  if (external?.kind === 'group') return 'None: a group of the identity provider';
+  if (external?.kind === 'person') return 'Single sign-on';
+  if (external?.kind === 'service_account') return `Service account ${external.account}`;
+  return has_password ? 'Password or certificate' : 'Certificate only';
+}
 
 function NoUsers({ search, role }: { search?: string; role?: string }) {
   if (search) return <Empty icon="search" title="No user matches" />;

@@ -22,6 +22,13 @@ pub enum Identity {
         /// The auth revision that a JWT names.
         revision: Option<u64>,
     },
+    /// A person, after single sign-on.
+    Session {
+        user: Arc<str>,
+        generation: u64,
+        /// Unix time. It ends streams too.
+        expires_at_ms: u64,
+    },
 }
 
 impl Identity {
@@ -56,6 +63,9 @@ impl Identity {
                 serial: &certificate.serial,
             },
             Self::Token {
+                user, generation, ..
+            }
+            | Self::Session {
                 user, generation, ..
             } => Actor::User {
                 name: user,
@@ -102,7 +112,7 @@ impl Credentials {
     }
 }
 
-/// Credentials that do not expire.
+/// Credentials that do not expire, except with a person's session.
 impl From<Identity> for Credentials {
     fn from(mut known: Identity) -> Self {
         if let Identity::Token { revision, .. } = &mut known {

@@ -5,11 +5,18 @@
 //!
 //! - `identity`: what a request presents, and whom that proves;
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
-//! - `passwords`: bcrypt on a small pool.
+//! - `passwords`: bcrypt on a small pool;
+//! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`: its keys;
+//! - `session_ends`: ends the streams of a person whose session has expired.
 
 mod identity;
+mod issuer;
+mod jwks;
 mod jwt;
+mod oidc;
 mod passwords;
+mod service_accounts;
+mod session_ends;
 mod token_cache;
 mod tokens;
 
@@ -21,19 +28,24 @@ use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use quorate_auth::{AuthError, AuthState, Rights, ServiceRight};
+use quorate_auth::{AuthError, AuthState, External, Rights, ServiceRight};
 use quorate_server_base::authority::records::Revocations;
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, denied};
 use quorate_server_config::AuthOptions;
 use quorate_store::AuthFeed;
 use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
 pub use self::identity::{Credentials, Identity};
+use self::issuer::Issuer;
 pub use self::jwt::Jwt;
+pub use self::oidc::{Authorization, Grant, Oidc};
 use self::passwords::Passwords;
 pub use self::passwords::{LoginSource, imported_hash};
+use self::session_ends::SessionEnds;
 use self::tokens::Tokens;
-pub use self::tokens::new_token_key;
+pub use self::tokens::{new_token_key, random_text};
 
 /// A member's authentication and authorization; cheap to clone.
 #[derive(Clone)]
@@ -47,6 +59,9 @@ struct Inner {
     revocations: ArcSwapOption<Revocations>,
     tokens: Tokens,
     passwords: Passwords,
+    oidc: Option<Oidc>,
+    service_accounts: Option<Issuer>,
+    _session_timer: Option<AbortOnDropHandle<()>>,
 }
 
 impl Auth {
@@ -56,12 +71,20 @@ impl Auth {
     /// The keys of `--auth-token` cannot be used.
     pub fn new(feed: AuthFeed, cluster_id: u64, options: &AuthOptions) -> Result<Self, String> {
         let jwt = options.jwt.as_ref().map(Jwt::load).transpose()?;
+        let mut tokens = Tokens::new(cluster_id, options.token_ttl, jwt);
+        let timer = options.sso.oidc.is_some().then(|| {
+            let ends = tokens.session_ends.insert(SessionEnds::default()).clone();
+            AbortOnDropHandle::new(tokio::spawn(ends.signal(feed.clone())))
+        });
         Ok(Self(Arc::new(Inner {
+            _session_timer: timer,
             feed,
             has_copy: AtomicBool::new(false),
             revocations: ArcSwapOption::empty(),
-            tokens: Tokens::new(cluster_id, options.token_ttl, jwt),
+            tokens,
             passwords: Passwords::new(options.bcrypt_cost)?,
+            oidc: options.sso.oidc.as_ref().map(Oidc::new),
+            service_accounts: options.sso.service_accounts.as_ref().map(Issuer::new),
         })))
     }
 
@@ -100,6 +123,11 @@ impl Auth {
 
     pub fn state(&self) -> Arc<AuthState> {
         self.0.feed.state()
+    }
+
+    /// As [`state`](Self::state), unless this member has no copy yet that it may judge by.
+    pub fn current_state(&self) -> Result<Arc<AuthState>, AuthError> {
+        self.with_state(|_| Ok(self.state()))
     }
 
     /// Also true while this member cannot know.
@@ -230,8 +258,26 @@ impl Auth {
         name: String,
         password: String,
     ) -> Result<String, ServiceError> {
-        let state = self.verify_password(source, &name, password).await?;
-        self.0.tokens.issue(&state, &name)
+        let tokens = &self.0.tokens;
+        match self.verify_password(source, &name, password).await? {
+            (state, Some(left)) => tokens.issue_external(&state, &name, left.min(tokens.ttl())),
+            (state, None) => tokens.issue(&state, &name),
+        }
+    }
+
+    /// The provider of single sign-on, if one is configured.
+    pub fn oidc(&self) -> Option<&Oidc> {
+        self.0.oidc.as_ref()
+    }
+
+    /// A token for a person whom `state` has [admitted](AuthState::sign_in).
+    pub fn issue_session(
+        &self,
+        state: &AuthState,
+        name: &str,
+        ttl: Duration,
+    ) -> Result<String, ServiceError> {
+        self.0.tokens.issue_external(state, name, ttl)
     }
 
     /// Checks a password against the local copy, for a protocol that sends it with every request.
@@ -241,7 +287,7 @@ impl Auth {
         name: String,
         password: String,
     ) -> Result<Identity, ServiceError> {
-        let state = self.verify_password(source, &name, password).await?;
+        let (state, _) = self.verify_password(source, &name, password).await?;
         let user = state.user(&name);
         Ok(Identity::Token {
             generation: user
@@ -252,31 +298,42 @@ impl Auth {
         })
     }
 
-    /// Returns a state in which the password is the user's.
+    /// Returns a state in which the password is the user's. If it is a service account's token, also the time until that
+    /// expires.
     async fn verify_password(
         &self,
         source: LoginSource,
         name: &str,
         password: String,
-    ) -> Result<Arc<AuthState>, ServiceError> {
-        let stored_hash = |state: &AuthState| {
+    ) -> Result<(Arc<AuthState>, Option<Duration>), ServiceError> {
+        let credential = |state: &AuthState| {
             if !state.is_enabled() {
                 return Err(AuthError::NotEnabled);
             }
-            let user = state.user(name).filter(|user| user.has_password());
-            Ok(user.map(|user| user.password_hash().to_owned()))
+            let stored = state.user(name).map(|user| user.password_hash());
+            Ok(stored.unwrap_or_default().to_owned())
         };
-        let hash = self.with_state(stored_hash).map_err(denied)?;
-        let passwords = &self.0.passwords;
-        let is_right = passwords
-            .verify(source, name, password, hash.clone())
-            .await?;
+        let stored = self.with_state(credential).map_err(denied)?;
+        let external = External::decode(&stored);
+        let left = match (&external, &self.0.service_accounts) {
+            (Some(External::ServiceAccount { account, .. }), Some(issuer)) => {
+                Box::pin(service_accounts::verify(issuer, account, &password)).await?
+            }
+            _ => None,
+        };
+        let hash = (external.is_none() && !stored.is_empty()).then(|| stored.clone());
+        let is_right = left.is_some()
+            || self
+                .0
+                .passwords
+                .verify(source, name, password, hash)
+                .await?;
         // The password may have changed meanwhile.
         let state = self.state();
-        if !is_right || stored_hash(&state).map_err(denied)? != hash {
+        if !is_right || credential(&state).map_err(denied)? != stored {
             return Err(denied(AuthError::AuthFailed));
         }
-        Ok(state)
+        Ok((state, left))
     }
 
     /// The bcrypt hash of a new password.
@@ -319,6 +376,12 @@ impl Auth {
             })
         {
             return Err(AuthError::CertificateRevoked);
+        }
+        if let Identity::Session { expires_at_ms, .. } = identity
+            && state.is_enabled()
+            && now_ms() >= *expires_at_ms
+        {
+            return Err(AuthError::InvalidToken);
         }
         state.rights(identity.actor())
     }

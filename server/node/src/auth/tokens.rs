@@ -3,16 +3,20 @@
 //! A simple token is `USER.EXPIRY.MAC`. The HMAC-SHA-256 has the cluster's replicated key, and also covers the cluster
 //! id and the user's current password hash and generation. So every member accepts it, without a quorum and after a
 //! restart, until the password changes or authentication is disabled. It holds no rights.
+//!
+//! A user with an external credential always gets a simple token, which use does not extend: only a new login shows
+//! that the issuer still vouches for it.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use quorate_auth::{AuthError, AuthState, User};
+use quorate_auth::{AuthError, AuthState, External, User};
 use quorate_server_base::service_error::{ServiceError, denied};
 use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
+use super::session_ends::SessionEnds;
 use super::token_cache::{TokenCache, Verified};
 use super::{Identity, Jwt};
 
@@ -25,6 +29,8 @@ pub(super) struct Tokens {
     /// Replaces simple tokens.
     jwt: Option<Jwt>,
     cache: TokenCache,
+    /// `None` without single sign-on. No person's token is accepted then.
+    pub(super) session_ends: Option<SessionEnds>,
 }
 
 impl Tokens {
@@ -34,6 +40,7 @@ impl Tokens {
             simple_ttl,
             jwt,
             cache: TokenCache::default(),
+            session_ends: None,
         }
     }
 
@@ -47,6 +54,25 @@ impl Tokens {
         if let Some(jwt) = &self.jwt {
             return jwt.sign(name, state.revision(), expiry / 1_000);
         }
+        self.issue_simple(state, name, expiry)
+    }
+
+    /// A token for a user whose external credential was checked.
+    pub(super) fn issue_external(
+        &self,
+        state: &AuthState,
+        name: &str,
+        ttl: Duration,
+    ) -> Result<String, ServiceError> {
+        self.issue_simple(state, name, unix_ms().saturating_add(millis(ttl)))
+    }
+
+    fn issue_simple(
+        &self,
+        state: &AuthState,
+        name: &str,
+        expiry: u64,
+    ) -> Result<String, ServiceError> {
         let (Some(key), Some(user)) = (state.token_key(), state.user(name)) else {
             return Err(denied(AuthError::AuthFailed));
         };
@@ -66,12 +92,10 @@ impl Tokens {
         let text = str::from_utf8(token).ok();
         let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES);
         let text = text.ok_or(AuthError::InvalidToken)?;
-        let verified = match &self.jwt {
-            Some(jwt) => verify_jwt(jwt, state, text)?,
-            None => {
-                let verified = self.verify_simple(state, key, text, now);
-                verified.ok_or(AuthError::InvalidToken)?
-            }
+        let verified = match (self.verify_simple(state, key, text, now), &self.jwt) {
+            (Some(verified), _) => verified,
+            (None, Some(jwt)) => verify_jwt(jwt, state, text)?,
+            (None, None) => return Err(AuthError::InvalidToken),
         };
         let identity = verified.identity.clone();
         self.cache.insert(token, key, verified, now);
@@ -88,18 +112,43 @@ impl Tokens {
         let (claims, mac) = token.rsplit_once('.')?;
         let (name, expiry) = claims.split_once('.')?;
         let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
-        // Without a password's hash, the key alone would make a token, and every snapshot has the key.
-        let user = state.user(&name).filter(|user| user.has_password())?;
+        let user = state.user(&name)?;
+        let external = user.external();
+        let has_secret = match external {
+            Some(External::Group) => false,
+            Some(_) => true,
+            None => user.has_password() && self.jwt.is_none(),
+        };
+        // Without a hash or a salt, the key alone would make a token, and every snapshot has the key.
+        if !has_secret {
+            return None;
+        }
         let key = hmac::Key::new(hmac::HMAC_SHA256, key);
         hmac::verify(&key, &self.signed(claims, user), &BASE64.decode(mac).ok()?).ok()?;
-        let idle_ms = millis(self.simple_ttl);
-        (now < expiry.parse().ok()?).then(|| Verified {
-            identity: Identity::Token {
-                user: name.into(),
-                generation: user.generation(),
+        let expires_at_ms = expiry.parse::<u64>().ok().filter(|expiry| now < *expiry)?;
+        let (generation, user) = (user.generation(), name.into());
+        let identity = if matches!(external, Some(External::Person { .. })) {
+            self.session_ends.as_ref()?.add(expires_at_ms);
+            Identity::Session {
+                user,
+                generation,
+                expires_at_ms,
+            }
+        } else {
+            Identity::Token {
+                user,
+                generation,
                 revision: None,
-            },
-            valid_until: now.saturating_add(idle_ms),
+            }
+        };
+        let idle_ms = millis(self.simple_ttl);
+        let (valid_until, idle_ms) = match external {
+            Some(_) => (expires_at_ms, 0),
+            None => (now.saturating_add(idle_ms), idle_ms),
+        };
+        Some(Verified {
+            identity,
+            valid_until,
             idle_ms,
         })
     }
@@ -137,6 +186,11 @@ pub fn new_token_key() -> Result<Vec<u8>, ServiceError> {
     Ok(key)
 }
 
+/// 256 random bits, in characters that are safe in a URL.
+pub fn random_text() -> Result<String, ServiceError> {
+    Ok(BASE64.encode(new_token_key()?))
+}
+
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
@@ -158,7 +212,7 @@ mod tests {
 
     #[test]
     fn the_key_alone_makes_no_token_for_a_user_without_a_password() {
-        for (hash, is_valid) in [("", false), ("hash", true)] {
+        for (hash, is_valid) in [("", false), ("$group$", false), ("hash", true)] {
             let (user, role) = (ROOT.to_owned(), ROOT.to_owned());
             let changes = [
                 Change::AddUser(UserPassword {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_auth::{Actor, AuthError, AuthState, Change};
+use quorate_auth::{Actor, AuthError, AuthState, Change, External};
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, Attributed, AuthChange, Command};
 use quorate_proto::v1::change_answer::Outcome;
@@ -38,6 +38,9 @@ impl Member {
     pub async fn change_auth(&self, by: Actor<'_>, change: Change) -> Result<(), ServiceError> {
         quorate_auth::validate(&change).map_err(from_error)?;
         self.require_auth_version().await?;
+        if External::set_by(&change).is_some() {
+            self.require_sso_version().await?;
+        }
         let change = Some(change);
         self.propose(by, Vec::new(), Op::Auth(AuthChange { change }))
             .await
@@ -89,6 +92,15 @@ impl Member {
     /// Fails unless every member enforces users and roles.
     pub async fn require_auth_version(&self) -> Result<(), ServiceError> {
         self.require_version(version::AUTH, "users and roles").await
+    }
+
+    /// Fails unless every member gives people the roles of their groups.
+    pub async fn require_sso_version(&self) -> Result<(), ServiceError> {
+        self.require_version(
+            version::SINGLE_SIGN_ON,
+            "single sign-on and service accounts",
+        )
+        .await
     }
 
     /// Fails unless the cluster has the version that `features`, a plural, need. A new cluster needs a moment to record that.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use quorate_auth::{AuthError, AuthState, ROOT};
+use quorate_auth::{AuthError, AuthState, External, ROOT};
 use quorate_proto::v1::RoleRights;
 use quorate_server_base::role_json::Role;
 use quorate_server_base::service_error::{ServiceError, denied};
@@ -58,8 +58,24 @@ pub struct User {
     name: String,
     /// Ordered by name.
     roles: Vec<String>,
-    /// Without one, the user can log in only with a client certificate.
+    /// Without one, and without `external`, the user can log in only with a client certificate.
     has_password: bool,
+    /// Absent unless another system vouches for the user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    external: Option<ExternalUser>,
+}
+
+/// How a user of another system logs in.
+#[derive(Serialize, ToSchema)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum ExternalUser {
+    /// A group of the identity provider, which holds roles for its members and does not log in.
+    Group,
+    /// By single sign-on. `roles` includes those of these groups.
+    Person { groups: Vec<String> },
+    /// With the token of this Kubernetes service account, which is `NAMESPACE/NAME`.
+    ServiceAccount { account: String },
 }
 
 /// A role in numbers.
@@ -177,5 +193,14 @@ fn user(state: &AuthState, name: &str) -> Option<User> {
         name: name.to_owned(),
         roles: user.roles().to_vec(),
         has_password: user.has_password(),
+        external: user.external().map(|external| match external {
+            External::Group => ExternalUser::Group,
+            External::Person { groups, .. } => ExternalUser::Person {
+                groups: groups.into_iter().map(str::to_owned).collect(),
+            },
+            External::ServiceAccount { account, .. } => ExternalUser::ServiceAccount {
+                account: account.to_owned(),
+            },
+        }),
     })
 }

@@ -1,6 +1,7 @@
 //! Applies a change of users, roles or rights: all of it, or nothing.
 //!
-//! Every member applies the same changes, so the rules and limits here are part of cluster version 3.
+//! Every member applies the same changes, so the rules and limits here are part of cluster version 3. Those for
+//! [`External`] credentials are part of version 5, before which none is proposed.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use quorate_proto::v1::ServicePermission;
 
 use crate::services::{ALL_NAMESPACES, Scope};
 use crate::state::{ROLES, SETTINGS, USERS};
-use crate::{AuthError, AuthState, Change, ROOT, Role, User};
+use crate::{AuthError, AuthState, Change, External, ROOT, Role, User};
 use crate::{all_services, service_role, service_user};
 
 /// The most users.
@@ -38,15 +39,20 @@ impl AuthState {
         let mut edit = Edit {
             state: self.clone(),
             documents: DocumentChanges::new(),
+            has_changed_group: false,
         };
         if !matches!(change, Change::Enable(_)) {
             edit.state.revision = self.revision.saturating_add(1);
         }
         edit.change(change)?;
         let Edit {
-            state,
+            mut state,
             mut documents,
+            has_changed_group,
         } = edit;
+        if has_changed_group {
+            state.update_group_roles();
+        }
         if documents.is_empty() && state.is_enabled() == self.is_enabled() {
             return Ok((self.clone(), documents));
         }
@@ -66,6 +72,7 @@ impl AuthState {
 struct Edit {
     state: AuthState,
     documents: DocumentChanges,
+    has_changed_group: bool,
 }
 
 impl Edit {
@@ -136,7 +143,11 @@ impl Edit {
         if name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
-        if self.state.user(name).is_some() {
+        if let Some(existing) = self.state.user(name) {
+            // Adding a group can be repeated, so a client that succeeds knows that the name is a group's.
+            if existing.is_group() && existing.password_hash() == password_hash {
+                return Ok(());
+            }
             return Err(AuthError::UserExists);
         }
         if self.state.users.size() >= MAX_USERS {
@@ -153,10 +164,29 @@ impl Edit {
     }
 
     fn change_password(&mut self, name: &str, password_hash: String) -> Result<(), AuthError> {
+        let old = self.user(name)?;
+        match (
+            External::decode(&old.password_hash),
+            External::decode(&password_hash),
+        ) {
+            (Some(External::Group), _) | (_, Some(External::Group)) => {
+                return Err(AuthError::InvalidManagement);
+            }
+            (Some(before), Some(after)) if before == after => return Ok(()),
+            (
+                Some(External::Person {
+                    subject: before, ..
+                }),
+                Some(External::Person { subject: after, .. }),
+            ) if before == after => {}
+            // A login never takes over another user.
+            (_, Some(External::Person { .. })) => return Err(AuthError::UserExists),
+            _ => {}
+        }
         let user = AuthUser {
             password_hash,
             generation: self.state.revision,
-            ..self.user(name)?
+            ..old
         };
         self.set_user(name, Some(user));
         Ok(())
@@ -205,7 +235,8 @@ impl Edit {
         self.role(name)?;
         self.set_role(name, None);
         let users = self.state.users.clone();
-        let mut holders = users.iter().filter(|(_, user)| user.has_role(name));
+        let is_granted = |user: &User| user.stored.roles.iter().any(|own| own == name);
+        let mut holders = users.iter().filter(|(_, user)| is_granted(user));
         holders.try_for_each(|(user, _)| self.revoke_role(user, name))
     }
 
@@ -294,7 +325,7 @@ impl Edit {
 
     fn user(&self, name: &str) -> Result<AuthUser, AuthError> {
         let user = self.state.user(name).ok_or(AuthError::UserNotFound)?;
-        Ok(user.0.clone())
+        Ok(user.stored.clone())
     }
 
     fn role(&self, name: &str) -> Result<AuthRole, AuthError> {
@@ -303,10 +334,14 @@ impl Edit {
     }
 
     fn set_user(&mut self, name: &str, user: Option<AuthUser>) {
-        let old = self.state.user(name).map(|old| old.0.encoded_len());
+        let old = self.state.user(name);
+        // A new group has no roles yet.
+        self.has_changed_group |= old.is_some_and(User::is_group);
+        let old = old.map(|old| old.stored.encoded_len());
         self.write(USERS, name, old, user.as_ref().map(Message::encode_to_vec));
         if let Some(user) = user {
-            self.state.users.insert_mut(name.to_owned(), User(user));
+            let user = self.state.with_group_roles(User::new(user));
+            self.state.users.insert_mut(name.to_owned(), user);
         } else {
             self.state.users.remove_mut(name);
         }

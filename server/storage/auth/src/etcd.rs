@@ -27,9 +27,9 @@ impl AuthState {
         let users = self.users.iter().map(|(name, user)| authpb::User {
             name: name.clone().into(),
             password: user.password_hash().into(),
-            roles: user.roles().to_vec(),
+            roles: user.stored.roles.clone(),
             options: Some(UserAddOptions {
-                no_password: !user.has_password(),
+                no_password: user.password_hash().is_empty(),
             }),
         });
         let roles = self.roles.iter().map(|(name, role)| authpb::Role {

@@ -9,6 +9,7 @@
 mod change;
 mod error;
 mod etcd;
+mod external;
 mod key_set;
 mod rights;
 pub mod serial;
@@ -23,6 +24,9 @@ pub use change::{
 };
 pub use error::AuthError;
 pub use etcd::EtcdAuth;
+pub use external::{
+    External, GROUP_PREFIX, MAX_GROUPS_PER_PERSON, MAX_PEOPLE, PERSON_PREFIX, Person,
+};
 pub use key_set::{Access, key_ranges};
 pub use quorate_proto::log::auth_change::Change;
 pub use rights::{Actor, Rights};

@@ -66,7 +66,7 @@ impl AuthState {
             if let Some(name) = document.strip_prefix(USERS) {
                 let user = AuthUser::decode(content).map_err(|_| document)?;
                 state.bytes += name.len() + user.encoded_len();
-                state.users.insert_mut(name.to_owned(), User(user));
+                state.users.insert_mut(name.to_owned(), User::new(user));
             } else if let Some(name) = document.strip_prefix(ROLES) {
                 let role = AuthRole::decode(content).map_err(|_| document)?;
                 state.bytes += name.len() + role.encoded_len();
@@ -83,6 +83,7 @@ impl AuthState {
         if !has_settings && state.bytes > 0 {
             return Err(SETTINGS);
         }
+        state.update_group_roles();
         Ok(state)
     }
 
@@ -135,19 +136,30 @@ impl AuthState {
 
 /// A user.
 #[derive(Clone, PartialEq)]
-pub struct User(pub AuthUser);
+pub struct User {
+    pub(crate) stored: AuthUser,
+    /// Of a person: its own roles, and those of its groups.
+    pub(crate) all_roles: Option<Vec<String>>,
+}
 
 impl User {
-    /// In ascending order.
+    pub(crate) fn new(stored: AuthUser) -> Self {
+        Self {
+            stored,
+            all_roles: None,
+        }
+    }
+
+    /// In ascending order, with those of the user's groups.
     #[must_use]
     pub fn roles(&self) -> &[String] {
-        &self.0.roles
+        self.all_roles.as_ref().unwrap_or(&self.stored.roles)
     }
 
     /// Whether the user has this role.
     #[must_use]
     pub fn has_role(&self, role: &str) -> bool {
-        let roles = &self.0.roles;
+        let roles = self.roles();
         roles.binary_search_by(|own| own.as_str().cmp(role)).is_ok()
     }
 
@@ -158,25 +170,25 @@ impl User {
     /// The auth revision at which the user was added.
     #[must_use]
     pub fn created(&self) -> u64 {
-        self.0.created
+        self.stored.created
     }
 
     /// The auth revision at which the user was added or its password was last changed.
     #[must_use]
     pub fn generation(&self) -> u64 {
-        self.0.generation
+        self.stored.generation
     }
 
     /// Whether the user can log in with a password.
     #[must_use]
     pub fn has_password(&self) -> bool {
-        !self.0.password_hash.is_empty()
+        !self.stored.password_hash.is_empty() && self.external().is_none()
     }
 
-    /// The bcrypt hash; empty without a password.
+    /// The bcrypt hash, or an [`External`](crate::External) credential; empty if the user has neither.
     #[must_use]
     pub fn password_hash(&self) -> &str {
-        &self.0.password_hash
+        &self.stored.password_hash
     }
 }
 

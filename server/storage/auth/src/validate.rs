@@ -3,11 +3,12 @@
 use quorate_proto::authpb::Permission;
 use quorate_proto::authpb::permission::Type;
 use quorate_proto::convert;
+use quorate_proto::log::UserPassword;
 use quorate_proto::v1::ServicePermission;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
 use crate::services::{ALL_NAMESPACES, Scope};
-use crate::{Change, ROOT, service_user};
+use crate::{Change, External, GROUP_PREFIX, ROOT, service_user};
 
 /// The longest name of a user or a role.
 pub const MAX_NAME_BYTES: usize = 1_024;
@@ -20,7 +21,8 @@ pub const MAX_KEY_BYTES: usize = 4_096;
 /// `InvalidArgument`.
 pub fn validate(change: &Change) -> Result<(), Error> {
     match change {
-        Change::AddUser(new) => check_name("user", &new.user),
+        Change::AddUser(new) => check_name("user", &new.user).and_then(|()| check_credential(new)),
+        Change::ChangePassword(new) => check_credential(new),
         Change::AddRole(name) => check_name("role", name),
         Change::GrantKeys(grant) => grant.permission.iter().try_for_each(check_keys),
         Change::GrantServices(grant) => grant.permission.iter().try_for_each(check_services),
@@ -43,6 +45,31 @@ fn check_name(kind: &str, name: &str) -> Result<(), Error> {
         ));
     }
     Ok(())
+}
+
+fn check_credential(new: &UserPassword) -> Result<(), Error> {
+    let is_object_name = |name: &str| {
+        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+        (1..=253).contains(&name.len()) && name.bytes().all(is_allowed)
+    };
+    match External::decode(&new.password_hash) {
+        Some(_) if new.user == ROOT => {
+            invalid("the user root logs in only with a password or a certificate; use another user")
+        }
+        Some(External::Group)
+            if new
+                .user
+                .strip_prefix(GROUP_PREFIX)
+                .is_none_or(str::is_empty) =>
+        {
+            invalid(format!("a group must be named {GROUP_PREFIX}NAME"))
+        }
+        Some(External::ServiceAccount { account, .. }) => match account.split_once('/') {
+            Some((namespace, name)) if is_object_name(namespace) && is_object_name(name) => Ok(()),
+            _ => invalid("a service account must be given as NAMESPACE/NAME, in lower case"),
+        },
+        _ => Ok(()),
+    }
 }
 
 fn check_keys(permission: &Permission) -> Result<(), Error> {
@@ -100,6 +127,19 @@ pub fn describe(change: &Change) -> String {
         let scope = permission.as_ref().and_then(Scope::of);
         scope.map_or("no service".to_owned(), |scope| format!("service {scope}"))
     };
+    if let Change::AddUser(new) | Change::ChangePassword(new) = change {
+        let user = &new.user;
+        match External::set_by(change) {
+            Some(External::Group) => return format!("add group {user}"),
+            Some(External::Person { groups, .. }) => {
+                return format!("set the groups of user {user} to [{}]", groups.join(", "));
+            }
+            Some(External::ServiceAccount { account, .. }) => {
+                return format!("bind user {user} to service account {account}");
+            }
+            None => {}
+        }
+    }
     // The role comes first: a long key must not push it out of a truncated record.
     match change {
         Change::Enable(_) => "enable authentication".to_owned(),

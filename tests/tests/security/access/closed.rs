@@ -215,6 +215,9 @@ const RULES: &[(&str, Rule)] = &[
     ("getReference", Rule::Anyone),
     ("logIn", Rule::Anyone),
     ("logOut", Rule::Anyone),
+    ("getSso", Rule::Anyone),
+    ("beginSso", Rule::Anyone),
+    ("finishSso", Rule::Anyone),
     ("getMe", Rule::User),
     ("getCluster", Rule::User),
     ("getSlots", Rule::User),
@@ -366,7 +369,8 @@ fn every_rpc_command_and_route_has_a_rule() {
     // The peer port has no users: it is open to whoever passes its TLS handshake.
     let routes = ROUTES.iter().chain(&V2_ROUTES).chain(&consul::ROUTES);
     let paths = routes.map(|(path, ..)| *path);
-    same(defined_paths(), paths.chain(["/members"]));
+    // No server has the last one: `quorate login` receives its redirect there.
+    same(defined_paths(), paths.chain(["/members", "/callback"]));
     let session = session_commands().into_iter();
     same(defined_commands("SessionCommand"), session.map(|one| one.0));
     for message in ["CallRequest", "Decision"] {

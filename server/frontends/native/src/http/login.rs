@@ -1,6 +1,7 @@
-//! Logging in over HTTP, without a quorum: a token for programs, a cookie for a browser's `EventSource` and WebSocket.
+//! Logging in over HTTP, with a password or by single sign-on: a token for programs, a cookie for a browser's `EventSource` and WebSocket.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -15,12 +16,14 @@ use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_service::Service;
+use quorate_server_service::sso::{Grant, Session};
 use quorate_types::ErrorCode;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+const NO_STORE: [(header::HeaderName, &str); 1] = [(header::CACHE_CONTROL, "no-store")];
 const EXPECTED: &str = "send {\"user\": \"NAME\", \"password\": \"PASSWORD\"}, optionally with \"cookie\": true, or use \
                         Basic authentication as 'curl -u NAME -X POST' does";
 
@@ -44,15 +47,57 @@ struct LoginResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     token: Option<String>,
-    /// How long the token is valid. Each use extends a simple token, but not a JWT.
+    /// How long the token is valid. Each use extends a simple token, but not a JWT or the token of an external user.
     ttl_ms: u64,
 }
 
 #[derive(Serialize, ToSchema)]
 struct LoggedOut {}
 
+#[derive(Serialize, ToSchema)]
+struct SsoOffer {
+    /// Whether a provider is configured, and authentication is on.
+    enabled: bool,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SsoBeginRequest {
+    /// Where the provider sends the browser afterwards. It must be registered there.
+    redirect_uri: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct SsoBeginResponse {
+    /// The provider's page, to open in a browser.
+    url: String,
+    /// The client must ignore a redirect whose parameter `state` differs.
+    state: String,
+    /// A secret that the client keeps until it finishes the login.
+    verifier: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SsoFinishRequest {
+    /// The parameter `code` of the provider's redirect.
+    code: String,
+    verifier: String,
+    /// The same as at the beginning.
+    redirect_uri: String,
+    /// Set an HttpOnly cookie instead of returning the token.
+    #[serde(default)]
+    cookie: bool,
+}
+
 pub(super) fn routes() -> Routes<Service> {
-    vec![routes!(log_in), routes!(log_out)]
+    vec![
+        routes!(log_in),
+        routes!(log_out),
+        routes!(get_sso),
+        routes!(begin_sso),
+        routes!(finish_sso),
+    ]
 }
 
 /// Exchanges a password for a token or a cookie.
@@ -88,16 +133,88 @@ async fn log_in(
         policy.check_host(&uri, &headers)?;
     }
     let token = service.log_in(&caller, user.clone(), password).await;
-    let (token, ttl) = (token.map_err(failed)?, service.token_ttl());
+    Ok(logged_in(
+        user,
+        token.map_err(failed)?,
+        service.token_ttl(),
+        cookie,
+    ))
+}
+
+fn logged_in(user: String, token: String, ttl: Duration, as_cookie: bool) -> Response {
     // Without a lifetime of its own, because each use extends a simple token.
-    let cookie = cookie.then(|| set_cookie(&token, ""));
+    let cookie = as_cookie.then(|| set_cookie(&token, ""));
     let response = LoginResponse {
         user,
         token: cookie.is_none().then_some(token),
         ttl_ms: ttl.as_millis() as u64,
     };
-    let no_store = [(header::CACHE_CONTROL, "no-store")];
-    Ok((no_store, cookie, Json(response)).into_response())
+    (NO_STORE, cookie, Json(response)).into_response()
+}
+
+/// Reports whether this member offers single sign-on.
+#[utoipa::path(get, path = "/v1/login/sso", security(()), responses((status = 200, body = SsoOffer)))]
+async fn get_sso(
+    State(service): State<Service>,
+    Asked(NoQuery {}): Asked<NoQuery>,
+) -> Json<SsoOffer> {
+    let enabled = service.offers_sso();
+    Json(SsoOffer { enabled })
+}
+
+/// Begins a login at the identity provider.
+///
+/// The member stores nothing, so any member can finish the login.
+#[utoipa::path(
+    post,
+    path = "/v1/login/sso/begin",
+    security(()),
+    request_body = SsoBeginRequest,
+    responses((status = 200, body = SsoBeginResponse)),
+)]
+async fn begin_sso(
+    State(service): State<Service>,
+    Asked(NoQuery {}): Asked<NoQuery>,
+    Given(request): Given<SsoBeginRequest>,
+) -> Result<Response, HttpError> {
+    let begun = service.begin_sso(&request.redirect_uri).await?;
+    let response = SsoBeginResponse {
+        url: begun.url,
+        state: begun.state,
+        verifier: begun.verifier,
+    };
+    Ok((NO_STORE, Json(response)).into_response())
+}
+
+/// Exchanges the identity provider's code for a token or a cookie.
+///
+/// Needs a quorum only at a person's first login, and after a change of its mapped groups.
+#[utoipa::path(
+    post,
+    path = "/v1/login/sso/finish",
+    security(()),
+    request_body = SsoFinishRequest,
+    responses((status = 200, body = LoginResponse)),
+)]
+async fn finish_sso(
+    State(service): State<Service>,
+    Extension(policy): Extension<Arc<BrowserPolicy>>,
+    Calling(caller): Calling,
+    Asked(NoQuery {}): Asked<NoQuery>,
+    uri: Uri,
+    headers: HeaderMap,
+    Given(request): Given<SsoFinishRequest>,
+) -> Result<Response, HttpError> {
+    if request.cookie {
+        policy.check_host(&uri, &headers)?;
+    }
+    let grant = Grant {
+        code: request.code,
+        verifier: request.verifier,
+        redirect_uri: request.redirect_uri,
+    };
+    let Session { user, token, ttl } = service.finish_sso(&caller, &grant).await?;
+    Ok(logged_in(user, token, ttl, request.cookie))
 }
 
 /// Deletes the login cookie.

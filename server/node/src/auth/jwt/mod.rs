@@ -1,7 +1,7 @@
 //! JSON Web Tokens with etcd's claims, signed with the keys that `--auth-token` names.
 
 mod keys;
-mod provider;
+pub(super) mod provider;
 
 use std::time::Duration;
 

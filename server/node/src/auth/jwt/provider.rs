@@ -2,25 +2,30 @@
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::signature::{Error, Signer, Verifier};
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
+use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
     self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaEncoding,
-    RsaKeyPair, UnparsedPublicKey, VerificationAlgorithm,
+    RsaKeyPair, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
 use x509_parser::der_parser::parse_der;
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |method, key: &EncodingKey| Ok(Box::new(Key(*method, key.as_bytes().to_vec()))),
-    verifier_factory: |method, key: &DecodingKey| {
-        Ok(Box::new(Key(*method, key.try_get_as_bytes()?.to_vec())))
+    verifier_factory: |method, key: &DecodingKey| match key.kind() {
+        DecodingKeyKind::SecretOrDer(bytes) => Ok(Box::new(Key(*method, bytes.clone()))),
+        DecodingKeyKind::RsaModulusExponent { n, e } => {
+            // Some issuers publish a leading zero, which ring rejects.
+            let [n, e] = [n, e].map(|number| number.strip_prefix(&[0]).unwrap_or(number).to_vec());
+            Ok(Box::new(RsaKey(*method, RsaPublicKeyComponents { n, e })))
+        }
     },
-    // Only for JWKs.
+    // Only for creating JWKs.
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-pub(super) fn install() {
+pub(in crate::auth) fn install() {
     // It fails if this one is installed already.
     let _ = PROVIDER.install_default();
 }
@@ -28,7 +33,7 @@ pub(super) fn install() {
 /// ring's algorithms for a method.
 enum Scheme {
     Hmac(hmac::Algorithm),
-    Rsa(&'static dyn RsaEncoding, &'static dyn VerificationAlgorithm),
+    Rsa(&'static dyn RsaEncoding, &'static RsaParameters),
     Ecdsa(
         &'static EcdsaSigningAlgorithm,
         &'static dyn VerificationAlgorithm,
@@ -128,10 +133,13 @@ impl Signer<Vec<u8>> for Key {
 
 impl Verifier<Vec<u8>> for Key {
     fn verify(&self, message: &[u8], given: &Vec<u8>) -> Result<(), Error> {
-        let public = |algorithm| UnparsedPublicKey::new(algorithm, &self.1).verify(message, given);
+        let public = |algorithm: &'static dyn VerificationAlgorithm| {
+            UnparsedPublicKey::new(algorithm, &self.1).verify(message, given)
+        };
         let verified = match scheme(self.0).ok_or_else(Error::new)? {
             Scheme::Hmac(hash) => hmac::verify(&hmac::Key::new(hash, &self.1), message, given),
-            Scheme::Rsa(_, algorithm) | Scheme::Ecdsa(_, algorithm) => public(algorithm),
+            Scheme::Rsa(_, algorithm) => public(algorithm),
+            Scheme::Ecdsa(_, algorithm) => public(algorithm),
             Scheme::Ed25519 => public(&signature::ED25519),
         };
         verified.map_err(|_| Error::new())
@@ -145,6 +153,26 @@ impl JwtSigner for Key {
 }
 
 impl JwtVerifier for Key {
+    fn algorithm(&self) -> Algorithm {
+        self.0
+    }
+}
+
+/// A public RSA key from a JWK.
+struct RsaKey(Algorithm, RsaPublicKeyComponents<Vec<u8>>);
+
+impl Verifier<Vec<u8>> for RsaKey {
+    fn verify(&self, message: &[u8], given: &Vec<u8>) -> Result<(), Error> {
+        let Some(Scheme::Rsa(_, parameters)) = scheme(self.0) else {
+            return Err(Error::new());
+        };
+        self.1
+            .verify(parameters, message, given)
+            .map_err(|_| Error::new())
+    }
+}
+
+impl JwtVerifier for RsaKey {
     fn algorithm(&self) -> Algorithm {
         self.0
     }

@@ -1,0 +1,179 @@
+//! `quorate login` and `quorate logout`: single sign-on in a browser, with a redirect to loopback (RFC 8252).
+
+mod callback;
+pub(super) mod saved;
+
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use clap::Args;
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::http_json::{JsonRequest, confidential_url};
+use quorate_server_base::readable;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use url::Url;
+
+use self::callback::Callback;
+use super::output::Printer;
+use super::reach::no_server;
+use super::{Connection, Ending, With};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate login --endpoints quorate.example.com:2379 --tls-ca ca.pem
+      Later commands with the same endpoints and TLS options use this login
+  quorate login --no-browser
+      On a remote host, after connecting with 'ssh -L 8379:127.0.0.1:8379'";
+
+/// How long the person may take at the provider.
+const BROWSER_TIMEOUT: Duration = Duration::from_secs(600);
+/// Added to the request timeout, since the server waits for the provider.
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(Args, Debug)]
+pub struct LoginArguments {
+    /// Only print the provider's address. Otherwise the program in BROWSER, or the system's browser, opens it too
+    #[arg(long)]
+    no_browser: bool,
+    /// Port of http://127.0.0.1:PORT/callback, to which the provider redirects the browser; 0 takes a free one
+    #[arg(long, value_name = "PORT", default_value = "8379")]
+    callback_port: u16,
+}
+
+#[derive(Deserialize)]
+struct Begun {
+    url: String,
+    state: String,
+    verifier: String,
+}
+
+#[derive(Deserialize)]
+struct Finished {
+    user: String,
+    token: String,
+    ttl_ms: u64,
+}
+
+pub(super) async fn log_in(
+    With {
+        arguments,
+        connection,
+    }: With<LoginArguments>,
+) -> Ending {
+    let callback = Callback::listen(arguments.callback_port).await?;
+    let redirect_uri = callback.uri();
+    let begun: Begun = post(&connection, "begin", json!({"redirect_uri": redirect_uri})).await?;
+    // A browser is not given a file or another program's scheme.
+    let url = confidential_url(&begun.url)
+        .map_err(|why| failed(format!("the provider's address is invalid: {why}")))?;
+    let _ = writeln!(
+        std::io::stderr(),
+        "To log in, open this address in a browser:\n{url}"
+    );
+    if !arguments.no_browser {
+        open_browser(&url);
+    }
+    let code = tokio::time::timeout(BROWSER_TIMEOUT, callback.code(begun.state)).await;
+    let code = code.map_err(|_| {
+        failed(format!(
+            "no login within {BROWSER_TIMEOUT:?}; run the command again"
+        ))
+    })??;
+    let grant = json!({"code": code, "verifier": begun.verifier, "redirect_uri": redirect_uri});
+    let Finished {
+        user,
+        token,
+        ttl_ms,
+    } = post(&connection, "finish", grant).await?;
+    saved::save(&connection, token, ttl_ms)?;
+    if connection.security.names_a_user() {
+        warn("other commands ignore this login while a user or QUORATE_TOKEN is set");
+    }
+    let sentence = format!(
+        "Logged in as {user} for {}",
+        readable::duration(Duration::from_millis(ttl_ms))
+    );
+    Printer::new(connection.output).step(&[&sentence], &json!({"user": user, "ttl_ms": ttl_ms}))?;
+    Ok(0.into())
+}
+
+pub(super) fn log_out(connection: &Connection) -> Ending {
+    let removed = saved::remove(connection)?;
+    let sentence = if removed {
+        "Logged out"
+    } else {
+        "No login is saved for these endpoints"
+    };
+    Printer::new(connection.output).step(&[sentence], &json!({"removed": removed}))?;
+    Ok(0.into())
+}
+
+/// Sends a step of the login to the first server that is available.
+async fn post<T: DeserializeOwned>(
+    connection: &Connection,
+    step: &str,
+    body: Value,
+) -> Result<T, Failure> {
+    let mut failure = no_server("no endpoint given");
+    for origin in saved::origins(connection) {
+        let url = Url::parse(&format!("{origin}/v1/login/sso/{step}"));
+        let url = url.map_err(|_| {
+            Failure::new(
+                Exit::Usage,
+                "a login needs --endpoints in the form HOST:PORT",
+            )
+        })?;
+        let request = JsonRequest {
+            url: &url,
+            tls: &connection.security.tls(),
+            authorization: None,
+            body: Some(("application/json", body.to_string())),
+            timeout: connection.request_timeout.saturating_add(PROVIDER_TIMEOUT),
+        };
+        let (status, response) = match request.send().await {
+            Ok(response) => response,
+            Err(why) => {
+                failure = no_server(&format!("{origin}: {why}"));
+                continue;
+            }
+        };
+        let why = match response["message"].as_str() {
+            _ if status == 404 => "this server has no single sign-on; upgrade it".to_owned(),
+            Some(message) => message.to_owned(),
+            None => format!("unexpected response with HTTP status {status}"),
+        };
+        let why = format!("cannot log in at {origin}: {why}");
+        if status.is_success() {
+            return serde_json::from_value(response).map_err(|_| failed(why));
+        }
+        if !status.is_server_error() {
+            return Err(failed(why));
+        }
+        failure = Failure::new(Exit::Unavailable, why);
+        // The member has spent the code, so another one could only report that.
+        if step == "finish" {
+            break;
+        }
+    }
+    Err(failure)
+}
+
+/// The address is printed too, so a failure does no harm.
+fn open_browser(url: &Url) {
+    let system = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let chosen = std::env::var_os("BROWSER").filter(|program| !program.is_empty());
+    let mut browser = Command::new(chosen.unwrap_or_else(|| system.into()));
+    browser.arg(url.as_str()).stdin(Stdio::null());
+    let _ = browser.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+}
+
+fn failed(why: String) -> Failure {
+    Failure::new(Exit::Failed, why)
+}

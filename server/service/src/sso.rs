@@ -1,0 +1,97 @@
+//! Single sign-on: a person logs in at the identity provider, and gets a token of this cluster.
+//!
+//! The person's mapped groups are stored with its user, so every check of rights, also on apply, reads only the log. A
+//! login therefore needs a quorum if it is the first, or if those groups have changed, and no other does.
+
+use std::time::Duration;
+
+use quorate_auth::{Actor, AuthError};
+use quorate_proto::v1;
+use quorate_server_base::clock::now_ms;
+use quorate_server_base::service_error::{ServiceError, denied, from_error};
+pub use quorate_server_node::auth::Grant;
+use quorate_server_node::auth::{Authorization, Oidc, random_text};
+use quorate_store::EtcdError;
+
+use super::{Caller, Service};
+
+/// Concurrent logins of one person can undo each other's change.
+const MAX_ATTEMPTS: usize = 4;
+
+/// A person who is logged in.
+pub struct Session {
+    pub user: String,
+    pub token: String,
+    pub ttl: Duration,
+}
+
+impl Service {
+    pub fn offers_sso(&self) -> bool {
+        self.oidc().is_ok()
+    }
+
+    pub async fn begin_sso(&self, redirect_uri: &str) -> Result<Authorization, ServiceError> {
+        self.oidc()?.begin(redirect_uri).await
+    }
+
+    pub async fn finish_sso(
+        &self,
+        caller: &Caller,
+        grant: &Grant,
+    ) -> Result<Session, ServiceError> {
+        let (member, oidc) = (self.admit_anyone(caller)?, self.oidc()?);
+        let person = Box::pin(oidc.finish(caller.login_source, grant)).await?;
+        member.require_sso_version().await?;
+        for _ in 0..MAX_ATTEMPTS {
+            member.catch_up().await;
+            let state = self.auth().current_state().map_err(denied)?;
+            let Some(change) = state
+                .sign_in(&person, &random_text()?)
+                .map_err(from_error)?
+            else {
+                let (user, ttl) = (person.user, oidc.session_ttl());
+                let token = self.auth().issue_session(&state, &user, ttl)?;
+                tracing::info!(?user, address = ?caller.login_source.address, "logged in by single sign-on");
+                return Ok(Session { user, token, ttl });
+            };
+            quorate_auth::validate(&change).map_err(from_error)?;
+            member.require_quorum().await.map_err(|error| {
+                let why = format!(
+                    "a first login, or one after a change of groups, needs a quorum: {}",
+                    error.message()
+                );
+                error.with_message(why)
+            })?;
+            let signature = v1::Signature {
+                at_ms: now_ms(),
+                user: person.user.clone(),
+                ..v1::Signature::default()
+            };
+            let action = quorate_auth::describe(&change);
+            let changing = Box::pin(member.change_auth(Actor::Server, change));
+            let is_race = |error: &ServiceError| {
+                let races = [AuthError::UserExists, AuthError::UserNotFound];
+                races
+                    .into_iter()
+                    .any(|race| error.is(EtcdError::Auth(race)))
+            };
+            match Box::pin(Self::recorded(member, action, signature, changing)).await {
+                Err(error) if !is_race(&error) => return Err(error),
+                _ => {}
+            }
+        }
+        Err(ServiceError::unavailable(
+            "the user was changed during the login; log in again",
+        ))
+    }
+
+    fn oidc(&self) -> Result<&Oidc, ServiceError> {
+        let oidc = self.auth().oidc().ok_or_else(|| {
+            ServiceError::failed_precondition("this member has no single sign-on; start it with --oidc-issuer and --oidc-client-id")
+        })?;
+        if !self.auth().is_enabled() {
+            return Err(denied(AuthError::NotEnabled));
+        }
+        Ok(oidc)
+    }
+}
