@@ -48,6 +48,8 @@ pub const QUOTAS: u32 = 5;
 pub const CONSUL_KEYS: u32 = 5;
 /// The first version with several checks in a Consul registration, their requests, and IDs that belong to a host.
 pub const CONSUL_CHECKS: u32 = 5;
+/// The first version with groups, and with users that an identity provider or Kubernetes vouches for.
+pub const SINGLE_SIGN_ON: u32 = 5;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 5;
 
