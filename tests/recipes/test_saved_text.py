@@ -100,6 +100,11 @@ def new_password(case):
         assert case.has_password(f"{case.name}-{number}")
 
 
+def login_password(case):
+    for source, stdin in case.sources(f"{WORD}\n"):
+        assert "root" in case.run("auth", "whoami", "--password-file", source, stdin=stdin, QUORATE_USER="root")
+
+
 def join_token(case):
     # The token names a role that does not exist, so the server stops as soon as it has read it.
     data = bytes(56) + f"{case.name} {case.server.client}".encode()
@@ -129,7 +134,7 @@ def yaml(case):
     assert f"/dev/null/{WORD}:" in case.run("etcd", "--config-file", case.file(text), code=4)
 
 
-READERS = [queue_lines, config_import, policy, gateway, new_password, join_token, toml, yaml]
+READERS = [queue_lines, config_import, policy, gateway, new_password, login_password, join_token, toml, yaml]
 
 
 @pytest.mark.parametrize("form", FORMS)

@@ -1,7 +1,7 @@
 //! The flags for TLS and authentication. Secrets come from a prompt, stdin, a file or a variable, never from a flag.
 
 use std::ffi::OsStr;
-use std::io::{IsTerminal, Read, stdin};
+use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
 
 use base64::Engine as _;
@@ -10,11 +10,10 @@ use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use quorate::{Builder, Error, ErrorCode};
 use quorate_tls::ClientOptions;
-use quorate_types::input;
+use quorate_types::input::{self, text};
 
 /// The settings that only a variable can hold.
 pub(super) const SECRET_SETTINGS: [&str; 2] = ["password", "token"];
-const MAX_PASSWORD_BYTES: u64 = 4096;
 
 #[derive(Args, Clone, Debug)]
 #[group(id = "connection-security")]
@@ -118,7 +117,8 @@ impl Security {
         let file = self.password_file.as_ref();
         // Stdin and the prompt may have been used for this command's own login.
         let password = match file.filter(|file| !matches!(file.to_str(), Some("" | "-"))) {
-            Some(file) => std::fs::read_to_string(file)
+            Some(file) => quorate_server_config::open(file)
+                .and_then(text::secret)
                 .map_err(|error| invalid(format!("cannot read {}: {error}", file.display())))?,
             None => variable("QUORATE_PASSWORD").ok_or_else(|| {
                 invalid("Envoy needs the password in QUORATE_PASSWORD or in a --password-file")
@@ -188,15 +188,11 @@ fn flag<'a, T: AsRef<OsStr>>(value: &'a Option<T>, variable: &str) -> Option<&'a
 
 /// Reads no further than the line, so that the rest is left for a value or a wrapped command.
 fn read_stdin() -> Result<String, Error> {
-    let failed = |error| invalid(format!("cannot read the password from stdin: {error}"));
     let descriptor = std::os::fd::AsFd::as_fd(&stdin()).try_clone_to_owned();
-    let unbuffered = std::fs::File::from(descriptor.map_err(failed)?);
-    #[expect(clippy::unbuffered_bytes)]
-    let bytes = unbuffered.take(MAX_PASSWORD_BYTES).bytes();
-    let line = bytes.take_while(|byte| !matches!(byte, Ok(b'\n')));
-    let line = line.collect::<Result<Vec<u8>, _>>().map_err(failed)?;
-    let line = String::from_utf8(line).map_err(|_| invalid("the password is not UTF-8"))?;
-    Ok(line.trim_end_matches('\r').to_owned())
+    let unbuffered = descriptor.map(std::fs::File::from);
+    let line = unbuffered.map_err(|error| error.to_string());
+    line.and_then(text::first_line)
+        .map_err(|why| invalid(format!("cannot read the password from stdin: {why}")))
 }
 
 fn prompt(user: &str) -> Result<String, Error> {

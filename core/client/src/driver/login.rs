@@ -1,7 +1,6 @@
 //! The token that all connections of a client share, and the login that replaces it.
 
 use std::collections::HashMap;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,6 +10,7 @@ use http::HeaderValue;
 use quorate_proto::calls::nothing_done;
 use quorate_proto::etcdserverpb::AuthenticateRequest;
 use quorate_proto::etcdserverpb::auth_client::AuthClient;
+use quorate_types::input::text;
 use quorate_types::{Error, ErrorCode};
 use secrecy::{ExposeSecret, SecretString};
 use tonic::Status;
@@ -20,7 +20,7 @@ use super::call::timed;
 use super::channel::Channel;
 use super::now;
 use crate::error::{Failure, Reach, Rejection};
-use crate::security::{Password, without_line_break};
+use crate::security::Password;
 
 /// A rejected password is not sent again for this long; the pause doubles up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -33,7 +33,6 @@ pub(super) const FILE_GRACE: Duration = Duration::from_secs(120);
 const MAX_SHORT_LIVED: u32 = 3;
 /// The pause after a rejection by one server whose copy of the users may be out of date.
 const STALE_PAUSE: Duration = Duration::from_secs(2);
-const MAX_PASSWORD_BYTES: u64 = 4096;
 
 /// The result of a login.
 #[derive(Debug)]
@@ -275,15 +274,9 @@ fn read_password(file: &Path) -> Result<SecretString, Error> {
         let message = format!("cannot use the password file {}: {why}", file.display());
         Error::new(ErrorCode::InvalidArgument, message)
     };
-    let mut text = String::new();
-    std::fs::File::open(file)
-        .and_then(|file| file.take(MAX_PASSWORD_BYTES + 1).read_to_string(&mut text))
-        .map_err(|error| invalid(&error))?;
-    match without_line_break(text.trim_start_matches('\u{feff}')) {
-        "" => Err(invalid(&"it is empty")),
-        _ if text.len() as u64 > MAX_PASSWORD_BYTES => {
-            Err(invalid(&format!("it has over {MAX_PASSWORD_BYTES} bytes")))
-        }
+    let source = std::fs::File::open(file).map_err(|error| invalid(&error))?;
+    match text::secret(source).map_err(|why| invalid(&why))? {
+        password if password.is_empty() => Err(invalid(&"it is empty")),
         password => Ok(password.into()),
     }
 }
