@@ -176,8 +176,6 @@ def test_a_bad_registration_changes_nothing(agent, fields, message):
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
-        ("kv/a", 501),
-        ("session/list", 501),
         ("agent/connect/ca/roots", 501),
         ("health/service/a?filter=Service.Port==1", 400),
         ("health/service/a?dc=dc2", 400),

@@ -37,6 +37,8 @@ def test_etcd_clients_see_the_same_keys_and_nothing_else(servers):
     assert (kv["value"], kv["mod_revision"]) == (encoded("one"), entry["ModifyIndex"])
     assert (entry["Flags"], entry["LockIndex"], entry["Session"]) == (LARGE_FLAGS, 1, session)
 
+    [listed] = json.loads(server.http("/v3/kv/range", json.dumps({"key": encoded("a")}))[1])["kvs"]
+    assert listed.keys() == kv.keys()
     server.etcdctl("put", "a", "two", "--ignore-lease")
     assert keys.entry("a") == entry | {"Value": encoded("two"), "ModifyIndex": entry["ModifyIndex"] + 1}
     server.etcdctl("put", "a", "three")
@@ -153,7 +155,7 @@ def test_rights_are_those_on_the_keys_and_sessions_are_their_owners(servers):
     assert writer.put("own/value")
     assert reader.read("?keys").json() == ["own/lock", "own/value"]
     assert reader.read("theirs/?recurse").status == 404
-    assert "own/" not in anonymous.read("?recurse").text
+    assert (anonymous.read("?keys").json(), anonymous.send("GET", "session/list").json()) == ([], [])
     for user, method, path in [
         (anonymous, "GET", "kv/own/lock"),
         (anonymous, "PUT", "session/create"),

@@ -13,7 +13,7 @@ from consul_keys_support import start
 from servers import QUORATE, run, temporary_servers
 
 ARCHIVES = sorted(Path(__file__).parent.glob("consul-keys/*.tar.xz"))
-SOURCES = ["data", "log", "backup.db"]
+SOURCES = ["data", "log", "backup.db", "etcd.db"]
 
 
 def describe(keys):

@@ -120,7 +120,11 @@ impl Tables {
             return Err(format!("{name} has more fields than the parser's bit sets").into());
         }
         let mut fields = String::new();
-        for field in message.fields() {
+        // Not a field of etcd's.
+        for field in message
+            .fields()
+            .filter(|field| field.full_name() != "mvccpb.KeyValue.consul")
+        {
             let kind = match field.kind() {
                 Kind::Message(inner) if !field.is_map() => {
                     format!("Message(&{})", self.add(&inner)?)

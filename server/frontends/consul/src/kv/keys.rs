@@ -16,7 +16,7 @@ use super::exchange::{
 };
 use super::wire::{self, Entry, MAX_VALUE};
 use crate::api::error::invalid;
-use crate::api::request::Query;
+use crate::api::request::{Listing, Query};
 
 /// Redirects a path with an empty or a dot segment, as Consul does.
 pub(super) async fn redirect(request: Request) -> Result<Request, impl IntoResponse> {
@@ -44,7 +44,7 @@ fn name(path: Option<Path<String>>, is_prefix: bool) -> Result<String, Error> {
 
 pub(super) async fn read(
     Extension(service): Extension<Service>,
-    query: Query,
+    Listing(query): Listing,
     path: Option<Path<String>>,
 ) -> Reply {
     let scope = match (has(&query, "keys"), has(&query, "recurse")) {

@@ -10,7 +10,7 @@ use quorate_server_service::Service;
 use super::exchange::{Failure, Reply, json, read_body, read_options, with_index};
 use super::wire::{self, Session};
 use crate::api::Api;
-use crate::api::request::Query;
+use crate::api::request::{Listing, Query};
 
 const MAX_BODY: usize = 64 << 10;
 
@@ -50,7 +50,7 @@ pub(super) async fn renew(
 
 pub(super) async fn info(
     Extension(service): Extension<Service>,
-    query: Query,
+    Listing(query): Listing,
     Path(id): Path<String>,
 ) -> Reply {
     read(&service, &query, Some(wire::session_id(&id)), None).await
@@ -59,7 +59,7 @@ pub(super) async fn info(
 /// All sessions, or those of a node.
 pub(super) async fn list(
     Extension(service): Extension<Service>,
-    query: Query,
+    Listing(query): Listing,
     node: Option<Path<String>>,
 ) -> Reply {
     read(

@@ -82,9 +82,15 @@ impl Writer {
             .message
             .fields
             .iter()
-            .find(|field| field.number == number)?;
+            .find(|field| field.number == number);
         let varint = decode_varint(&mut rest).ok()?;
         self.position = object.end - rest.len();
+        let Some(field) = field else {
+            // An extension, which the schema leaves out.
+            let content = rest.get(..usize::try_from(varint).ok()?)?;
+            self.position += content.len();
+            return (wire_type == WireType::LengthDelimited).then_some(());
+        };
         let mut content = match wire_type {
             WireType::Varint => {
                 object.begin_value(field, output);

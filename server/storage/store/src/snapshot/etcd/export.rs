@@ -19,7 +19,7 @@ use super::{
 };
 use crate::catalog::Catalog;
 use crate::error::StoreFault;
-use crate::record::Record;
+use crate::record::{Record, attributes};
 use crate::revision::Revision;
 use crate::snapshot::CHECKSUM;
 
@@ -112,6 +112,7 @@ impl Pass {
                     let entry = record.to_key_value(at);
                     let entry = KeyValue {
                         mod_revision: if is_delete { 0 } else { at.main },
+                        consul: attributes(&row.record),
                         ..entry
                     };
                     let key = encode_revision(at, is_delete);

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::catalog::Catalog;
 use crate::hash;
-use crate::record::Record;
+use crate::record::{Record, add_attributes};
 use crate::revision::Revision;
 use crate::snapshot::{
     BLOCK, CHECKSUM, FORMAT, HashCheck, LARGEST_PART, LEASES_PER_PART, MAX_REVISION, PIECE,
@@ -358,6 +358,7 @@ impl History {
         };
         let mut row = Vec::new();
         record.encode(&mut row);
+        add_attributes(&mut row, entry.consul.as_deref().filter(|_| !is_delete));
         hash::add_row(&mut self.hash, &at.row_key(), &row);
         self.rows += 1;
         self.pending_bytes += row.len() + size_of::<Row>();
