@@ -20,6 +20,8 @@ EVERY_VALUE = {
     "imagePullSecrets": [{"name": "pull"}],
     "secure": {"caSecret": "own", "extraNames": ["*.example.test", "192.0.2.1"]},
     "config": {"max-instances": 5000000, "lease-reads": True, "cors": ["http://a.test", "http://b.test"]},
+    "extraVolumes": [{"name": "oidc", "secret": {"secretName": "oidc"}}],
+    "extraVolumeMounts": [{"name": "oidc", "mountPath": "/etc/quorate"}],
     "voters": {
         "replicas": 5,
         "config": {"lease-reads": False, "zone": "here"},
@@ -145,6 +147,7 @@ def test_the_api_server_accepts_every_field(kubernetes, chart):
 
     (voters,) = [one for one in objects if (one["kind"], one["metadata"]["name"]) == ("StatefulSet", "a-quorate")]
     (container,) = voters["spec"]["template"]["spec"]["containers"]
+    assert EVERY_VALUE["extraVolumeMounts"][0] in container["volumeMounts"]
     environment = {variable["name"]: variable.get("value") for variable in container["env"]}
     assert container["image"] == "example.test/quorate:20261226"
     assert environment["QUORATE_AUTO_COMPACTION_RETENTION"] == "1h"

@@ -22,6 +22,10 @@ secure:
 config:
   auto-compaction-retention: 1h
 
+# More files for the members, such as the secrets of single sign-on.
+extraVolumes: []
+extraVolumeMounts: []
+
 # The members that vote in Raft.
 voters:
   # 1, 3, 5 or 7.

@@ -146,9 +146,15 @@ spec:
         {{- if $values.secure.enabled }}
         - {name: ca, mountPath: /run/quorate-ca, readOnly: true}
         {{- end }}
+        {{- range $values.extraVolumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
   volumes:
     - name: run
       emptyDir: {}
+    {{- range $values.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
     {{- if $values.secure.enabled }}
     - {{ include "quorate.caVolume" $root | indent 6 | trim }}
     {{- end }}
