@@ -266,3 +266,10 @@ def test_the_log_archive_replays_sessions_and_locks(servers):
     _, keys = start(servers, data=restored)
     assert keys.read("?recurse").json() == expected.json()
     assert [keys.put(f"{key}?acquire={holder}") for key in ("held", "released")] == [True, False]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_json_that_windows_has_saved_is_read(single, encoding):
+    operations = json.dumps([{"KV": {"Verb": "get-or-empty", "Key": "saved"}}])
+    assert "ID" in single[1].send("PUT", "session/create", '{"TTL": "30s"}'.encode(encoding)).json()
+    assert single[1].send("PUT", "txn", operations.encode(encoding)).json()["Errors"] is None

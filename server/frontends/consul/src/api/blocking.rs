@@ -30,6 +30,17 @@ pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>, Error> {
     serde_json::to_vec(document).map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))
 }
 
+/// How long a query may block.
+pub(super) fn wait(query: &Query) -> Result<Duration, Error> {
+    let wait = query
+        .get("wait")
+        .map(|text| input::duration(text, None))
+        .transpose();
+    let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
+    let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
+    Ok(wait.min(MAX_WAIT))
+}
+
 /// Responds with what `render` makes of the subject, once that differs from what the query's index stands for, or its
 /// wait is over. An incomplete view is waited out too.
 pub(super) async fn respond(
@@ -42,13 +53,7 @@ pub(super) async fn respond(
     let known = known.map_err(|_| {
         invalid("invalid index: pass the X-Consul-Index of the previous response, or 0")
     })?;
-    let wait = query
-        .get("wait")
-        .map(|text| input::duration(text, None))
-        .transpose();
-    let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
-    let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
-    let deadline = Instant::now() + wait.min(MAX_WAIT);
+    let deadline = Instant::now() + wait(query)?;
     if query.is_anonymous {
         let body = render(&[])?;
         let index = next_index(known, crc32c::crc32c(&body));

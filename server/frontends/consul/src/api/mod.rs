@@ -10,7 +10,6 @@ mod blocking;
 mod check;
 mod error;
 mod json;
-#[path = "../kv/mod.rs"]
 pub(crate) mod kv;
 mod reads;
 mod registration;
@@ -108,7 +107,7 @@ async fn check_host(
 
 /// Not 404, which Consul's clients take for a key that does not exist.
 fn unsupported() -> Rejection {
-    let why = "Quorate does not implement this part of Consul's API; it has service registration at \
-               /v1/agent/service/register and the catalog and health queries, but no Connect, ACLs or prepared queries";
+    let why = "Quorate does not implement this part of Consul's API; it has keys, sessions, service registration at \
+               /v1/agent/service/register, and the catalog and health queries, but no Connect, ACLs or prepared queries";
     Error::new(ErrorCode::Unimplemented, why).into()
 }

@@ -1,23 +1,18 @@
 //! The parameters, bodies, headers and errors that the handlers share.
 
-use std::time::Duration;
-
 use axum::body::{Body, Bytes};
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, StatusCode};
 use quorate_server_base::service_error::{Kind, ServiceError, to_error};
 use quorate_server_service::consul::{Indexed, ReadOptions};
-use quorate_types::{Error, ErrorCode, input};
+use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 
 use super::wire::Invalid;
-use crate::api::blocking::encode;
+use crate::api::blocking::{encode, wait};
 use crate::api::error::{Rejection, invalid};
 use crate::api::request::Query;
-
-const DEFAULT_WAIT: Duration = Duration::from_secs(300);
-const MAX_WAIT: Duration = Duration::from_secs(600);
 
 pub(super) type Reply = Result<Response, Failure>;
 
@@ -107,16 +102,10 @@ pub(super) fn at_most_one(query: &Query, names: &[&str]) -> Result<(), Error> {
 
 pub(super) fn read_options(query: &Query) -> Result<ReadOptions, Error> {
     at_most_one(query, &["stale", "consistent"])?;
-    let wait = query
-        .get("wait")
-        .map(|text| input::duration(text, None))
-        .transpose();
-    let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
-    let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
     Ok(ReadOptions {
         is_stale: has(query, "stale"),
         index: number(query, "index")?,
-        wait: wait.min(MAX_WAIT),
+        wait: wait(query)?,
     })
 }
 

@@ -111,7 +111,8 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Invalid> {
             other => other,
         }
     }
-    let value = serde_json::from_slice(body)
+    let text = quorate_types::input::text::decode(body).map_err(Invalid::Request)?;
+    let value = serde_json::from_str(&text)
         .map_err(|error| Invalid::Request(format!("the body is not JSON: {error}")))?;
     // serde's own message could quote a value.
     serde_path_to_error::deserialize(normalized(value)).map_err(|error| {
