@@ -138,3 +138,9 @@ def test_a_saved_snapshot_keeps_the_link_and_mode_of_the_file_that_it_replaces(s
     link.symlink_to(target.name)
     run(QUORATE, "snapshot", "save", link, "--endpoints", servers.member("serve").start().wait().client)
     assert (link.is_symlink(), target.stat().st_size > 0, target.stat().st_mode & 0o777) == (True, True, 0o640)
+
+
+def test_a_chain_with_an_expired_ca_is_loaded_with_a_warning(servers, pki, tmp_path):
+    cert, key, _ = write(tmp_path / "server", CASES["middle-expired"][1](pki))
+    server = servers.member("serve", "--cert-file", cert, "--key-file", key).start()
+    server.until("the CA is named", lambda: "a CA in the certificate's chain has expired" in server.output())

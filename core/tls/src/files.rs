@@ -114,6 +114,16 @@ fn read_identity(cert: &Path, key: &Path, usage: Usage) -> Result<CertifiedKey, 
         let why = format!("begins with a certificate that {defect}");
         return Err(invalid("certificate", cert, why));
     }
+    // The other side may have a renewed copy of that CA, so this is no error.
+    let now = UnixTime::now().as_secs();
+    let cas = chain[1..].iter().filter_map(|der| Certificate::parse(der));
+    for ca in cas.filter(|ca| ca.not_after < now) {
+        tracing::warn!(
+            path = %cert.display(),
+            ca = ?ca.common_name,
+            "a CA in the certificate's chain has expired, so the other side may reject it; renew that CA"
+        );
+    }
     identity(chain, &read_key(key)?).ok_or_else(|| {
         let why = format!(
             "does not match the first certificate in {}; use the key for which that certificate was issued",
