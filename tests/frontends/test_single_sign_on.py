@@ -302,3 +302,12 @@ def test_the_command_line_saves_a_login_for_one_cluster(servers, server, issuer,
         assert expected in whoami()
     assert "Logged out" in server.quorate("logout").stdout
     assert not file.exists()
+
+
+def test_a_person_and_a_group_get_no_password(server, issuer, tmp_path):
+    session(server, issuer, "pat", "dev")
+    (tmp_path / "password").write_text("secret")
+    for user in ("sso:pat@example.com", "sso-group:dev"):
+        rejected = as_root(server, "user", "passwd", user, "--new-password-file", tmp_path / "password", check=False)
+        assert "belongs to single sign-on" in rejected.stderr
+    session(server, issuer, "pat", "dev")

@@ -105,6 +105,15 @@ impl Service {
             }
         };
         let user = request.name;
+        let (member, _) = self.admit_root(caller).await?;
+        let state = member.auth_state();
+        let existing = state.user(&user).and_then(|user| user.external());
+        if matches!(existing, Some(External::Person { .. } | External::Group)) {
+            let why = format!(
+                "user {user:?} belongs to single sign-on, and can have no password; add another user with 'quorate user add'"
+            );
+            return Err(from_code(ErrorCode::FailedPrecondition, &why));
+        }
         let change = Change::ChangePassword(UserPassword {
             user,
             password_hash,

@@ -84,7 +84,7 @@ impl Issuer {
     /// The cause is only in the log, since strangers get this error.
     pub(super) fn unavailable(&self) -> ServiceError {
         ServiceError::unavailable(format!(
-            "this member cannot reach the issuer {:?}, and its log has the cause; try again, or use another member",
+            "this member cannot fetch the keys of the issuer {:?}; its log says whether the issuer is down or a setting is wrong",
             self.options.name
         ))
     }
