@@ -94,18 +94,19 @@ check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
 # The longest first, so that both cores are busy until the end.
-SUITES := rust conformance python docs node go jvm c foreign console governance recipes frontends etcd languages \
-	packages-quick stored parity
+SUITES := rust etcd frontends console docs governance languages stored python conformance foreign packages-quick c node \
+	recipes jvm go parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
 RUST_BUILT := test-programs test-rustdoc
 
-# Everything is compiled before the first test with a real clock starts. Then two suites run at a time.
+# Everything is compiled before the first test with a real clock starts. Most suites wait for half of their time,
+# so three run at once.
 test: chromium ## Run everything that CI runs
 	@$(call timed,compiling and linting) $(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) $(RUST_BUILT) lint python node \
 		target/kotlinc.classpath $(VENV)/etcdctl
 	@$(call timed,demo) $(MAKE) demo PROFILE=$(PROFILE)
-	$(MAKE) -j2 PROFILE=$(PROFILE) $(SUITES:%=suite-%)
+	$(MAKE) -j3 PROFILE=$(PROFILE) $(SUITES:%=suite-%)
 	@echo "make test: all passed"
 
 .PHONY: $(RUST_BUILT)

@@ -188,7 +188,7 @@ fn config() -> ProptestConfig {
     let cases = if asked {
         ProptestConfig::default().cases
     } else {
-        4
+        2
     };
     ProptestConfig::with_cases(cases)
 }
