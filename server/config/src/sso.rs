@@ -180,8 +180,7 @@ fn service_accounts(settings: &SsoArguments) -> Result<Option<IssuerOptions>, St
 
 /// Reads a file that holds one secret. The error does not quote it.
 pub fn read_secret(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string());
-    match bytes.and_then(|bytes| crate::decode(&bytes)) {
+    match crate::open(path).and_then(input::text::secret) {
         Ok(text) if text.trim().is_empty() => Err(format!("{} is empty", path.display())),
         Ok(text) => Ok(text.trim().to_owned()),
         Err(why) => Err(format!("cannot read {}: {why}", path.display())),
