@@ -12,8 +12,8 @@ use quorate_server_base::{address, voters};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::security;
 use super::view::{ClusterView, MemberView, authority};
+use super::{issuers, security};
 
 /// Every write waits for an fsync on a majority, so the median bounds the latency of all writes.
 const MAX_MEDIAN_FSYNC: Duration = Duration::from_millis(10);
@@ -102,6 +102,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
         ];
         findings.extend(checks.iter().filter_map(|check| check(cluster)));
         findings.extend(security::exposure(cluster));
+        findings.extend(issuers::disagreements(cluster));
         findings.extend(cluster.backup_findings());
         for member in &cluster.members {
             let mut own = addresses(cluster, member);
@@ -110,6 +111,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
             own.extend(alarms(member));
             own.extend(security::certificates(member));
             own.extend(security::auth_lag(cluster, member));
+            own.extend(issuers::failures(member));
             let checks = [sick_disk, fsync, quota, disk, no_report];
             own.extend(checks.iter().filter_map(|check| check(member)));
             findings.extend(own.into_iter().map(|finding| Finding {

@@ -1,12 +1,13 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
-//! - `view`: merges the members' reports; `checks`, `backups`, `security`, `services`: the findings of `quorate doctor`;
+//! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `security`, `services`: the findings of `quorate doctor`;
 //! - `report`, `slots`: the documents of `GET /v1/cluster` and `GET /v1/cluster/slots`.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
 mod backups;
 mod checks;
+mod issuers;
 mod report;
 mod security;
 mod services;

@@ -121,8 +121,10 @@ impl Server {
             member.store().auth().clone(),
             identity.cluster_id.0,
             &config.auth,
+            data_dir.path(),
         )
         .map_err(|why| Failure::new(Exit::Usage, why))?;
+        member.report_issuers_of(&auth);
         let mut keepers = JoinSet::new();
         keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
         keepers.spawn(auth_copy::await_copy(

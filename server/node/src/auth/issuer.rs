@@ -1,114 +1,212 @@
-//! Keeps an issuer's discovery document and keys in memory, and verifies its tokens.
+//! Keeps an issuer's discovery document and keys, and verifies its tokens.
 //!
 //! One task does all fetching, with a pause after each round, so no number of tokens with unknown key IDs makes more
-//! requests. A failed round leaves the keys as they are.
+//! requests. A failed round leaves the keys as they are, until they are [`MAX_KEY_AGE`] old.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_proto::v1::IssuerReport;
 use quorate_server_base::blocking::away;
 use quorate_server_base::http_json::{JsonRequest, confidential_url};
+use quorate_server_base::printable::printable;
+use quorate_server_base::readable::duration;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_config::sso::{IssuerOptions, KeySource, read_secret};
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use url::Url;
 
 use super::jwks::{Keys, Rejection};
+use super::saved_keys::KeyFile;
 
 /// Of each request to an issuer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Of the cause of a failure, which may quote the issuer.
+pub(super) const MAX_FAILURE_CHARS: usize = 500;
 /// How long a login waits for a round: less than the SDKs wait for the login.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(4);
+/// After a start, saved keys are used only when the first round has failed or taken this long.
+const FIRST_ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// A key that the issuer has withdrawn is accepted for so long.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+/// And for so long if the issuer cannot be reached.
+const MAX_KEY_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How often keys that have not changed are saved, to record that they are current.
+const SAVE_INTERVAL: Duration = Duration::from_secs(3600);
 
 pub(super) struct Issuer {
-    options: IssuerOptions,
+    pub(super) options: IssuerOptions,
     rounds: watch::Receiver<Round>,
     wanted: Arc<Notify>,
-    _fetching: AbortOnDropHandle<()>,
+    started: Instant,
+    _tasks: JoinSet<()>,
 }
 
 pub(super) struct Published {
-    /// Null if only the keys are fetched.
+    /// Null if only the keys are fetched, or if they are from the file.
     pub(super) discovery: Value,
+    /// The JWK set that `keys` were read from.
+    set: Value,
     keys: Keys,
+    expires: Instant,
 }
 
 #[derive(Clone, Default)]
 struct Round {
+    /// `None` until the first round has ended.
     began: Option<Instant>,
-    has_failed: bool,
-    /// From the last round that succeeded.
+    error: Option<String>,
+    /// From the last round that succeeded, or from the file.
     published: Option<Arc<Published>>,
 }
 
 impl Issuer {
-    /// Starts fetching, and does not wait for it.
-    pub(super) fn new(options: &IssuerOptions) -> Self {
+    /// Reads the file, and starts fetching without waiting for it.
+    pub(super) fn new(options: &IssuerOptions, file: Option<KeyFile>) -> Self {
         super::jwt::provider::install();
-        let (sender, rounds) = watch::channel(Round::default());
-        let wanted = Arc::new(Notify::new());
-        let fetching = tokio::spawn(keep_fetching(options.clone(), sender, Arc::clone(&wanted)));
+        let published = file.as_ref().and_then(|file| {
+            load(file).unwrap_or_else(|why| {
+                tracing::warn!(path = %file.path.display(), why, "ignoring the issuer's saved keys");
+                None
+            })
+        });
+        let (sender, rounds) = watch::channel(Round {
+            published: published.map(Arc::new),
+            ..Round::default()
+        });
+        let (wanted, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        if let Some(file) = file {
+            tasks.spawn(keep_saving(file, rounds.clone()));
+        }
+        tasks.spawn(keep_fetching(options.clone(), sender, Arc::clone(&wanted)));
         Self {
             options: options.clone(),
             rounds,
             wanted,
-            _fetching: AbortOnDropHandle::new(fetching),
+            started: Instant::now(),
+            _tasks: tasks,
         }
     }
 
     pub(super) async fn published(&self) -> Result<Arc<Published>, ServiceError> {
-        match self.cached() {
-            Some(published) => Ok(published),
-            None => self.fresh().await.ok_or_else(|| self.unavailable()),
-        }
+        let published = self.cached_or_fresh(|_| true).await;
+        published.ok_or_else(|| self.unavailable())
     }
 
     /// Returns a token's claims. Its issuer, audience and times are checked, and `sub` and `exp` are present.
     pub(super) async fn verify(&self, token: &str) -> Result<Value, Rejection> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| Rejection::Signature)?;
-        let published = match self.cached() {
-            Some(published) if published.keys.find(&header).is_some() => published,
-            _ => self.fresh().await.ok_or(Rejection::Unavailable)?,
-        };
+        let published = self.cached_or_fresh(|keys| keys.find(&header).is_some());
+        let published = published.await.ok_or(Rejection::Unavailable)?;
         let key = published.keys.find(&header).ok_or(Rejection::Signature)?;
         key.verify(token, &header, &self.options)
     }
 
-    /// The cause is only in the log, since strangers get this error.
+    /// Without the cause, since strangers get this error.
     pub(super) fn unavailable(&self) -> ServiceError {
         ServiceError::unavailable(format!(
-            "this member cannot fetch the keys of the issuer {:?}; its log says whether the issuer is down or a setting is wrong",
+            "this member cannot use the issuer {:?}; 'quorate doctor' shows whether the issuer is down or a setting is wrong",
             self.options.name
         ))
     }
 
-    fn cached(&self) -> Option<Arc<Published>> {
-        self.rounds.borrow().published.clone()
+    /// The issuer's name, and the state of its keys.
+    pub(super) fn report(&self) -> IssuerReport {
+        let left = self.cached().map(|one| one.expires - Instant::now());
+        IssuerReport {
+            name: self.options.name.clone(),
+            fetch_failure: self.rounds.borrow().error.clone(),
+            keys_left_ms: left.map(|left| left.as_millis() as u64),
+            ..IssuerReport::default()
+        }
     }
 
-    /// The result of a round that begins after this call.
-    async fn fresh(&self) -> Option<Arc<Published>> {
-        let (mut rounds, now) = (self.rounds.clone(), Some(Instant::now()));
+    pub(super) fn cached(&self) -> Option<Arc<Published>> {
+        let published = self.rounds.borrow().published.clone();
+        published.filter(|one| Instant::now() < one.expires)
+    }
+
+    /// The keys at hand if they suffice, or else the result of a round that begins after this call.
+    async fn cached_or_fresh(&self, suffices: impl Fn(&Keys) -> bool) -> Option<Arc<Published>> {
+        let (mut rounds, now) = (self.rounds.clone(), Instant::now());
+        let first = rounds.wait_for(|round| round.began.is_some());
+        let _ = timeout_at(self.started + FIRST_ROUND_TIMEOUT, first).await;
+        if let Some(cached) = self.cached().filter(|one| suffices(&one.keys)) {
+            return Some(cached);
+        }
         self.wanted.notify_one();
-        let next = timeout(WAIT_TIMEOUT, rounds.wait_for(|round| round.began >= now));
-        let round = next.await.ok()?.ok()?.clone();
-        round.published.filter(|_| !round.has_failed)
+        let next = rounds.wait_for(|round| round.began >= Some(now));
+        let round = timeout_at(now + WAIT_TIMEOUT, next)
+            .await
+            .ok()?
+            .ok()?
+            .clone();
+        round.published.filter(|_| round.error.is_none())
+    }
+}
+
+fn load(file: &KeyFile) -> Result<Option<Published>, String> {
+    let Some((set, age)) = file.load()? else {
+        return Ok(None);
+    };
+    let too_old = || format!("they are older than {}", duration(MAX_KEY_AGE));
+    let left = MAX_KEY_AGE.checked_sub(age).ok_or_else(too_old)?;
+    Ok(Some(Published {
+        discovery: Value::Null,
+        keys: Keys::read(&set).ok_or("the file has no usable key")?,
+        set,
+        expires: Instant::now() + left,
+    }))
+}
+
+/// A task of its own, so that a disk that hangs does not stop the fetching.
+async fn keep_saving(file: KeyFile, mut rounds: watch::Receiver<Round>) {
+    let (mut saved, mut has_warned) = (None::<Arc<Published>>, false);
+    while rounds.changed().await.is_ok() {
+        let round = rounds.borrow_and_update().clone();
+        let (Some(new), None) = (round.published, round.error) else {
+            continue;
+        };
+        let same = saved.as_ref().filter(|old| old.set == new.set);
+        if same.is_some_and(|old| new.expires < old.expires + SAVE_INTERVAL) {
+            continue;
+        }
+        let (file, set, is_outdated) = (file.clone(), new.set.clone(), same.is_none());
+        let saving = spawn_blocking(move || {
+            file.save(set).inspect_err(|_| {
+                // The old file may have a key that was withdrawn.
+                if is_outdated {
+                    drop(std::fs::remove_file(&file.path));
+                }
+            })
+        });
+        match saving.await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(()) => (saved, has_warned) = (Some(new), false),
+            Err(error) => {
+                if !has_warned {
+                    tracing::warn!(%error, "cannot save the issuer's keys in the data directory; a restart may need the issuer");
+                }
+                (saved, has_warned) = (saved.filter(|_| !is_outdated), true);
+            }
+        }
     }
 }
 
 async fn keep_fetching(options: IssuerOptions, rounds: watch::Sender<Round>, wanted: Arc<Notify>) {
-    let mut last_error = None;
+    let mut last_error = None::<String>;
     loop {
         let began = Some(Instant::now());
         let fetched = fetch(&options).await;
-        let (issuer, error) = (&options.name, fetched.as_ref().err().cloned());
+        let issuer = &options.name;
+        let error = fetched
+            .as_ref()
+            .err()
+            .map(|why| printable(why, MAX_FAILURE_CHARS));
         match &error {
             _ if error == last_error => {}
             Some(error) => tracing::warn!(
@@ -119,9 +217,9 @@ async fn keep_fetching(options: IssuerOptions, rounds: watch::Sender<Round>, wan
             None => tracing::info!(issuer, "fetched the issuer's keys again"),
         }
         let has_failed = error.is_some();
-        last_error = error;
+        last_error.clone_from(&error);
         rounds.send_modify(|round| {
-            (round.began, round.has_failed) = (began, has_failed);
+            (round.began, round.error) = (began, error);
             if let Ok(published) = fetched {
                 round.published = Some(Arc::new(published));
             }
@@ -151,14 +249,19 @@ async fn fetch(options: &IssuerOptions) -> Result<Published, String> {
             (discovery, keys)
         }
     };
-    let keys = Keys::read(&get(options, &url).await?);
-    let keys = keys.ok_or_else(|| format!("{url} has no RSA, EC or Ed25519 key for signatures"))?;
-    Ok(Published { discovery, keys })
+    let set = get(options, &url).await?;
+    let keys = Keys::read(&set)
+        .ok_or_else(|| format!("{url} has no RSA, EC or Ed25519 key for signatures"))?;
+    Ok(Published {
+        discovery,
+        set,
+        keys,
+        expires: Instant::now() + MAX_KEY_AGE,
+    })
 }
 
 async fn get(options: &IssuerOptions, url: &Url) -> Result<Value, String> {
-    let token = secret(&options.token_file).await;
-    let token = token.map_err(|error| error.message().to_owned())?;
+    let token = secret(&options.token_file).await?;
     let request = JsonRequest {
         url,
         tls: &options.tls,
@@ -180,11 +283,10 @@ pub(super) fn endpoint(discovery: &Value, field: &str) -> Result<Url, String> {
 }
 
 /// Read for each use, so that the secret can be rotated.
-pub(super) async fn secret(
-    file: &Option<std::path::PathBuf>,
-) -> Result<Option<String>, ServiceError> {
+pub(super) async fn secret(file: &Option<std::path::PathBuf>) -> Result<Option<String>, String> {
     let Some(file) = file.clone() else {
         return Ok(None);
     };
-    away(move || read_secret(&file).map(Some).map_err(ServiceError::internal)).await
+    let read = away(move || Ok(read_secret(&file))).await;
+    read.map_err(|error| error.message().to_owned())?.map(Some)
 }

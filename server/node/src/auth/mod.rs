@@ -6,7 +6,7 @@
 //! - `identity`: what a request presents, and whom that proves;
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
 //! - `passwords`: bcrypt on a small pool;
-//! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`: its keys;
+//! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`, `saved_keys`: its keys;
 //! - `session_ends`: ends the streams of a person whose session has expired.
 
 mod identity;
@@ -15,11 +15,13 @@ mod jwks;
 mod jwt;
 mod oidc;
 mod passwords;
+mod saved_keys;
 mod service_accounts;
 mod session_ends;
 mod token_cache;
 mod tokens;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -29,6 +31,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use quorate_auth::{AuthError, AuthState, External, Rights, ServiceRight};
+use quorate_proto::v1::IssuerReport;
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, denied};
@@ -43,6 +46,7 @@ pub use self::jwt::Jwt;
 pub use self::oidc::{Authorization, Grant, Oidc};
 use self::passwords::Passwords;
 pub use self::passwords::{LoginSource, imported_hash};
+use self::saved_keys::KeyFile;
 use self::session_ends::SessionEnds;
 use self::tokens::Tokens;
 pub use self::tokens::{new_token_key, random_text};
@@ -69,7 +73,12 @@ impl Auth {
     ///
     /// # Errors
     /// The keys of `--auth-token` cannot be used.
-    pub fn new(feed: AuthFeed, cluster_id: u64, options: &AuthOptions) -> Result<Self, String> {
+    pub fn new(
+        feed: AuthFeed,
+        cluster_id: u64,
+        options: &AuthOptions,
+        data_dir: &Path,
+    ) -> Result<Self, String> {
         let jwt = options.jwt.as_ref().map(Jwt::load).transpose()?;
         let mut tokens = Tokens::new(cluster_id, options.token_ttl, jwt);
         let timer = options.sso.oidc.is_some().then(|| {
@@ -84,14 +93,24 @@ impl Auth {
             tokens,
             passwords: Passwords::new(options.bcrypt_cost)?,
             oidc: options.sso.oidc.as_ref().map(Oidc::new),
-            service_accounts: options.sso.service_accounts.as_ref().map(Issuer::new),
+            service_accounts: options
+                .sso
+                .service_accounts
+                .as_ref()
+                .map(|issuer| Issuer::new(issuer, Some(KeyFile::new(data_dir, issuer)))),
         })))
     }
 
     /// For a cluster that has no users.
     #[doc(hidden)]
     pub fn disabled() -> Self {
-        let auth = Self::new(AuthFeed::default(), 0, &AuthOptions::default()).unwrap();
+        let auth = Self::new(
+            AuthFeed::default(),
+            0,
+            &AuthOptions::default(),
+            Path::new(""),
+        )
+        .unwrap();
         auth.set_has_copy();
         auth
     }
@@ -268,6 +287,35 @@ impl Auth {
     /// The provider of single sign-on, if one is configured.
     pub fn oidc(&self) -> Option<&Oidc> {
         self.0.oidc.as_ref()
+    }
+
+    /// The state of each kind of issuer, for `quorate doctor`.
+    pub(crate) fn issuer_reports(&self) -> Vec<IssuerReport> {
+        let state = self.state();
+        let is_needed = |for_workloads: bool| {
+            let mut users = state.external_users();
+            state.is_enabled()
+                && users.any(|(_, _, kind)| {
+                    matches!(kind, External::ServiceAccount { .. }) == for_workloads
+                })
+        };
+        let workloads = self
+            .0
+            .service_accounts
+            .as_ref()
+            .map(service_accounts::report);
+        vec![
+            IssuerReport {
+                flag: "oidc-issuer".to_owned(),
+                is_needed: is_needed(false),
+                ..self.oidc().map(Oidc::report).unwrap_or_default()
+            },
+            IssuerReport {
+                flag: "service-account-issuer".to_owned(),
+                is_needed: is_needed(true),
+                ..workloads.unwrap_or_default()
+            },
+        ]
     }
 
     /// A token for a person whom `state` has [admitted](AuthState::sign_in).

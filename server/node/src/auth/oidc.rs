@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use parking_lot::Mutex;
 use quorate_auth::{PERSON_PREFIX, Person};
+use quorate_proto::v1::IssuerReport;
 use quorate_server_base::http_client;
 use quorate_server_base::http_json::JsonRequest;
 use quorate_server_base::printable::printable;
@@ -15,15 +15,14 @@ use quorate_server_base::service_error::{ServiceError, from_code, too_many_reque
 use quorate_server_base::turns::Turns;
 use quorate_server_config::sso::OidcOptions;
 use quorate_types::ErrorCode;
-use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use url::form_urlencoded::{Serializer, byte_serialize};
 
-use super::issuer::{Issuer, REQUEST_TIMEOUT, endpoint, secret};
+use super::issuer::{Issuer, MAX_FAILURE_CHARS, REQUEST_TIMEOUT, endpoint, secret};
 use super::jwks::Rejection;
 use super::passwords::{LoginSource, network};
-use super::tokens::random_text;
+use super::tokens::{random_text, sha256};
 
 /// Requests to the provider's token endpoint at once. Each address has one of them.
 const MAX_EXCHANGES: usize = 8;
@@ -37,6 +36,8 @@ pub struct Oidc {
     issuer: Issuer,
     by_address: Turns,
     exchanges: Semaphore,
+    /// Of the latest exchange, unless its code was the cause.
+    failure: Mutex<Option<String>>,
 }
 
 /// A login that has begun.
@@ -58,7 +59,9 @@ impl Oidc {
     pub(super) fn new(options: &OidcOptions) -> Self {
         Self {
             options: options.clone(),
-            issuer: Issuer::new(&options.issuer),
+            // Its keys are not saved: no login works while the provider is down.
+            issuer: Issuer::new(&options.issuer, None),
+            failure: Mutex::default(),
             by_address: Turns::new(MAX_PER_ADDRESS),
             exchanges: Semaphore::new(MAX_EXCHANGES),
         }
@@ -66,6 +69,29 @@ impl Oidc {
 
     pub fn session_ttl(&self) -> Duration {
         self.options.session_ttl
+    }
+
+    pub(super) fn report(&self) -> IssuerReport {
+        let options = &self.options;
+        let mut settings = vec![
+            format!("--oidc-client-id={}", options.issuer.audience),
+            format!("--oidc-user-claim={}", options.user_claim),
+            format!("--oidc-groups-claim={}", options.groups_claim),
+        ];
+        let scopes = options.scopes.iter();
+        settings.extend(scopes.map(|scopes| format!("--oidc-scopes={}", scopes.join(","))));
+        let unusable = self.issuer.cached().and_then(|published| {
+            let mut fields = ["authorization_endpoint", "token_endpoint"].into_iter();
+            fields.find_map(|field| endpoint(&published.discovery, field).err())
+        });
+        let keys = self.issuer.report();
+        IssuerReport {
+            name: keys.name,
+            settings,
+            fetch_failure: keys.fetch_failure.or(unusable),
+            login_failure: self.failure.lock().clone(),
+            ..IssuerReport::default()
+        }
     }
 
     /// The provider checks `redirect_uri` against those that are registered for the client.
@@ -138,10 +164,9 @@ impl Oidc {
         let published = self.issuer.published().await?;
         let url = endpoint(&published.discovery, "token_endpoint");
         let url = url.map_err(ServiceError::failed_precondition)?;
-        let (id, secret) = (
-            &*self.options.issuer.audience,
-            secret(&self.options.client_secret_file).await?,
-        );
+        let id = &*self.options.issuer.audience;
+        let secret = secret(&self.options.client_secret_file).await;
+        let secret = secret.map_err(|why| self.failed(&why))?;
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", &*grant.code),
@@ -170,7 +195,10 @@ impl Oidc {
         let error = match request.send().await {
             Ok((status, response)) => {
                 match (response["id_token"].as_str(), response["error"].as_str()) {
-                    (Some(token), _) if status.is_success() => return Ok(token.to_owned()),
+                    (Some(token), _) if status.is_success() => {
+                        *self.failure.lock() = None;
+                        return Ok(token.to_owned());
+                    }
                     // Only the code: a description may quote the request.
                     (_, Some(code)) if status.is_client_error() => {
                         let advice = match code {
@@ -183,6 +211,11 @@ impl Oidc {
                             "the provider rejected the login with {:?}; {advice}",
                             printable(code, 64)
                         );
+                        // Anybody can cause the other errors, with a wrong code.
+                        if code == "invalid_client" {
+                            *self.failure.lock() =
+                                Some(format!("{url} rejects the client's ID or secret"));
+                        }
                         return Err(from_code(ErrorCode::Unauthenticated, &why));
                     }
                     _ => format!("HTTP status {status}, without an ID token"),
@@ -190,8 +223,15 @@ impl Oidc {
             }
             Err(why) => why,
         };
-        tracing::warn!(%url, error, "cannot get an ID token");
-        Err(self.issuer.unavailable())
+        Err(self.failed(&format!("{url}: {error}")))
+    }
+
+    /// Records why an exchange has failed, and returns the error for its client.
+    fn failed(&self, why: &str) -> ServiceError {
+        let error = printable(why, MAX_FAILURE_CHARS);
+        tracing::warn!(error, "cannot get an ID token");
+        *self.failure.lock() = Some(error);
+        self.issuer.unavailable()
     }
 }
 
@@ -225,7 +265,7 @@ fn person(claims: &Value, verifier: &str, options: &OidcOptions) -> Result<Perso
     let subject = claims["sub"].as_str().unwrap_or_default();
     Ok(Person {
         user: format!("{PERSON_PREFIX}{name}"),
-        subject: sha256(&format!("{}\n{subject}", options.issuer.name)),
+        subject: sha256(format!("{}\n{subject}", options.issuer.name)),
         groups: strings(claim(claims, &options.groups_claim))
             .map(str::to_owned)
             .collect(),
@@ -248,9 +288,5 @@ fn strings(value: &Value) -> impl Iterator<Item = &str> {
 }
 
 fn nonce(verifier: &str) -> String {
-    sha256(&format!("nonce {verifier}"))
-}
-
-fn sha256(text: &str) -> String {
-    BASE64.encode(digest(&SHA256, text.as_bytes()))
+    sha256(format!("nonce {verifier}"))
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_auth::AuthError;
+use quorate_proto::v1::IssuerReport;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, denied};
 
@@ -35,4 +36,12 @@ pub(super) async fn verify(
     // Clients recognize a failed login by etcd's text.
     let failed = AuthError::AuthFailed;
     Err(denied(failed).with_message(format!("{failed}: the service account token {why}")))
+}
+
+pub(super) fn report(issuer: &Issuer) -> IssuerReport {
+    let audience = &issuer.options.audience;
+    IssuerReport {
+        settings: vec![format!("--service-account-audience={audience}")],
+        ..issuer.report()
+    }
 }

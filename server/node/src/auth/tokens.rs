@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use quorate_auth::{AuthError, AuthState, External, User};
 use quorate_server_base::service_error::{ServiceError, denied};
+use ring::digest::{SHA256, digest};
 use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
@@ -189,6 +190,11 @@ pub fn new_token_key() -> Result<Vec<u8>, ServiceError> {
 /// 256 random bits, in characters that are safe in a URL.
 pub fn random_text() -> Result<String, ServiceError> {
     Ok(BASE64.encode(new_token_key()?))
+}
+
+/// A digest, in characters that are safe in a URL.
+pub(super) fn sha256(data: impl AsRef<[u8]>) -> String {
+    BASE64.encode(digest(&SHA256, data.as_ref()))
 }
 
 fn millis(duration: Duration) -> u64 {

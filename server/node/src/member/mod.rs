@@ -162,6 +162,8 @@ struct Inner {
     next_lease_id: AtomicI64,
     /// Whether requests are rejected until the users and roles are known to be current.
     awaits_users: AtomicBool,
+    /// Only for the report.
+    auth: std::sync::OnceLock<crate::auth::Auth>,
     /// Held while it is written to the log how much time leases have left.
     lease_checkpoints: tokio::sync::Mutex<()>,
     /// What must be done although its caller has gone, such as leaving a queue.
@@ -211,6 +213,7 @@ impl Member {
             pulse: Pulse::new(),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             awaits_users: AtomicBool::new(false),
+            auth: std::sync::OnceLock::new(),
             lease_checkpoints: tokio::sync::Mutex::default(),
             chores: TaskTracker::new(),
             background: tokio::runtime::Handle::current(),

@@ -13,6 +13,7 @@ use quorate_server_base::version::ETCD_VERSION;
 
 use super::Member;
 use super::quota::Space;
+use crate::auth::Auth;
 use crate::process::{Capacity, Usage};
 
 /// An empty store is reported as one page: etcd's tools divide by the size.
@@ -51,6 +52,11 @@ impl Member {
         }
     }
 
+    /// Adds the state of these issuers to this member's report.
+    pub fn report_issuers_of(&self, auth: &Auth) {
+        self.0.auth.get_or_init(|| auth.clone());
+    }
+
     /// This member's report. It reads files in `/proc`, so it is not built on the thread that sends heartbeats.
     pub(crate) async fn answer_report(&self) -> PeerAnswer {
         let member = self.clone();
@@ -79,6 +85,12 @@ impl Member {
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
             unix_ms: unix_ms(),
             backups: self.backups().lock().report(Instant::now()),
+            issuers: self
+                .0
+                .auth
+                .get()
+                .map(Auth::issuer_reports)
+                .unwrap_or_default(),
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
