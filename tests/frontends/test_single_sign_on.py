@@ -64,6 +64,12 @@ def users(server):
     return as_root(server, "user", "list").stdout
 
 
+def findings(server):
+    """What `quorate doctor` says about issuers, by code."""
+    found = json.loads(as_root(server, "doctor", "--output", "json", check=False).stdout)
+    return {one["code"]: one["problem"] for one in found if one["code"].startswith(("issuer", "sso"))}
+
+
 def test_groups_give_roles_and_the_person_is_named(server, issuer):
     token = session(server, issuer, "ann", "dev", "unmapped")
     me = call(server, "/v1/me", token=token)[1]
@@ -81,8 +87,37 @@ def test_groups_give_roles_and_the_person_is_named(server, issuer):
     assert ("sso:boss@example.com", "add role by-boss") in audit
     assert ("sso:ann@example.com", "set the groups of user sso:ann@example.com to [dev]") in audit
     assert ("root", "bind user shop to service account prod/shop") in audit
-    assert {"group": "dev", "roles": ["dev"]} in json.loads(as_root(server, "sso", "list", "--output", "json").stdout)
     assert token not in server.output() and SECRET not in server.output()
+
+
+def test_commands_show_where_a_role_comes_from(server, issuer):
+    user, token = "sso:dee@example.com", session(server, issuer, "dee", "dev")
+    listed = json.loads(as_root(server, "sso", "list", "--output", "json").stdout)
+    assert {"kind": "group", "name": "dev", "user": "sso-group:dev", "roles": ["dev"]} in listed
+    assert listed[-1] == {"kind": "service_account", "name": "prod/shop", "user": "shop", "roles": ["service/shop"]}
+    assert user not in str(listed)
+    assert "Service account: prod/shop\n" in as_root(server, "user", "get", "shop").stdout
+    own = json.loads(with_token(server, token, "user", "get", user, "--output", "json").stdout)
+    assert own == {"user": user, "roles": ["dev"], "groups": ["dev"]}
+    assert "permission denied" in with_token(server, token, "sso", "list", check=False).stderr
+
+    for group, role in ("dve", "dev"), ("dev", "dve"):
+        assert "is not mapped to the role" in as_root(server, "sso", "unmap", group, role, check=False).stderr
+    assert 'through its group "dev"' in as_root(server, "user", "revoke-role", user, "dev", check=False).stderr
+    as_root(server, "user", "grant-role", user, "dev")
+    assert "still has the role" in as_root(server, "user", "revoke-role", user, "dev").stderr
+
+
+def test_a_person_gets_the_user_that_root_has_prepared(server, issuer):
+    user = "sso:new@example.com"
+    assert "add --no-password" in as_root(server, "user", "add", user, check=False).stderr
+    as_root(server, "user", "add", user, "--no-password")
+    issuer.person = person("new")
+    assert "reports no groups" in sign_in(server)[1]["message"]
+    as_root(server, "user", "grant-role", user, "dev")
+    assert call(server, "/v1/me", token=session(server, issuer, "new"))[1]["roles"] == ["dev"]
+    issuer.person = person("new", "dev", sub="somebody-else")
+    assert "is not this person's" in sign_in(server)[1]["message"]
 
 
 @pytest.mark.parametrize(
@@ -103,6 +138,7 @@ def test_groups_give_roles_and_the_person_is_named(server, issuer):
         ({"email_verified": False}, 401, "not verified"),
         ({"email": "eve\n"}, 400, "control characters"),
         ({"groups": ["unmapped", "root", "dev\ndev", 7]}, 403, "has no role"),
+        ({"groups": ["Dev"]}, 403, 'its groups, ["Dev"];'),
     ],
 )
 def test_a_wrong_id_token_adds_no_user(server, issuer, claims, status, message):
@@ -122,6 +158,7 @@ def test_a_code_works_once_and_only_with_its_verifier(server, issuer):
 def test_nobody_becomes_another_user(server, issuer):
     assert call(server, "/v1/me", token=session(server, issuer, "r", "dev", email="root"))[1]["root"] is False
     as_root(server, "user", "add", "sso:local@example.com", "--no-password")
+    as_root(server, "user", "passwd", "sso:local@example.com", stdin="secret")
     session(server, issuer, "cy", "dev")
     for other in person("local", "dev"), person("cy", "dev", sub="somebody-else"):
         issuer.person = other
@@ -130,7 +167,8 @@ def test_nobody_becomes_another_user(server, issuer):
     # A local user with a group's name is no group, and a group or a person has no password.
     as_root(server, "user", "add", "sso-group:local", "--no-password")
     as_root(server, "user", "grant-role", "sso-group:local", "root")
-    assert "already exists" in as_root(server, "sso", "map", "local", "dev", check=False).stderr
+    assert "is not a group" in as_root(server, "sso", "map", "local", "dev", check=False).stderr
+    assert "local" not in as_root(server, "sso", "list").stdout
     issuer.person = person("eve", "local")
     assert sign_in(server)[0] == 403
     for user in "sso-group:dev", "sso:cy@example.com", "root":
@@ -195,6 +233,7 @@ def test_keys_rotate_outlast_an_outage_and_are_fetched_at_a_bounded_rate(servers
     server = set_up(servers.start("serve", *CHEAP, *issuer.flags))
     old = issuer.account_token()
     assert log_in(server, old)[0] == 503
+    assert "HTTP status 503" in findings(server)["issuer_unavailable"]
     issuer.is_down, issuer.keys = False, [Key(servers.directory, kind) for kind in ("ES256", "EdDSA")] + issuer.keys
     assert [log_in(server, issuer.account_token(key=key))[0] for key in issuer.keys] == [200] * 3
 
@@ -209,6 +248,55 @@ def test_keys_rotate_outlast_an_outage_and_are_fetched_at_a_bounded_rate(servers
     issuer.is_down = True
     assert log_in(server, old)[0] == 503
     assert log_in(server, issuer.account_token())[0] == 200
+
+    until("the keys are saved", lambda: issuer.keys[0].id in (server.data / "SERVICE_ACCOUNT_KEYS").read_text())
+    server.kill()
+    server.start().wait()
+    saved = issuer.account_token()
+    assert log_in(server, saved)[0] == 200
+    assert "HTTP status 503" in findings(server)["issuer_keys_stale"]
+
+    # A key that was withdrawn while the member was down.
+    server.kill()
+    issuer.is_down, issuer.keys = False, [Key(servers.directory, "ES256")]
+    server.start().wait()
+    until("the key is rejected", lambda: log_in(server, saved)[0] == 401)
+
+
+def test_doctor_finds_a_wrong_client_secret(server, issuer):
+    file = issuer.directory / "client-secret"
+    issuer.person = person("ann", "dev")
+    try:
+        for content, why in ("wrong", "rejects the client's ID or secret"), ("x" * 20_000, "larger than 4 KiB"):
+            file.write_text(content)
+            status, response = sign_in(server)
+            assert status != 200 and str(file) not in response["message"]
+            assert why in findings(server)["sso_login_failed"]
+    finally:
+        file.write_text(SECRET, encoding="utf-16")
+    session(server, issuer, "ann", "dev")
+    assert findings(server) == {}
+
+
+def test_a_standby_has_the_logins_of_its_snapshot_and_takes_new_ones(servers, server, issuer):
+    session(server, issuer, "ann", "dev")
+    snapshot, data = servers.directory / "source.db", servers.directory / "standby.data"
+    as_root(server, "snapshot", "save", snapshot)
+    run(QUORATE, "snapshot", "restore", snapshot, "--standby", "--data-dir", data)
+    standby = servers.member("serve", data=data).start().wait()
+    assert set(findings(standby)) == {"issuer_missing"}
+    standby.stop()
+    standby.command += map(str, issuer.flags)
+    standby.start().wait()
+
+    for line in "sso map late dev", "user add-service cart --no-password", "sso bind cart prod/cart":
+        as_root(standby, *line.split())
+    early = session(standby, issuer, "early", "late")
+    as_root(standby, "standby", "promote")
+    for token in early, session(standby, issuer, "ann", "dev"), session(standby, issuer, "later", "late"):
+        with_token(standby, token, "put", "dev/a", "1")
+    for user in "shop", "cart":
+        assert log_in(standby, issuer.account_token(f"prod:{user}"), user)[0] == 200
 
 
 def test_sessions_end_and_the_sdk_follows_a_rotated_token(servers, issuer):
@@ -241,6 +329,7 @@ def test_it_needs_cluster_version_5(servers, issuer):
         ("--oidc-issuer https://127.0.0.1:1", "must be set together"),
         ("--oidc-issuer http://example.invalid --oidc-client-id a", "expected an https:// URL"),
         ("--service-account-issuer https://127.0.0.1:1 --service-account-token-file missing", "cannot read missing"),
+        ("--service-account-issuer https://127.0.0.1:1 --service-account-token-file /dev/zero", "larger than 4 KiB"),
     ],
 )
 def test_wrong_settings_stop_the_start(servers, flags, message):

@@ -126,6 +126,7 @@ unary! {
         revoke_service(v1::RevokeServiceRequest) -> v1::RevokeServiceResponse;
         service_rights(v1::ServiceRightsRequest) -> v1::ServiceRightsResponse;
         create_service_identity(v1::CreateServiceIdentityRequest) -> v1::CreateServiceIdentityResponse;
+        external_users(v1::ExternalUsersRequest) -> v1::ExternalUsersResponse;
     }
     v1::certificates_client::CertificatesClient {
         trust_bundle(v1::TrustBundleRequest) -> v1::TrustBundleResponse;

@@ -2,8 +2,12 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use quorate_auth::{External, GROUP_PREFIX, ROOT};
+use quorate_auth::{AuthError, External, GROUP_PREFIX, ROOT};
 use quorate_proto::etcdserverpb as pb;
+use quorate_proto::v1::ExternalUsersRequest;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::service_error::ServiceError;
+use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::auth::Server;
@@ -30,7 +34,7 @@ enum SsoCommand {
     Map(Mapping),
     /// Take a role from the members of a group, which ends their streams that need it
     Unmap(Mapping),
-    /// List the mapped groups and their roles
+    /// List the mapped groups and the bound service accounts, with their users and roles
     List,
     /// Replace a user's password by the token of a Kubernetes service account
     Bind {
@@ -74,7 +78,12 @@ pub(super) async fn run(
                 hashed_password: External::Group.encode(),
                 ..Default::default()
             };
-            server.call(admin.user_add(add)).await?;
+            if is_rejected(&server, admin.user_add(add), &[AuthError::UserExists]).await? {
+                let why = format!(
+                    "the user {user:?} exists and is not a group; delete it with 'quorate user delete'"
+                );
+                return Err(Failure::new(Exit::Failed, why));
+            }
             let grant = pb::AuthUserGrantRoleRequest {
                 user,
                 role: role.clone(),
@@ -91,27 +100,36 @@ pub(super) async fn run(
                 name,
                 role: role.clone(),
             };
-            server.call(admin.user_revoke_role(revoke)).await?;
+            let unmapped = [AuthError::UserNotFound, AuthError::RoleNotGranted];
+            if is_rejected(&server, admin.user_revoke_role(revoke), &unmapped).await? {
+                let why = format!(
+                    "the group {group:?} is not mapped to the role {role:?}; 'quorate sso list' shows the mappings"
+                );
+                return Err(Failure::new(Exit::NotFound, why));
+            }
             server.done(
                 &format!("Group {group} no longer has the role {role}"),
                 &json!({"group": group, "role": role}),
             )
         }
         SsoCommand::List => {
-            let mut rows = Vec::new();
-            for name in server
-                .call(admin.user_list(pb::AuthUserListRequest {}))
-                .await?
-                .users
-            {
-                if let Some(group) = name.strip_prefix(GROUP_PREFIX).map(|group| json!(group)) {
-                    let found = server
-                        .call(admin.user_get(pb::AuthUserGetRequest { name }))
-                        .await?;
-                    rows.push(vec![group, json!(found.roles)]);
-                }
-            }
-            server.printer.rows(&["group", "roles"], rows)?;
+            let listing = admin.external_users(ExternalUsersRequest::default());
+            let mut users = server.call(listing).await?.users;
+            users.sort_by(|one, other| one.service_account.cmp(&other.service_account));
+            let rows = users.iter().map(|user| {
+                let (kind, name) = match &user.service_account {
+                    Some(account) => ("service_account", Some(account.as_str())),
+                    None => ("group", user.name.strip_prefix(GROUP_PREFIX)),
+                };
+                vec![
+                    json!(kind),
+                    json!(name),
+                    json!(user.name),
+                    json!(user.roles),
+                ]
+            });
+            let columns = ["kind", "name", "user", "roles"];
+            server.printer.rows(&columns, rows.collect())?;
             Ok(0.into())
         }
         SsoCommand::Bind { user, account } => {
@@ -132,4 +150,19 @@ pub(super) async fn run(
             )
         }
     }
+}
+
+/// Whether a call fails for one of these reasons, whose usual messages speak of users and not of groups.
+async fn is_rejected<T>(
+    server: &Server,
+    call: impl Future<Output = Result<T, ServiceError>>,
+    reasons: &[AuthError],
+) -> Result<bool, Failure> {
+    let calling = async {
+        match call.await {
+            Err(error) if reasons.iter().any(|&one| error.is(EtcdError::Auth(one))) => Ok(true),
+            other => other.map(|_| false),
+        }
+    };
+    server.call(calling).await
 }

@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use quorate::ErrorCode;
+use quorate_auth::PERSON_PREFIX;
 use quorate_proto::authpb::UserAddOptions;
 use quorate_proto::etcdserverpb::{
     AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest,
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
-use quorate_proto::v1::CreateServiceIdentityRequest;
+use quorate_proto::v1::{CreateServiceIdentityRequest, ExternalUser, ExternalUsersRequest};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input::text;
 use serde_json::json;
@@ -53,7 +55,7 @@ enum UserCommand {
         #[command(flatten)]
         password: FirstPassword,
     },
-    /// Show a user's roles
+    /// Show a user's roles, and its groups or service account
     Get {
         /// User name
         name: String,
@@ -114,6 +116,11 @@ pub(super) async fn run(arguments: UserArguments) -> Ending {
     let server = &Server::reach(&arguments.connection).await?;
     match arguments.command {
         UserCommand::Add { name, password } => {
+            if name.starts_with(PERSON_PREFIX) && !password.no_password {
+                let why =
+                    "a person who logs in by single sign-on has no password; add --no-password";
+                return Err(Failure::new(Exit::Usage, why));
+            }
             if name.contains(':') && !password.no_password {
                 return Err(Failure::new(
                     Exit::Usage,
@@ -188,6 +195,15 @@ pub(super) async fn run(arguments: UserArguments) -> Ending {
                 role: role.clone(),
             };
             server.call(server.admin.user_revoke_role(request)).await?;
+            // The role is revoked, so a failure of this check is no failure of the command.
+            if name.starts_with(PERSON_PREFIX)
+                && let Ok(person) = external(server, &name).await
+                && person.roles.contains(&role)
+            {
+                warn(
+                    "the user still has the role through a group; see 'quorate user get' and 'quorate sso list'",
+                );
+            }
             server.done(
                 &format!("Role {role} is revoked from user {name}"),
                 &json!({"user": name, "role": role}),
@@ -199,28 +215,51 @@ pub(super) async fn run(arguments: UserArguments) -> Ending {
 async fn get(server: &Server, name: String, detail: bool) -> Ending {
     let request = AuthUserGetRequest { name: name.clone() };
     let names = server.call(server.admin.user_get(request)).await?.roles;
-    if !detail {
-        if server.printer.format() == Format::Table {
-            server.line(&format!("User: {name}"))?;
-        }
-        return server.done(
-            format!("Roles: {}", names.join(" ")).trim_end(),
-            &json!({"user": name, "roles": names}),
-        );
+    let external = external(server, &name).await?;
+    let mut document = json!({"user": name, "roles": names});
+    let mut lines = vec![format!("User: {name}")];
+    if let Some(account) = external.service_account {
+        lines.push(format!("Service account: {account}"));
+        document["service_account"] = json!(account);
+    }
+    if !external.groups.is_empty() {
+        lines.push(format!("Groups: {}", external.groups.join(", ")));
+        document["groups"] = json!(external.groups);
     }
     let mut roles = Vec::new();
-    for name in names {
-        roles.push(role::rights(server, name).await?);
+    if detail {
+        for name in names {
+            roles.push(role::rights(server, name).await?);
+        }
+        document["roles"] = roles.iter().map(role::document).collect();
+    } else {
+        lines.push(format!("Roles: {}", names.join(" ")).trim_end().to_owned());
     }
     if server.printer.format() == Format::Json {
-        let roles: Vec<_> = roles.iter().map(role::document).collect();
-        let document = json!({"user": name, "roles": roles});
         server.printer.json(&document)?;
     } else {
-        server.line(&format!("User: {name}"))?;
-        role::print_table(server, &roles)?;
+        lines.iter().try_for_each(|line| server.line(line))?;
+        if detail {
+            role::print_table(server, &roles)?;
+        }
     }
     Ok(0.into())
+}
+
+/// Empty for a local user, and from a server without single sign-on.
+async fn external(server: &Server, name: &str) -> Result<ExternalUser, Failure> {
+    let user = name.to_owned();
+    let reading = async {
+        match server
+            .admin
+            .external_users(ExternalUsersRequest { user })
+            .await
+        {
+            Err(error) if error.code() == ErrorCode::Unimplemented => Ok(None),
+            other => other.map(|mut found| found.users.pop()),
+        }
+    };
+    Ok(server.call(reading).await?.unwrap_or_default())
 }
 
 impl FirstPassword {

@@ -8,6 +8,7 @@ use quorate_proto::etcdserverpb as pb;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
 use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
 use quorate_server_node::auth::{imported_hash, new_token_key, random_text};
+use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
 
 use super::{Caller, Service};
@@ -33,8 +34,15 @@ impl Service {
         quorate_auth::validate(&change).map_err(from_error)?;
         member.require_auth_version().await?;
         let action = quorate_auth::describe(&change);
+        let inherited = super::sso::inherited_role(&member.auth_state(), &change);
         let changing = member.change_auth(identity.actor(), change);
-        self.audited(caller, action, changing).await
+        let changed = self.audited(caller, action, changing).await;
+        changed.map_err(|error| match inherited {
+            Some(why) if error.is(EtcdError::Auth(AuthError::RoleNotGranted)) => {
+                from_code(ErrorCode::FailedPrecondition, &why)
+            }
+            _ => error,
+        })
     }
 
     changes! {
@@ -262,7 +270,7 @@ impl Service {
     }
 
     /// A linearizable read of the users and roles, for root and for a user who passes the check.
-    async fn read_auth(
+    pub(super) async fn read_auth(
         &self,
         caller: &Caller,
         is_allowed: impl Fn(&Rights<'_>) -> bool,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_auth::{Actor, AuthError};
+use quorate_auth::{Actor, AuthError, AuthState, Change, External};
 use quorate_proto::v1;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, denied, from_error};
@@ -85,6 +85,37 @@ impl Service {
         ))
     }
 
+    /// For root, and for a user about itself.
+    pub async fn external_users(
+        &self,
+        caller: &Caller,
+        request: v1::ExternalUsersRequest,
+    ) -> Result<v1::ExternalUsersResponse, ServiceError> {
+        let wanted = request.user;
+        let (_, identity) = self.admit_user(caller).await?;
+        let is_own = !wanted.is_empty() && identity.name() == Some(wanted.as_str());
+        let state = self.read_auth(caller, |_| is_own).await?;
+        let mut users = Vec::new();
+        for (name, user, kind) in state.external_users() {
+            let is_listed = wanted.is_empty() && !matches!(kind, External::Person { .. });
+            if !is_listed && name != wanted {
+                continue;
+            }
+            let (service_account, groups) = match kind {
+                External::Group => (None, Vec::new()),
+                External::Person { groups, .. } => (None, groups),
+                External::ServiceAccount { account, .. } => (Some(account.to_owned()), Vec::new()),
+            };
+            users.push(v1::ExternalUser {
+                name: name.to_owned(),
+                roles: user.roles().to_vec(),
+                service_account,
+                groups: groups.into_iter().map(str::to_owned).collect(),
+            });
+        }
+        Ok(v1::ExternalUsersResponse { users })
+    }
+
     fn oidc(&self) -> Result<&Oidc, ServiceError> {
         let oidc = self.auth().oidc().ok_or_else(|| {
             ServiceError::failed_precondition("this member has no single sign-on; start it with --oidc-issuer and --oidc-client-id")
@@ -94,4 +125,17 @@ impl Service {
         }
         Ok(oidc)
     }
+}
+
+/// If a change revokes a role that the user has through groups, the explanation of that.
+pub(super) fn inherited_role(state: &AuthState, change: &Change) -> Option<String> {
+    let Change::RevokeRole(grant) = change else {
+        return None;
+    };
+    let (user, role) = (&grant.user, &grant.role);
+    let group = state.group_giving(user, role)?;
+    Some(format!(
+        "user {user:?} has the role {role:?} through its group {group:?}; remove the person from the group at the \
+         provider, or take the role from the whole group with 'quorate sso unmap'"
+    ))
 }

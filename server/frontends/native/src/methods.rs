@@ -53,6 +53,7 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Access/RevokeService",
         "quorate.v1.Access/ServiceRights",
         "quorate.v1.Access/CreateServiceIdentity",
+        "quorate.v1.Access/ExternalUsers",
         "quorate.v1.Certificates/TrustBundle",
         "quorate.v1.Certificates/Enroll",
         "quorate.v1.Certificates/CreateJoinToken",

@@ -11,6 +11,7 @@ use quorate_proto::convert;
 use quorate_proto::log::{AuthRole, AuthSettings, AuthUser, ServiceIdentity};
 use quorate_proto::v1::ServicePermission;
 
+use crate::external::awaits_person;
 use crate::services::{ALL_NAMESPACES, Scope};
 use crate::state::{ROLES, SETTINGS, USERS};
 use crate::{AuthError, AuthState, Change, External, ROOT, Role, User};
@@ -179,6 +180,7 @@ impl Edit {
                 }),
                 Some(External::Person { subject: after, .. }),
             ) if before == after => {}
+            (None, Some(External::Person { .. })) if awaits_person(name, &old.password_hash) => {}
             // A login never takes over another user.
             (_, Some(External::Person { .. })) => return Err(AuthError::UserExists),
             _ => {}

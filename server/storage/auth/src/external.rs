@@ -18,6 +18,9 @@ pub const MAX_PEOPLE: usize = 5_000;
 /// The most mapped groups of one person.
 pub const MAX_GROUPS_PER_PERSON: usize = 100;
 
+/// In an error message.
+const MAX_GROUPS_SHOWN: usize = 5;
+
 const GROUP: &str = "$group$";
 const PERSON: &str = "$oidc$";
 const SERVICE_ACCOUNT: &str = "$kubernetes$";
@@ -125,9 +128,8 @@ impl AuthState {
         let denied = |why: String| Err(Error::new(ErrorCode::PermissionDenied, why));
         let no_role = || {
             denied(format!(
-                "user {user:?} has no role: the provider reports {} groups, and none is mapped to one; ask an \
-                 administrator to run 'quorate sso map GROUP ROLE'",
-                person.groups.len()
+                "user {user:?} has no role: {}",
+                unmapped(&person.groups)
             ))
         };
         let credential = |salt: &str| UserPassword {
@@ -165,10 +167,38 @@ impl AuthState {
                     Ok(None)
                 }
             }
-            _ => denied(format!(
-                "the user {user:?} exists and is not this person's; an administrator can delete it with 'quorate user delete'"
-            )),
+            None if awaits_person(user, existing.password_hash()) => {
+                if existing.roles().is_empty() && self.group_roles(&groups).next().is_none() {
+                    return no_role();
+                }
+                Ok(Some(Change::ChangePassword(credential(new_salt))))
+            }
+            other => {
+                let owner = match other {
+                    Some(External::Person { .. }) => "another issuer or subject logged in first",
+                    _ => "it has a password or a service account",
+                };
+                denied(format!(
+                    "the user {user:?} exists and is not this person's: {owner}; an administrator can delete it with 'quorate user delete'"
+                ))
+            }
         }
+    }
+
+    /// The first group through which a user has a role.
+    #[must_use]
+    pub fn group_giving(&self, user: &str, role: &str) -> Option<&str> {
+        let External::Person { groups, .. } = self.user(user)?.external()? else {
+            return None;
+        };
+        let mut groups = groups.into_iter();
+        groups.find(|name| self.group(name).is_some_and(|group| group.has_role(role)))
+    }
+
+    /// The users that have an external credential, in ascending order.
+    pub fn external_users(&self) -> impl Iterator<Item = (&str, &User, External<'_>)> {
+        let users = self.users.iter();
+        users.filter_map(|(name, user)| Some((name.as_str(), user, user.external()?)))
     }
 
     fn group(&self, name: &str) -> Option<&User> {
@@ -203,6 +233,29 @@ impl AuthState {
             }
         }
     }
+}
+
+/// Whether root has added this user for a person who has not logged in yet.
+pub(crate) fn awaits_person(name: &str, stored: &str) -> bool {
+    name.starts_with(PERSON_PREFIX) && stored.is_empty()
+}
+
+/// Why these groups of a person give no role, and the fix.
+fn unmapped(groups: &[String]) -> String {
+    if groups.is_empty() {
+        return "the provider reports no groups; ask an administrator to add you to one, or to check the server's \
+                --oidc-scopes and --oidc-groups-claim"
+            .to_owned();
+    }
+    let first = groups.iter().take(MAX_GROUPS_SHOWN);
+    let shown = Vec::from_iter(first.map(|name| format!("{name:.100}")));
+    let more = match groups.len() - shown.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    format!(
+        "no role is mapped to its groups, {shown:?}{more}; ask an administrator to run 'quorate sso map GROUP ROLE'"
+    )
 }
 
 impl User {
@@ -265,7 +318,7 @@ mod tests {
         let state = mapped();
         let state = after(&state, state.sign_in(&person("ann", &["a"]), "s").unwrap());
         let update = state.sign_in(&person("ann", &["b"]), "s").unwrap().unwrap();
-        for stored in ["hash", "", "$oidc$s$bob\na"] {
+        for stored in ["hash", "$oidc$s$bob\na"] {
             let replace = [
                 Change::DeleteUser("sso:ann".to_owned()),
                 Change::AddUser(password("sso:ann", stored)),

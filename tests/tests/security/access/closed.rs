@@ -139,6 +139,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "RevokeService", v1::RevokeServiceRequest { role: "everybody", scope: permission.scope });
     rule!(Root, "quorate.v1.Access", "ServiceRights", v1::ServiceRightsRequest { role: "root" });
     rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
+    rule!(Root, "quorate.v1.Access", "ExternalUsers");
     rule!(Right, "quorate.v1.Rollouts", "ChangeRollout GetRollout", v1::GetRolloutRequest { service: service("web") });
     rule!(Right, "quorate.v1.Rollouts", "ListRollouts");
     rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");

@@ -18,5 +18,6 @@ handlers! {
         revoke_service(v1::RevokeServiceRequest) -> v1::RevokeServiceResponse;
         service_rights(v1::ServiceRightsRequest) -> v1::ServiceRightsResponse, read if always;
         create_service_identity(v1::CreateServiceIdentityRequest) -> v1::CreateServiceIdentityResponse;
+        external_users(v1::ExternalUsersRequest) -> v1::ExternalUsersResponse, read if always;
     }
 }
