@@ -1,4 +1,4 @@
-"""Logins through oidc-provider, with the tokens of a real kube-apiserver, and in a cluster that loses its quorum."""
+"""Logins through oidc-provider and Dex, with a real kube-apiserver's tokens, and in a cluster without a quorum."""
 
 import contextlib
 import itertools
@@ -13,9 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import quorate
 from browser import launch
-from issuer import SECRET, Issuer, call, person, set_up, sign_in
+from issuer import SECRET, Issuer, as_root, call, person, set_up, sign_in
 from playwright.sync_api import expect, sync_playwright
-from servers import QUORATE, ROOT, TIMEOUT, TOOLS, until
+from servers import QUORATE, ROOT, TIMEOUT, TOOLS, fetch, until
 from test_kube_apiserver import ApiServer, tls  # noqa: F401
 
 
@@ -81,6 +81,30 @@ def test_the_console_and_the_command_line_log_in(servers, page, monkeypatch, is_
     assert members[2].quorate("put", "dev/a", "2", check=False).returncode != 0
 
 
+def test_the_command_line_logs_in_through_dex(servers, monkeypatch):
+    issuer, callback = f"http://{servers.address()}/dex", servers.address()
+    (secret := servers.directory / "secret").write_text(SECRET)
+    dex = servers.spawn("dex", TOOLS / "dex/dex", issuer, TOOLS / "dex/web", SECRET, f"http://{callback}/callback")
+    dex.until("it has keys", lambda: fetch(f"{issuer}/keys")[0] == 200)
+    flags = "--oidc-issuer", issuer, "--oidc-client-id", "quorate", "--oidc-client-secret-file", secret
+    server = set_up(servers.start("serve", *flags))
+    as_root(server, "sso", "map", "authors", "dev")
+    monkeypatch.setenv("XDG_STATE_HOME", str(servers.directory))
+
+    def log_in(name):
+        flags = "--no-browser", "--callback-port", callback.split(":")[1], "--endpoints", server.client
+        login = servers.spawn(name, QUORATE, "login", *flags)
+        fetch(login.until("it prints the address", lambda: re.search(r"^(http.*)\n", login.output(), re.M))[1])
+        return login.process.wait(TIMEOUT)
+
+    assert log_in("login") == 0
+    assert "User: sso:kilgore@kilgore.trout" in server.quorate("auth", "whoami").stdout
+    server.quorate("put", "dev/a", "1")
+    secret.write_text("wrong")
+    assert log_in("rejected") != 0
+    assert "sso_login_failed" in as_root(server, "doctor", check=False).stdout
+
+
 def test_a_workload_logs_in_with_its_service_account(servers, tls):  # noqa: F811
     flags = ["--cert-file=server.crt", "--key-file=server.key", "--trusted-ca-file=ca.crt", "--client-cert-auth"]
     api = ApiServer(servers, servers.cluster("quorate-etcd", 1, *flags, context=tls), tls, "--authorization-mode=RBAC")
@@ -119,6 +143,9 @@ def test_a_workload_logs_in_with_its_service_account(servers, tls):  # noqa: F81
         services = server.quorate("services", "--user", "shop", "--password-file", file)
         assert "shop" in services.stdout
         assert len(client.discover("shop").instances) == 1
+    server.kill()
+    server.start().wait()
+    assert "token" in log_in(file.read_text())
 
 
 def test_any_member_finishes_a_login_and_only_a_change_needs_a_quorum(servers):
@@ -130,6 +157,13 @@ def test_any_member_finishes_a_login_and_only_a_change_needs_a_quorum(servers):
         logins = list(pool.map(lambda finish_at: sign_in(one, finish_at), (one, two, three)))
     for _, login in logins:
         three.quorate("put", "dev/a", "1", env=os.environ | {"QUORATE_TOKEN": login["token"]})
+
+    assert "issuer_" not in as_root(one, "doctor", check=False).stdout
+    three.stop()
+    three.command += ["--oidc-groups-claim", "roles"]
+    three.start().wait()
+    differ = f"issuer_settings_differ.*groups on {one.name}, {two.name}; .*roles on {three.name}"
+    assert re.search(differ, as_root(one, "doctor", check=False).stdout)
 
     two.kill()
     three.kill()
