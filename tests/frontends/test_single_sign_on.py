@@ -203,6 +203,7 @@ def test_a_lost_role_ends_streams_and_removes_instances(servers, server, issuer,
 def test_only_the_bound_account_logs_in(server, issuer):
     token = log_in(server, issuer.account_token())[1]["token"]
     assert call(server, "/v1/me", token=token)[1]["user"] == "shop"
+    assert log_in(server, issuer.account_token(exp=int(time.time()) + 200))[1]["ttl_ms"] <= 200_000
     basic = base64.b64encode(f"shop:{issuer.account_token()}".encode()).decode()
     assert server.http("/v1/prometheus/targets", headers={"Authorization": f"Basic {basic}"})[0] == 200
     for wrong, why in [

@@ -4,7 +4,6 @@
 //! [`Caller`] to an `admit` method.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::{self, BoxFuture, FutureExt as _};
 use quorate_auth::{AuthError, Rights};
@@ -199,10 +198,6 @@ impl Service {
     /// Signals each change of the [epoch](Self::auth_epoch).
     pub fn auth_changes(&self) -> watch::Receiver<()> {
         self.0.auth.changes()
-    }
-
-    pub fn token_ttl(&self) -> Duration {
-        self.0.auth.token_ttl()
     }
 
     /// Admits a request of the registry's admin API. Any user may read it, without a leader; a change checks the

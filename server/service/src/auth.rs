@@ -1,6 +1,7 @@
 //! `etcdserverpb.Auth`: logins, users, roles and their permissions on keys.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_auth::{AuthError, AuthState, Change, External, ROOT, Rights};
 use quorate_proto::authpb::{Permission, permission};
@@ -153,13 +154,13 @@ impl Service {
         }
     }
 
-    /// Checks a password against this member's own copy, and returns a token. It needs no quorum.
+    /// Checks a password against this member's own copy, and returns a token with its lifetime. It needs no quorum.
     pub async fn log_in(
         &self,
         caller: &Caller,
         name: String,
         password: String,
-    ) -> Result<String, ServiceError> {
+    ) -> Result<(String, Duration), ServiceError> {
         // The user may have been added through another member a moment ago.
         let is_current = self.catch_up().await;
         let token = self
@@ -176,7 +177,7 @@ impl Service {
         request: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, ServiceError> {
         let pb::AuthenticateRequest { name, password } = request;
-        let token = if caller.wants_local_login {
+        let (token, _) = if caller.wants_local_login {
             self.log_in(caller, name, password).await?
         } else {
             self.admit_anyone(caller)?.read_barrier().await?;

@@ -165,10 +165,6 @@ impl Auth {
         self.0.feed.changes()
     }
 
-    pub fn token_ttl(&self) -> Duration {
-        self.0.tokens.ttl()
-    }
-
     /// Any user; while authentication is disabled, anybody.
     pub fn require_user(&self, credentials: &Credentials) -> Result<Identity, AuthError> {
         self.require(credentials, |_| true)
@@ -270,17 +266,20 @@ impl Auth {
         async move { set.select_next_some().await }.boxed()
     }
 
-    /// Checks a password against the local copy, and returns a token.
+    /// Checks a password against the local copy, and returns a token with its lifetime.
     pub async fn log_in(
         &self,
         source: LoginSource,
         name: String,
         password: String,
-    ) -> Result<String, ServiceError> {
+    ) -> Result<(String, Duration), ServiceError> {
         let tokens = &self.0.tokens;
         match self.verify_password(source, &name, password).await? {
-            (state, Some(left)) => tokens.issue_external(&state, &name, left.min(tokens.ttl())),
-            (state, None) => tokens.issue(&state, &name),
+            (state, Some(left)) => {
+                let ttl = left.min(tokens.ttl());
+                Ok((tokens.issue_external(&state, &name, ttl)?, ttl))
+            }
+            (state, None) => Ok((tokens.issue(&state, &name)?, tokens.ttl())),
         }
     }
 

@@ -132,13 +132,9 @@ async fn log_in(
     if cookie {
         policy.check_host(&uri, &headers)?;
     }
-    let token = service.log_in(&caller, user.clone(), password).await;
-    Ok(logged_in(
-        user,
-        token.map_err(failed)?,
-        service.token_ttl(),
-        cookie,
-    ))
+    let login = service.log_in(&caller, user.clone(), password).await;
+    let (token, ttl) = login.map_err(failed)?;
+    Ok(logged_in(user, token, ttl, cookie))
 }
 
 fn logged_in(user: String, token: String, ttl: Duration, as_cookie: bool) -> Response {
