@@ -36,3 +36,9 @@ interop-consul-prometheus: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/p
 # Register and discover with Spring Cloud Consul.
 interop-consul-spring: debug $(VENV)/created $(INTEROP_DIR)/consul-spring/built
 	$(INTEROP_PYTEST) tests/interop/test_consul_spring.py
+
+.PHONY: interop-consul-partition
+INTEROP_PARTS += interop-consul-partition
+# Use one ID from two hosts, on the two sides of a partition.
+interop-consul-partition: debug $(VENV)/created
+	$(INTEROP_PYTEST) tests/interop/test_consul_partition.py

@@ -57,18 +57,20 @@ impl ConsulService {
         }
         let id = new.client_name();
         let _turn = self.state.id_turns.first(&id).await;
-        let (user, first, id, new, old_form) = (&user, &first, &id, &new, &old_form);
+        let (user, first, new, old_form) = (&user, &first, &new, &old_form);
         until_current(move || async move {
             let (new, chosen) = match old_form {
                 Some(new) => (new.clone(), None),
                 None => {
-                    let (mut new, old) = (new.clone(), self.state.predecessor(new).await?);
-                    new.instance.id = match &old {
-                        Some(old) => old.instance.id.clone(),
-                        None => self.state.free_id(&new),
+                    let old = self.state.predecessor(new).await?;
+                    let name = match &old {
+                        Some(old) => old.name(),
+                        None => {
+                            let is_taken = !user.has_leader() && self.state.is_taken(new).await;
+                            self.state.directory().free_name(new, is_taken)
+                        }
                     };
-                    new.record.id = (new.instance.id != id.id).then(|| id.id.clone());
-                    (new, Some(old))
+                    (new.clone().renamed(&name.id), Some(old))
                 }
             };
             let (name, new) = (new.name(), Box::new(new));
@@ -178,7 +180,13 @@ impl ConsulService {
     ) -> Result<Arc<Registration>, Error> {
         let is_current = self.service.catch_up().await;
         let (directory, host) = (self.state.directory(), sender.host.as_deref());
-        match find(&directory.by_client_id, ("service", id), user, host) {
+        match find(
+            &directory,
+            &directory.by_client_id,
+            ("service", id),
+            user,
+            host,
+        ) {
             Err(error) if error.code() == ErrorCode::NotFound && !is_current => {
                 Err(super::commit::no_quorum())
             }
@@ -194,6 +202,7 @@ impl ConsulService {
     ) -> Result<Arc<Registration>, Error> {
         let directory = self.state.directory();
         find(
+            &directory,
             &directory.by_check,
             ("check", id),
             user,

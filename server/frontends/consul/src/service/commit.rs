@@ -21,8 +21,8 @@ use super::{Name, Registration, State};
 use crate::record::{REPLACES, Record};
 use crate::status::States;
 
-/// How long a repeated registration waits for the other members, before it is stored to be safe.
-const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a registration waits for the other members, before it assumes a partition.
+pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The changes that one member holds without a quorum. Holders share them.
 const MAX_HELD: usize = 10_000;
 
@@ -45,6 +45,8 @@ pub(super) struct Plan {
     old: Version,
     pub(super) new: Version,
     at_ms: u64,
+    /// The file of the change that was held.
+    file: Option<Name>,
 }
 
 impl State {
@@ -98,6 +100,11 @@ impl State {
             let heir = others.find(|other| {
                 other.instance.id != one.instance.id
                     && !directory.held.contains_key(&other.name())
+                    && !other
+                        .record
+                        .former_hosts
+                        .iter()
+                        .any(|host| host == one.host() && matches!(edit, Edit::Resume))
                     && user.require(&other.service, Register).is_ok()
             });
             heir.cloned()
@@ -146,9 +153,28 @@ impl State {
         change.user.read_barrier().await.map_err(failed)?;
         let plan = self.queue.commit(Arc::clone(change), may_skip).await?;
         self.directory().release(&change.name);
-        // The background loop repeats a removal that fails.
-        drop(self.journal.remove(&change.name).await);
+        let versions = [&plan.stored, &plan.new].into_iter().flatten();
+        let files = Vec::from_iter(versions.map(|one| one.identity()).chain(plan.file.clone()));
+        for file in files {
+            // The background loop repeats a removal that fails.
+            drop(self.remove_spent_file(&file).await);
+        }
         Ok(plan)
+    }
+
+    /// Removes a file from the journal, unless its change is held.
+    pub(super) async fn remove_spent_file(&self, file: &Name) -> Result<(), Error> {
+        // A change is saved before it is held.
+        let _turn = self.file_turns.first(file).await;
+        if self
+            .directory()
+            .held
+            .values()
+            .any(|held| held.file == *file)
+        {
+            return Ok(());
+        }
+        self.journal.remove(file).await
     }
 
     /// Makes a change on this member only. `None` if it needs a quorum.
@@ -171,27 +197,31 @@ impl State {
                 Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
                 planned => planned?,
             };
-            let held = Held {
-                user: change.user.clone(),
-                at_ms: plan.at_ms,
-                is_maintenance,
+            let has_hosts = change.user.cluster_version() >= version::CONSUL_CHECKS;
+            let removed = plan.stored.clone().or_else(|| plan.old.clone());
+            let subject = plan.new.as_ref().or(plan.old.as_ref());
+
+            let held = HeldChange {
+                name: change.name.clone(),
+                new: plan.new.clone(),
+                held: Held {
+                    user: change.user.clone(),
+                    at_ms: plan.at_ms,
+                    is_maintenance,
+                    removed: removed.filter(|_| has_hosts && plan.new.is_none()),
+                    file: subject.map_or_else(|| change.name.clone(), |one| one.identity()),
+                },
             };
+            let is_monitored = (plan.new.as_ref()).is_some_and(|new| new.record.is_monitored());
+            if is_monitored || directory.place_of(&held).as_ref() != Some(&change.name) {
+                return Ok(None);
+            }
             (plan, held)
         };
-        if plan
-            .new
-            .as_ref()
-            .is_some_and(|new| new.record.is_monitored())
-        {
-            return Ok(None);
-        }
-        let change = HeldChange {
-            name: change.name.clone(),
-            new: plan.new.clone(),
-            held,
-        };
-        self.journal.save(&change).await?;
-        self.directory().hold(change);
+        let file = held.held.file.clone();
+        let _turn = self.file_turns.first(&file).await;
+        self.journal.save(&held).await?;
+        self.directory().hold(held);
         Ok(Some(plan))
     }
 }
@@ -284,6 +314,10 @@ impl Change {
         {
             return Err(outdated());
         }
+        let file = directory.held.get(&self.name).map(|held| held.file.clone());
+        if matches!(self.edit, Edit::Resume) && file.is_none() {
+            return Err(outdated());
+        }
         for one in stored.iter().chain(&old) {
             self.user.require_in(catalog, &one.service, Register)?;
         }
@@ -302,6 +336,7 @@ impl Change {
             old,
             new,
             at_ms,
+            file,
         })
     }
 

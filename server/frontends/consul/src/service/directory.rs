@@ -67,6 +67,8 @@ pub(super) struct Directory {
     pub(super) held: HashMap<Name, Held>,
     /// What the catalog has under the IDs of those changes.
     shadowed: HashMap<Name, Arc<Registration>>,
+    /// The subjects of held changes that have lost their instance's ID. Their live instances have yet to be removed.
+    pub(super) displaced: Vec<Arc<Registration>>,
 }
 
 pub(super) struct Held {
@@ -75,6 +77,10 @@ pub(super) struct Held {
     pub at_ms: u64,
     /// Whether it changes only the maintenance mode of a stored registration.
     pub is_maintenance: bool,
+    /// The registration that a deregistration removes. Recorded since cluster version 5.
+    pub removed: Option<Arc<Registration>>,
+    /// The name of its file in the journal.
+    pub file: Name,
 }
 
 /// A change that was made without a quorum.
@@ -83,6 +89,12 @@ pub(super) struct HeldChange {
     /// `None` for a deregistration.
     pub(super) new: Option<Arc<Registration>>,
     pub(super) held: Held,
+}
+
+impl HeldChange {
+    pub(super) fn subject(&self) -> Option<&Arc<Registration>> {
+        self.new.as_ref().or(self.held.removed.as_ref())
+    }
 }
 
 impl Held {
@@ -123,11 +135,18 @@ impl Directory {
             }
             added.extend(new.and_then(Registration::of));
         }
-        for new in added.into_iter().map(Arc::new) {
-            match self.held.get(&new.name()) {
-                Some(held) if !held.yields_to(&new) => drop(self.shadowed.insert(new.name(), new)),
-                _ => self.insert(new),
+        let mut affected = Vec::new();
+        for new in added {
+            if !self.held.is_empty() {
+                let same_id = self.by_client_id.of(&new.client_name());
+                for name in Vec::from_iter(same_id.map(|one| one.name()).chain([new.name()])) {
+                    affected.extend(self.release(&name));
+                }
             }
+            self.insert(Arc::new(new));
+        }
+        for change in affected {
+            self.hold(change);
         }
     }
 
@@ -138,8 +157,31 @@ impl Directory {
         held.or_else(stored).unwrap_or(0)
     }
 
-    /// Applies a change, unless the catalog has a later registration of its ID.
-    pub(super) fn hold(&mut self, HeldChange { name, new, held }: HeldChange) {
+    /// Applies a change to its own host's registration, unless the catalog has a later version of that.
+    pub(super) fn hold(&mut self, change: HeldChange) {
+        let place = self.place_of(&change);
+        let is_displaced = place.as_ref() != Some(&change.name);
+        if is_displaced {
+            self.displaced.extend(change.subject().cloned());
+        }
+        let Some(name) = place else {
+            let id = &change.name.id;
+            tracing::info!(
+                id,
+                "dropping a Consul change that was made without a quorum; its instance is gone, and another host has the ID"
+            );
+            return;
+        };
+        let HeldChange { mut new, held, .. } = change;
+        if let Some(one) = new.take_if(|_| is_displaced) {
+            match Arc::unwrap_or_clone(one).renamed(&name.id).settled() {
+                Ok(renamed) => new = Some(Arc::new(renamed)),
+                Err(error) => {
+                    tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
+                    return;
+                }
+            }
+        }
         let stored = self.stored(&name);
         if stored.as_ref().is_some_and(|one| held.yields_to(one)) {
             return;
@@ -181,14 +223,16 @@ impl Directory {
         }
     }
 
-    /// Undoes a held change.
-    pub(super) fn release(&mut self, name: &Name) {
-        if self.held.contains_key(name) {
-            match self.stored(name) {
-                Some(stored) => self.insert(stored),
-                None => self.remove(name),
-            }
+    /// Undoes a held change, and returns it.
+    pub(super) fn release(&mut self, name: &Name) -> Option<HeldChange> {
+        let held = self.held.remove(name)?;
+        let new = self.by_id.get(name).cloned();
+        match self.shadowed.remove(name) {
+            Some(stored) => self.insert(stored),
+            None => self.remove(name),
         }
+        let name = name.clone();
+        Some(HeldChange { name, new, held })
     }
 
     /// The catalog's registration with this ID.

@@ -1,7 +1,8 @@
-//! The changes that wait for a quorum, on this member's disk: one file for each ID, replaced atomically.
+//! The changes that wait for a quorum, on this member's disk: one file for each host's ID, replaced atomically.
 //!
-//! A file is named by the SHA-1 of its namespace and ID. It has the magic `QUORCNSL`, the format version and the CRC32C
-//! of the rest (4 bytes each, little-endian), and then a [`Saved`] in protobuf.
+//! A file is named by the SHA-1 of [`Held::file`]. It has the magic `QUORCNSL`, the format version and the CRC32C of the
+//! rest (4 bytes each, little-endian), and then a [`Saved`] in protobuf. A change that needs no field of format 2 is
+//! written in format 1, which the members of cluster version 4 read.
 
 use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File};
@@ -24,7 +25,7 @@ use super::directory::{Held, HeldChange};
 use super::{Name, Registration};
 
 const MAGIC: &[u8; 8] = b"QUORCNSL";
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const EXTENSION: &str = "change";
 
 #[derive(Message)]
@@ -47,6 +48,12 @@ struct Saved {
     generation: u64,
     #[prost(bytes = "vec", tag = "8")]
     serial: Vec<u8>,
+    /// Since format 2: the ID in the file's name, if that is not `id`.
+    #[prost(string, optional, tag = "9")]
+    file_id: Option<String>,
+    /// Since format 2: what a deregistration removes.
+    #[prost(message, optional, tag = "10")]
+    removed: Option<v1::PersistentInstance>,
 }
 
 pub(super) struct Journal {
@@ -79,7 +86,7 @@ impl Journal {
                 let bytes = fs::read(&path).map_err(|error| cannot_read(&path, error))?;
                 // A copy under another name would never be removed, and would apply again at every start.
                 let change = decode(&bytes, server).and_then(|change| {
-                    let is_in_place = path == file(&directory, &change.name);
+                    let is_in_place = path == file(&directory, &change.held.file);
                     is_in_place.then_some(change).ok_or(DAMAGED)
                 });
                 changes.push(change.map_err(|(exit, why)| {
@@ -87,14 +94,18 @@ impl Journal {
                 })?);
             }
         }
-        let names = changes.iter().map(|change| change.name.clone()).collect();
+        changes.sort_by_key(|change: &HeldChange| change.held.at_ms);
+        let names = changes
+            .iter()
+            .map(|change| change.held.file.clone())
+            .collect();
         let names = Arc::new(Mutex::new(names));
         Ok((Self { directory, names }, changes))
     }
 
     /// Returns when the change is durable.
     pub(super) async fn save(&self, change: &HeldChange) -> Result<(), Error> {
-        let (name, bytes) = (change.name.clone(), encode(change));
+        let (name, bytes) = (change.held.file.clone(), encode(change));
         self.write(move |directory, names| {
             if names.is_empty() {
                 let mut builder = DirBuilder::new();
@@ -145,7 +156,7 @@ impl Journal {
 }
 
 fn file(directory: &Path, name: &Name) -> PathBuf {
-    // Neither part has a control character.
+    // A namespace has no control character.
     let digest = Sha1::digest(format!("{}\0{}", name.namespace, name.id));
     directory.join(hex(&digest)).with_extension(EXTENSION)
 }
@@ -157,6 +168,8 @@ fn encode(change: &HeldChange) -> Vec<u8> {
         definition: change.new.as_deref().map(Registration::definition),
         at_ms: change.held.at_ms,
         is_maintenance: change.held.is_maintenance,
+        file_id: Some(change.held.file.id.clone()).filter(|id| *id != change.name.id),
+        removed: change.held.removed.as_deref().map(Registration::definition),
         ..Saved::default()
     };
     if let Actor::User {
@@ -169,7 +182,9 @@ fn encode(change: &HeldChange) -> Vec<u8> {
     }
     let body = saved.encode_to_vec();
     let checksum = crc32c::crc32c(&body).to_le_bytes();
-    [&MAGIC[..], &FORMAT.to_le_bytes(), &checksum, &body].concat()
+    let is_plain = saved.file_id.is_none() && saved.removed.is_none();
+    let format = if is_plain { 1 } else { FORMAT };
+    [&MAGIC[..], &format.to_le_bytes(), &checksum, &body].concat()
 }
 
 /// Why a file cannot be used, as the rest of a sentence.
@@ -193,17 +208,22 @@ fn decode(bytes: &[u8], server: &Trusted) -> Result<HeldChange, Unusable> {
     let saved = Saved::decode(body).ok();
     let saved = saved.filter(|_| u32::from_le_bytes(*checksum) == crc32c::crc32c(body));
     let saved = saved.ok_or(DAMAGED)?;
-    let new = saved
-        .definition
-        .map(|it| Registration::of(it).ok_or(DAMAGED));
-
+    let read = |definition: Option<v1::PersistentInstance>| {
+        let one = definition.map(|it| Registration::of(it).map(Arc::new).ok_or(DAMAGED));
+        one.transpose()
+    };
     Ok(HeldChange {
         name: Name::new(&saved.namespace, &saved.id),
-        new: new.transpose()?.map(Arc::new),
+        new: read(saved.definition)?,
         held: Held {
             user: server.recorded(saved.user, saved.generation, saved.serial),
             at_ms: saved.at_ms,
             is_maintenance: saved.is_maintenance,
+            removed: read(saved.removed)?,
+            file: Name::new(
+                &saved.namespace,
+                saved.file_id.as_ref().unwrap_or(&saved.id),
+            ),
         },
     })
 }

@@ -8,6 +8,7 @@
 //! - `edit`: the kinds of change; `commit`: stores one, or holds it without a quorum; `batch`: stores many at once;
 //! - `journal`: the held changes on disk; `probe_target`: which address a user may have probed;
 //! - `publish`: updates the live instance; `monitor`: what its slot's leader does; `upkeep`: the background loop;
+//! - `repair`: the live instances of an ID that two hosts had during a partition;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
 
 mod agent;
@@ -23,6 +24,7 @@ mod probe_target;
 mod publish;
 mod reader;
 mod registration;
+mod repair;
 mod upkeep;
 mod view;
 
@@ -64,11 +66,14 @@ struct State {
     queue: batch::Queue,
     /// Those that are not confirmed yet.
     heartbeats: Mutex<publish::Heartbeats>,
+    last_beats: Mutex<repair::LastBeats>,
     /// These order this member's work on one client's ID, on one instance's definition, and on one live instance. Each is
     /// taken before the next.
     id_turns: Turns,
     instance_turns: Turns,
     live_turns: Turns,
+    /// Orders the work on one file of the journal. No other turn is taken during it.
+    file_turns: Turns,
 }
 
 impl ConsulService {
@@ -91,6 +96,8 @@ impl ConsulService {
             id_turns: Turns::default(),
             instance_turns: Turns::default(),
             live_turns: Turns::default(),
+            file_turns: Turns::default(),
+            last_beats: Mutex::default(),
         });
         let has_changes = !changes.is_empty();
         for change in changes {

@@ -14,7 +14,8 @@ use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 use tokio::time::{Instant, sleep};
 
-use super::directory::Users;
+use super::commit::MEMBERS_TIMEOUT;
+use super::directory::{Directory, HeldChange, Users};
 use super::edit::{Version, unknown};
 use super::{Name, Registration, State};
 use crate::record::CheckStatus;
@@ -26,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The sending host's registration with a service ID or a check ID, or else the only one that the user may change.
 pub(super) fn find(
+    directory: &Directory,
     users: &Users,
     (kind, name): (&str, &Name),
     user: &Permitted,
@@ -45,7 +47,13 @@ pub(super) fn find(
     }
     let id = printable(&name.id, MAX_ID);
     let mut former = others.iter().flat_map(|one| &one.record.former_hosts);
-    if former.any(|former| Some(&**former) == host) {
+    let has_left = directory.held_removals().any(|(_, gone)| {
+        host.is_some_and(|host| gone.is_from(host))
+            && others
+                .iter()
+                .any(|one| one.client_name() == gone.client_name())
+    });
+    if has_left || former.any(|former| Some(&**former) == host) {
         let why = format!(
             "this host's {kind} {id:?} is gone, and the ID is another host's; register the instance again"
         );
@@ -104,7 +112,11 @@ impl State {
             });
             let waited = started.elapsed() + if is_published { age } else { Duration::ZERO };
             if is_alive || waited >= FIRST_RESULT_TIMEOUT {
-                return is_alive;
+                // Its heartbeats may be arriving on the other side of a partition.
+                return is_alive
+                    || !self.server.has_leader()
+                    || (one.record.has_ttl()
+                        && !self.server.reaches_all_members(MEMBERS_TIMEOUT).await);
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -117,12 +129,75 @@ impl State {
         is_known.then(|| States::of(live.as_ref()))
     }
 
-    /// An instance ID that no registration has.
-    pub(super) fn free_id(&self, new: &Registration) -> String {
-        let (directory, mut name) = (self.directory(), new.client_name());
+    /// Whether the live instance with a registration's ID is another host's, and has a check. Without a quorum, that is
+    /// the only sign of a registration through another member.
+    pub(super) async fn is_taken(&self, one: &Registration) -> bool {
+        let live = self.server.instance(&one.service, &one.instance.id).await;
+        let rival = live.and_then(|live| one.rival_in(&live));
+        rival.is_some_and(|rival| rival.record.check.is_some())
+    }
+}
+
+impl Directory {
+    /// The instance that a held change applies to, now that the catalog may have changed. `None` if the change is to a
+    /// registration that is gone.
+    pub(super) fn place_of(&self, change: &HeldChange) -> Option<Name> {
+        let (name, held) = (&change.name, &change.held);
+        let Some(subject) = change.subject() else {
+            return Some(name.clone());
+        };
+        let is_contested = (self.held.get(name)).is_some_and(|other| other.file != held.file);
+        let occupant = self.by_id.get(name).filter(|_| is_contested).cloned();
+        let occupant = occupant.or_else(|| self.stored(name));
+        if occupant
+            .as_ref()
+            .is_some_and(|one| one.is_version_of(subject))
+        {
+            return Some(name.clone());
+        }
+        let mut same_id = self.by_client_id.of(&subject.client_name());
+        if let Some(own) =
+            same_id.find(|one| one.instance.id != name.id && one.is_version_of(subject))
+        {
+            return Some(own.name());
+        }
+        let Some(occupant) = &occupant else {
+            return Some(name.clone());
+        };
+        if held.is_maintenance || change.new.is_none() {
+            return None;
+        }
+        // As with a quorum, an instance without checks is replaced.
+        let is_later = occupant.record.changed_at_ms > held.at_ms;
+        let earlier = if is_later { subject } else { occupant };
+        let is_replacement = earlier.record.check.is_none()
+            && occupant.service == subject.service
+            && occupant.client_name() == subject.client_name();
+        Some(if is_replacement {
+            name.clone()
+        } else {
+            self.free_name(subject, true)
+        })
+    }
+
+    /// An instance ID that no registration has. It is not the client's ID if that `is_taken`.
+    pub(super) fn free_name(&self, new: &Registration, mut is_taken: bool) -> Name {
+        if let Some((name, _)) = self
+            .held_removals()
+            .find(|(_, gone)| gone.is_version_of(new))
+        {
+            return name.clone();
+        }
+        let mut name = new.client_name();
         let mut stem = format!("{}@{}", name.id, new.host());
         let mut count = 1;
-        while directory.by_id.contains_key(&name) {
+        while std::mem::take(&mut is_taken)
+            || self.by_id.contains_key(&name)
+            || self
+                .held
+                .get(&name)
+                .is_some_and(|held| held.removed.is_some())
+        {
             let suffix = match count {
                 1 => String::new(),
                 _ => format!("-{count}"),
@@ -132,6 +207,11 @@ impl State {
             }
             (name.id, count) = (format!("{stem}{suffix}"), count + 1);
         }
-        name.id
+        name
+    }
+
+    fn held_removals(&self) -> impl Iterator<Item = (&Name, &Arc<Registration>)> {
+        let all = self.held.iter();
+        all.filter_map(|(name, held)| Some((name, held.removed.as_ref()?)))
     }
 }

@@ -34,8 +34,14 @@ impl State {
             let mut states = first.clone();
             if !is_new {
                 let live = user.instance(&one.service, &name.id).await;
-                states.0.extend(States::of(live.as_ref()).0);
+                match live.filter(|live| one.rival_in(live).is_none()) {
+                    Some(live) => states.0.extend(States::of(Some(&live)).0),
+                    None => states
+                        .0
+                        .extend(self.last_states(&one).unwrap_or_default().0.0),
+                }
             }
+            self.remember(&one, &states);
             register(user, &one, &one.live(&states)).await;
             // A heartbeat at a member that has not received this write would drop the other checks' first states.
             if one.record.is_monitored() {
@@ -49,15 +55,24 @@ impl State {
 
     /// Registers what neither a heartbeat nor a probe keeps alive: an instance without a check, or a held removal.
     pub(super) async fn renew(&self, user: &Permitted, name: &Name) {
-        let (stored, current) = {
+        let (stored, current, is_held) = {
             let directory = self.directory();
-            (directory.stored(name), directory.by_id.get(name).cloned())
+            let current = directory.by_id.get(name).cloned();
+            (
+                directory.stored(name),
+                current,
+                directory.held.contains_key(name),
+            )
         };
         let service = current.as_ref().map(|one| &one.service);
-        if let Some(gone) = stored.filter(|one| Some(&one.service) != service) {
+        if let Some(gone) = stored.filter(|one| Some(&one.service) != service)
+            && !self.is_taken(&gone).await
+        {
             register(user, &gone, &gone.deregistered()).await;
         }
-        if let Some(one) = current.filter(|one| one.record.check.is_none()) {
+        if let Some(one) = current.filter(|one| one.record.check.is_none())
+            && !(is_held && self.is_taken(&one).await)
+        {
             register(user, &one, &one.live(&States::default())).await;
         }
     }
@@ -85,6 +100,7 @@ impl State {
         states.0.insert(check.to_owned(), state.clone());
         let live = (&one.live(&states)).into();
         user.register_persistent(&one.service, live).await?;
+        self.remember(&one, &states);
         if is_shared {
             let key = (name, check.to_owned());
             self.heartbeats.lock().insert(key, (one, state));
@@ -131,7 +147,7 @@ fn beats(states: &States, check: &str) -> u32 {
 }
 
 /// After a failure the registration stands all the same, and the next renewal or heartbeat tries again.
-async fn register(user: &Permitted, one: &Registration, instance: &Instance) {
+pub(super) async fn register(user: &Permitted, one: &Registration, instance: &Instance) {
     let registered = user.register_persistent(&one.service, instance.into());
     if let Err(error) = registered.await {
         tracing::warn!(service = %one.service, id = instance.id, %error, "cannot register a Consul instance");

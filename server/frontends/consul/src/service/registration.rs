@@ -193,6 +193,41 @@ impl Registration {
             || (!address::is_local(address) && self.is_from(host_of(address)))
     }
 
+    /// Whether both are versions of one host's registration. Cluster version 4 records no hosts.
+    pub(super) fn is_version_of(&self, other: &Self) -> bool {
+        self.client_name() == other.client_name()
+            && ((self.record.host.is_none() && other.record.host.is_none())
+                || self.shares_host(other))
+    }
+
+    /// A name for its client's ID on its host, which stays when its instance gets another ID.
+    pub(super) fn identity(&self) -> Name {
+        match &self.record.host {
+            Some(host) => Name::new(
+                self.service.namespace(),
+                &format!("{}\0{host}", self.client_name().id),
+            ),
+            None => self.name(),
+        }
+    }
+
+    /// Gives its instance another ID. Its clients keep theirs.
+    pub(super) fn renamed(mut self, id: &str) -> Self {
+        self.record.id = Some(self.client_name().id).filter(|client_id| client_id != id);
+        id.clone_into(&mut self.instance.id);
+        self
+    }
+
+    /// The registration that a live instance was derived from, if that is another host's.
+    pub(super) fn rival_in(&self, live: &v1::Instance) -> Option<Self> {
+        let published = Self::of(v1::PersistentInstance {
+            service: Some((&self.service).into()),
+            instance: Some(live.clone()),
+            probe: None,
+        });
+        published.filter(|published| !published.is_version_of(self))
+    }
+
     pub(super) fn definition(&self) -> v1::PersistentInstance {
         v1::PersistentInstance {
             service: Some((&self.service).into()),

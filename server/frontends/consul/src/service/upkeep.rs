@@ -21,6 +21,9 @@ const HELD_INTERVAL: Duration = Duration::from_secs(1);
 /// Long enough for a write that crossed a heartbeat to arrive.
 const CONFIRM_DELAY: Duration = Duration::from_millis(500);
 const CRITICAL_INTERVAL: Duration = Duration::from_secs(5);
+/// The heartbeats of shared IDs are compared with the registry at each interval, and the others at each tenth.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
+const FULL_REPAIR_EVERY: u64 = 10;
 
 /// The number of held changes, for `/metrics`.
 pub(crate) static PENDING: AtomicI64 = AtomicI64::new(0);
@@ -31,6 +34,7 @@ pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::
         loop {
             count_held(&state);
             let obstacle = store_held(&state).await;
+            state.remove_displaced().await;
             if let Some(error) = obstacle.as_ref().filter(|it| Some(it.code()) != logged) {
                 tracing::warn!(%error, "cannot store a Consul change yet; it stays in force on this member");
             }
@@ -54,7 +58,16 @@ pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::
             state.confirm(heartbeats).await;
         }
     };
+    let repairing = async {
+        for round in 1_u64.. {
+            sleep(REPAIR_INTERVAL).await;
+            state
+                .repeat_lost_beats(round.is_multiple_of(FULL_REPAIR_EVERY))
+                .await;
+        }
+    };
     tokio::join!(
+        Box::pin(repairing),
         Box::pin(batch::run(&state, jobs)),
         Box::pin(storing),
         Box::pin(confirming),
@@ -81,14 +94,20 @@ async fn store_held(state: &State) -> Option<Error> {
     let names: Vec<_> = state.directory().held.keys().cloned().collect();
     let mut obstacle = None;
     for name in names {
-        let user = (state.directory().held.get(&name)).map(|held| held.user.clone());
-        let Some(user) = user else { continue };
+        let held = (state.directory().held.get(&name))
+            .map(|held| (held.user.clone(), held.removed.clone()));
+        let Some((user, removed)) = held else {
+            continue;
+        };
         // After --force-new-cluster, the cluster version starts low.
         if server.has_leader() && server.cluster_version() >= version::POLICIES {
-            match state
-                .change(Change::new(name.clone(), &user, Edit::Resume))
-                .await
-            {
+            let resumed = match removed.filter(|gone| gone.name() == name) {
+                Some(gone) => Box::pin(state.remove(&user, gone, Edit::Resume)).await,
+                None => {
+                    Box::pin(state.change(Change::new(name.clone(), &user, Edit::Resume))).await
+                }
+            };
+            match resumed {
                 Ok(()) => continue,
                 Err(error) if error.is_retryable() => obstacle = Some(error),
                 Err(error) if error.code() == ErrorCode::Conflict => {}
@@ -108,14 +127,13 @@ async fn store_held(state: &State) -> Option<Error> {
 
 /// Removes the files of the changes that were undone, or replaced by a registration through another member.
 async fn remove_spent_files(state: &State) {
-    let is_held = |name: &Name| state.directory().held.contains_key(name);
-    for name in state.journal.names().await {
-        if !is_held(&name) {
-            // A change is saved before it is held.
-            let _turn = state.instance_turns.first(&name).await;
-            if !is_held(&name) && state.journal.remove(&name).await.is_err() {
-                return;
-            }
+    let mut files = state.journal.names().await;
+    for held in state.directory().held.values() {
+        files.remove(&held.file);
+    }
+    for file in files {
+        if state.remove_spent_file(&file).await.is_err() {
+            return;
         }
     }
 }
