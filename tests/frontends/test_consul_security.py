@@ -103,6 +103,31 @@ def test_without_operate_a_redirect_stays_on_the_checks_address(agent, servers):
     agent.put("service/deregister/shop", **SHOP)
 
 
+def test_a_probe_of_cluster_version_4_stays_on_its_address_too(servers):
+    [agent], own, neighbour = (
+        agents(servers, 1, "--bcrypt-cost", "4", "--max-cluster-version", "4"),
+        Backend(servers),
+        Backend(servers),
+    )
+    for command in (
+        "role add shop",
+        "role grant-service shop discover,register shop",
+        "user add shop",
+        "user grant-role shop shop",
+        "user add root",
+        "auth enable",
+    ):
+        agent.server.quorate(*command.split(), stdin="pass:word\n")
+    own.redirects = {"/port": (302, neighbour.url), "/path": (302, "/up")}
+    for name in ("port", "path"):
+        agent.register(
+            {"Name": "shop", "ID": name, "Check": {"HTTP": f"{own.url}/{name}", "Interval": "100ms"}}, **SHOP
+        )
+    until("it has been probed twice", lambda: own.paths.count("/port") > 1)
+    assert not neighbour.paths
+    agent.until("shop", {"port": "critical", "path": "passing"}, **SHOP)
+
+
 def test_only_root_can_copy_a_checks_secrets(agent, servers):
     backend = Backend(servers)
     check = {"HTTP": backend.url, "Interval": "1h", "Header": {"X-Key": ["hush"]}}

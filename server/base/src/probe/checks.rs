@@ -53,11 +53,22 @@ pub fn withhold_secrets(instance: &mut PersistentInstance) {
 }
 
 /// As [`probe::run`](super::run), by Consul's rules: only 2xx passes, and 429 fails with [`Busy`](super::Busy).
-pub async fn run(check: &CheckProbe, address: &str, own: &Connector) -> anyhow::Result<()> {
+///
+/// The form of cluster version 4 has no request, so it does not say whether its user may probe other addresses. While
+/// authentication is on, it is pinned if its address is an IP address, as that of a user without `operate` always is.
+pub async fn run(
+    check: &CheckProbe,
+    address: &str,
+    own: &Connector,
+    is_auth_enabled: bool,
+) -> anyhow::Result<()> {
     let Some(probe) = &check.probe else {
         anyhow::bail!("the check has no probe");
     };
-    let plain = CheckRequest::default();
+    let plain = CheckRequest {
+        is_pinned: is_auth_enabled && address.parse::<std::net::SocketAddr>().is_ok(),
+        ..CheckRequest::default()
+    };
     let request = check.request.as_ref().unwrap_or(&plain);
     super::run_with(probe, Some(request), address, own).await
 }

@@ -34,7 +34,8 @@ pub(super) async fn keep(
             let Some(settings) = &check.probe else { return };
             let mut lane = Lane::default();
             loop {
-                let start = || checks::run(check, target, &shared.connector);
+                let is_auth_enabled = shared.catalog.borrow().auth().is_enabled();
+                let start = || checks::run(check, target, &shared.connector, is_auth_enabled);
                 let outcome = match shared.probes.run(holder, &mut lane, start).await {
                     Ok(()) => Outcome::Passed,
                     Err(error) if error.is::<Busy>() => Outcome::Busy(probe::output(&error)),
