@@ -1,6 +1,7 @@
 """Consul's keys, sessions and transactions, and what they mean to etcd's clients. Consul itself judges in interop."""
 
 import json
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -184,6 +185,38 @@ def test_rights_are_those_on_the_keys_and_sessions_are_their_owners(servers):
     server.etcdctl("--user=root:secret", "user", "revoke-role", "reader", "reader")
     own.put("own/later")
     assert waiting().status == 404
+
+    for command in ("user delete own", "user add own:secret", "user grant-role own own"):
+        server.etcdctl("--user=root:secret", *command.split())
+    assert own.send("GET", "session/list").json() == []
+    for path in (f"session/renew/{session}", f"session/destroy/{idle}", f"kv/own/b?acquire={session}"):
+        assert own.send("PUT", path).status == 403, path
+    assert own.entry("own/lock")["Session"] == session
+    assert root.destroy(session)
+
+
+def test_quotas_apply_to_every_kind_of_write_and_to_sessions(servers):
+    server, anonymous = start(servers, "--bcrypt-cost", 4)
+    server.quorate("user", "add", "other", stdin="secret\n")
+    enable_auth(server, own=[("readwrite", "own/")])
+    as_root = {"env": os.environ | {"QUORATE_PASSWORD": "secret"}}
+    server.quorate("quota", "set", "user", "own", "--stored-bytes", "100", "--leases", 1, "--user", "root", **as_root)
+    own = Keys(anonymous.address, "own:secret")
+    until("the quota applies", lambda: own.send("PUT", "kv/own/a?cas=1", "x" * 100).status == 429)
+    session, value = own.session(), "x" * 50
+    assert own.send("PUT", "session/create").status == 429
+    assert Keys(anonymous.address, "other:secret").session()
+    assert own.put(f"own/a?acquire={session}", value)
+    for query in ("", "?cas=0", f"?acquire={session}", f"?release={session}"):
+        reply = own.send("PUT", f"kv/own/b{query}", value)
+        assert reply.status == 429 and "quota" in reply.text, query
+    halves = [{"Verb": "set", "Key": f"own/{name}", "Value": encoded("x" * 20)} for name in "bc"]
+    assert own.txn(*halves).status == 429
+    assert own.read("own/?keys").json() == ["own/a"]
+    # A full quota does not keep a lock from being released.
+    assert own.put(f"own/a?release={session}", value)
+    assert own.delete("own/a")
+    assert own.txn(*halves).status == 200
 
 
 def test_limits_on_leases_apply_and_writes_need_cluster_version_5(servers):

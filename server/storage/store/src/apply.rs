@@ -140,8 +140,15 @@ impl Writing<'_> {
             }
             Op::Auth(request) => {
                 let change = request.change.ok_or_else(unknown_command)?;
+                let deleted = match &change {
+                    quorate_auth::Change::DeleteUser(name) => Some(name.clone()),
+                    _ => None,
+                };
                 let changed = self.standing.catalog.change_auth(change);
                 changed.map_err(EtcdError::Auth)?;
+                if let Some(user) = deleted {
+                    self.disown_sessions(&user);
+                }
                 Reply::Amended(true)
             }
             Op::Standby(request) => {

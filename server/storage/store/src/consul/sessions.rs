@@ -22,6 +22,8 @@ const DELAYS: &str = "consul-delay/";
 /// The top byte of a session's lease ID, which spares other leases the lookups. An etcd client may choose such an ID
 /// too; its lease has no document and its keys have no holder, so it behaves as any other.
 const LEASE_TAG: i64 = 0x5c;
+/// The owner of a session whose user is deleted. Only root may use such a session.
+const DELETED_USER: &str = "\0deleted";
 
 /// Makes a session ID of random bits.
 #[must_use]
@@ -166,6 +168,23 @@ impl Writing<'_> {
         let same = ended.revisions.into_iter().filter(is_same);
         let removed = same.map(|(name, _)| (name, None)).collect();
         catalog.advance_quietly(removed);
+    }
+
+    /// Keeps a later user of the same name from inheriting the sessions of a deleted one. They do not end, because their
+    /// clients may still be working under their locks. A standby's sessions belong to the users of its source.
+    pub(crate) fn disown_sessions(&mut self, user: &str) {
+        let catalog = &mut self.standing.catalog;
+        if catalog.is_standby() {
+            return;
+        }
+        let owned = sessions(catalog).filter(|session| session.owner == user);
+        let disowned = owned.map(|mut session| {
+            DELETED_USER.clone_into(&mut session.owner);
+            let name = session_name(session.id.unwrap_or_default().lease);
+            (name, Some(session.encode_to_vec()))
+        });
+        let disowned = disowned.collect();
+        catalog.advance_quietly(disowned);
     }
 
     /// A mirror copies leases and documents separately, so a promoted standby may have a session that nothing would end.
