@@ -332,3 +332,18 @@ def test_a_restored_cluster_is_listed_again(server, api, sync, name, outage):
     expect(server, name, "web", 1)
     api.put(endpoint_slice(name, "web-4", endpoint(4)))
     expect(server, name, "web", 1, 4)
+
+
+def test_a_restored_cluster_that_has_passed_the_old_version_is_found_by_the_next_list(server, api, sync, name):
+    api.put(*(endpoint_slice(name, f"web-{number}", endpoint(number)) for number in range(1, 4)))
+    sync("--no-pods", "--relist-interval", "0.001").until_synced()
+    until("it watches", lambda: api.count(SLICES, watch="true"))
+    with api.changed:
+        api.restore(1)
+        api.put(*[endpoint_slice(name, "web-1", endpoint(1))] * 5)
+    expect(server, name, "web", 1)
+
+
+def test_a_token_file_has_a_size_limit(sync, config, tmp_path):
+    (tmp_path / "token").write_text("x" * (2 << 20))
+    sync().until_logged("cannot read the token")

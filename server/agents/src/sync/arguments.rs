@@ -92,6 +92,9 @@ pub(super) struct KubernetesArguments {
     /// How often to compare all instances, which undoes changes by others and retries rejected ones
     #[arg(long, value_name = "DURATION", default_value = "30", value_parser = seconds)]
     pub(super) resync_interval: Duration,
+    /// How often to list Kubernetes's objects again, which finds the changes that no watch reports after a restore
+    #[arg(long, value_name = "DURATION", default_value = "600", value_parser = seconds)]
+    pub(super) relist_interval: Duration,
     /// Serve /metrics, /livez and /readyz on this address
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) metrics_listen: Option<String>,

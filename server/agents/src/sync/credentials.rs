@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use http::HeaderValue;
 use quorate_server_base::http_client::basic;
+use quorate_server_cli::input_file::read_text;
 use quorate_tls::Connector;
 
 use super::exec_plugin::Plugin;
@@ -12,6 +13,7 @@ use super::oidc::Oidc;
 
 /// Credentials are replaced this many seconds before they expire.
 const EXPIRY_MARGIN_SECONDS: i64 = 10;
+const MAX_TOKEN_BYTES: usize = 256 << 10;
 
 pub(super) enum Credentials {
     /// At most the connector's client certificate.
@@ -38,14 +40,16 @@ impl Credentials {
             Self::None => None,
             Self::Token(token) => Some(bearer(token)?),
             Self::TokenFile(path, fallback) => {
-                let token = tokio::fs::read(path)
+                let path = path.clone();
+                let read = move || {
+                    read_text(&path, "token", MAX_TOKEN_BYTES)
+                        .map_err(|failure| failure.to_string())
+                };
+                let token = tokio::task::spawn_blocking(read)
                     .await
-                    .map_err(|error| error.to_string())
-                    .and_then(|bytes| quorate_server_config::decode(&bytes))
+                    .unwrap_or_else(|error| Err(error.to_string()))
                     .or_else(|error| fallback.clone().ok_or(error))
-                    .map_err(|error| {
-                        format!("cannot read the token in {}: {error}", path.display())
-                    })?;
+                    .map_err(|error| format!("cannot read the token: {error}"))?;
                 Some(bearer(&token)?)
             }
             Self::Password(login) => Some(sensitive(basic(login))?),

@@ -200,6 +200,7 @@ impl Syncer<'_> {
                 term: &term,
                 namespace: namespace.as_deref(),
                 outage_timeout: arguments.ttl.saturating_mul(3),
+                relist_interval: arguments.relist_interval,
             };
             let slices = Resource::slices(&arguments.selector);
             reflectors.push(reflector.run(slices).boxed_local());

@@ -2,8 +2,9 @@
 //!
 //! A watch does not report that its cluster was restored from a backup: it waits for the versions to reach its own
 //! again. So each further watch is preceded by a check of the current version, and each outage is followed by a list.
+//! A restored cluster can pass the old version before that check, so the list is also repeated at an interval.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use http::StatusCode;
@@ -112,6 +113,7 @@ pub(super) struct Reflector<'a> {
     /// `None` is the whole cluster.
     pub(super) namespace: Option<&'a str>,
     pub(super) outage_timeout: Duration,
+    pub(super) relist_interval: Duration,
 }
 
 impl Reflector<'_> {
@@ -127,9 +129,16 @@ impl Reflector<'_> {
         let new_list = || Step::List(Vec::new(), String::new());
         let (mut step, mut page_size, mut backoff) = (new_list(), PAGE_SIZE, Backoff::new());
         let mut is_repeated_page = false;
+        let mut listed = Instant::now();
         loop {
+            if matches!(step, Step::Check(_)) && listed.elapsed() >= self.relist_interval {
+                step = new_list();
+            }
             let is_list = matches!(step, Step::List(..));
             let Err(error) = Box::pin(self.advance(&resource, &mut step, page_size)).await else {
+                if is_list {
+                    listed = Instant::now();
+                }
                 if std::mem::take(&mut is_repeated_page) {
                     health.recover(&subject);
                     backoff = Backoff::new();
