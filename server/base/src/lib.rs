@@ -3,7 +3,7 @@
 //! - `service_error`: why a request failed; `status`: the same in gRPC; `failure`: why a process ends;
 //! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
 //! - `address`, `dial`, `peer_client`, `http_client`: outgoing connections; `certificate`, `revocation`: their checks;
-//! - `probe`: health checks of persistent instances; `receivers`: where alerts go;
+//! - `probe`: health checks of persistent instances; `receivers`: where alerts go; `resolver`: a DNS client;
 //! - `authority`: the certificate authority of `--secure`; `replacement`: how a file is rewritten;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
 //! - `quota_terms`: the subjects and resources of quotas;
@@ -35,6 +35,7 @@ pub mod quota_terms;
 pub mod readable;
 pub mod receivers;
 pub mod replacement;
+pub mod resolver;
 pub mod revocation;
 pub mod role_json;
 pub mod service_error;

@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::RData;
 use quorate_server_config::{InitialMember, PeerUrl, SrvDiscovery};
 use quorate_server_data_dir::InitialCluster;
@@ -161,22 +159,10 @@ async fn places(url: &str) -> BTreeSet<SocketAddr> {
 }
 
 fn resolver(server: Option<SocketAddr>) -> Result<TokioResolver, NetError> {
-    let mut builder = match server {
-        None => TokioResolver::builder_tokio()?,
-        Some(server) => {
-            let mut connections = vec![ConnectionConfig::udp(), ConnectionConfig::tcp()];
-            for connection in &mut connections {
-                connection.port = server.port();
-            }
-            let server = NameServerConfig::new(server.ip(), true, connections);
-            let config = ResolverConfig::from_name_servers(vec![server]);
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-        }
-    };
-    let options = builder.options_mut();
-    options.timeout = ASKED_AGAIN_AFTER;
-    options.attempts = ANSWERS_WITHIN.as_secs() as usize;
-    builder.build()
+    quorate_server_base::resolver::build(server.as_slice(), |options| {
+        options.timeout = ASKED_AGAIN_AFTER;
+        options.attempts = ANSWERS_WITHIN.as_secs() as usize;
+    })
 }
 
 #[cfg(test)]

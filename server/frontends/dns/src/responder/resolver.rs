@@ -5,9 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::RecordType;
 use parking_lot::Mutex;
 use quorate_dns::{Records, Rejection};
@@ -91,22 +89,9 @@ impl Drop for Permit<'_> {
 }
 
 fn client(servers: &[SocketAddr]) -> Result<TokioResolver, NetError> {
-    let server = |address: &SocketAddr| {
-        let mut connections = vec![ConnectionConfig::udp(), ConnectionConfig::tcp()];
-        for connection in &mut connections {
-            connection.port = address.port();
-        }
-        NameServerConfig::new(address.ip(), true, connections)
-    };
-    let mut builder = if servers.is_empty() {
-        TokioResolver::builder_tokio()?
-    } else {
-        let config = ResolverConfig::from_name_servers(servers.iter().map(server).collect());
-        TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-    };
-    let options = builder.options_mut();
-    options.timeout = RESEND_INTERVAL;
-    options.cache_size = CACHED_RESPONSES;
-    options.max_active_requests = quorate_share::ceiling(MAX_LOOKUPS);
-    builder.build()
+    quorate_server_base::resolver::build(servers, |options| {
+        options.timeout = RESEND_INTERVAL;
+        options.cache_size = CACHED_RESPONSES;
+        options.max_active_requests = quorate_share::ceiling(MAX_LOOKUPS);
+    })
 }
