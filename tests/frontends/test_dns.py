@@ -166,6 +166,12 @@ def test_the_parents_of_a_name_with_dots_exist(server):
     until("they exist", lambda: {code(ask(server, f"{name}.deep.svc.quorate")) for name in parents} == {"NOERROR"})
     for name in ["books.deep", "eu.deep", "7.deep", "v.deep", "v7.default", "_v7._tcp.deep", "_http._tcp.v7.deep"]:
         assert code(ask(server, f"{name}.svc.quorate")) == "NXDOMAIN", name
+    for protocol in ("_tcp", "_udp"):
+        zone = f"{protocol}.deep.svc.quorate"
+        assert ask(server, f"_books.eu.v7.metrics.{zone}", "SRV").answer[0][0].port == 80
+        for name, expected in [*((name, "NOERROR") for name in parents[:3]), ("v8", "NXDOMAIN"), ("_a.v7", "NXDOMAIN")]:
+            response = ask(server, f"{name}.{zone}", "SRV")
+            assert (code(response), response.answer) == (expected, []), name
 
 
 def test_only_instances_that_take_calls_are_listed_and_overrides_apply(server):

@@ -98,11 +98,12 @@ def test_names_with_dots_resolve_after_their_parents(server, start, auth):
     names = {
         "ledger.eu.v2.service": ("ledger.eu.v2", "default"),
         "_metrics._tcp.till.service": ("till.metrics", "default"),
+        "_ledger.eu.v3._tcp.service": ("ledger.eu.v3", "default"),
         "pkg.orders.shop.svc": ("pkg.Orders", "shop"),
         "cart.v1.service.eu.west.ns": ("cart.v1", "eu.west"),
     }
     if auth:
-        names = dict(list(names.items())[:2])
+        names = dict(list(names.items())[:3])
     for service, namespace in names.values():
         register(server, service, "10.0.0.5:80", namespace)
     if auth:

@@ -72,9 +72,10 @@ impl Responder {
     async fn respond_about(&self, query: &Query, lookup: &Lookup) -> Result<Response, Error> {
         let found = self.find(lookup).await;
         // A resolver that minimizes its queries (RFC 9156) asks for `v2.service` on its way to `ledger.v2.service`.
-        if is_absent(&found) && !lookup.is_leaf && self.spellings.is_parent(&lookup.service).await?
-        {
-            return Ok(self.zone.no_data(query));
+        for suffix in lookup.suffixes.iter().flatten() {
+            if is_absent(&found) && self.spellings.is_parent(suffix).await? {
+                return Ok(self.zone.no_data(query));
+            }
         }
         let mut records = found?;
         if let Some(kind) = query.address_type() {
@@ -150,8 +151,8 @@ impl Responder {
     }
 
     async fn find(&self, lookup: &Lookup) -> Result<Arc<Records>, Error> {
-        if let Some(of_port) = &lookup.of_port {
-            let found = self.in_any_case(of_port).await;
+        if let Some(preferred) = &lookup.preferred {
+            let found = self.in_any_case(preferred).await;
             if !is_absent(&found) {
                 return found;
             }

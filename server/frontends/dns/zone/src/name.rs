@@ -30,10 +30,10 @@ pub(crate) enum Subject {
 pub struct Lookup {
     /// The service.
     pub service: ServiceKey,
-    /// The service `SERVICE.PORT`, if the name has a port. It takes precedence if it has records.
-    pub of_port: Option<ServiceKey>,
-    /// Whether the name is in the form of RFC 2782, and so has no other service's name below it.
-    pub is_leaf: bool,
+    /// A service that takes precedence if it has records: `SERVICE.PORT` if the name has a port.
+    pub preferred: Option<ServiceKey>,
+    /// The name has names below it if a service's name ends with one of these.
+    pub suffixes: [Option<ServiceKey>; 2],
 }
 
 impl Default for Domain {
@@ -94,29 +94,33 @@ impl Domain {
 }
 
 fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
-    let is_leaf = matches!(name, [[b'_', ..], b"_tcp" | b"_udp", ..]);
-    let (name, port) = match name {
-        [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
-        // RFC 2782: `_web._tcp`.
-        [[b'_', name @ ..], b"_tcp" | b"_udp"] => (&[name][..], None),
-        // `_http._tcp.web`.
-        [[b'_', port @ ..], b"_tcp" | b"_udp", name @ ..] => (name, Some(port)),
-        name => (name, None),
-    };
     let text = |labels: &[&[u8]]| String::from_utf8(labels.join(&b'.')).ok();
-    let key = text(namespace).zip(text(name));
-    let key = key.and_then(|(namespace, name)| ServiceKey::new(&namespace, &name).ok());
-    let Some(key) = key else {
-        return Subject::Nothing;
+    let key = |labels: &[&[u8]]| ServiceKey::new(&text(namespace)?, &text(labels)?).ok();
+    let (service, preferred, suffixes) = match name {
+        [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
+        // `_http._tcp.web`.
+        [[b'_', port @ ..], b"_tcp" | b"_udp", rest @ ..] if !rest.is_empty() => {
+            (key(rest), key(&[rest, &[port][..]].concat()), [None, None])
+        }
+        // RFC 2782: `_web._tcp` and `_ledger.v2._tcp`. The latter may also be the very name of a service.
+        [[b'_', first @ ..], rest @ .., b"_tcp" | b"_udp"] => (
+            key(&[&[first][..], rest].concat()),
+            key(name).filter(|_| !rest.is_empty()),
+            [key(name), key(&name[..name.len() - 1])],
+        ),
+        // `v2._tcp`, on the way to `_ledger.v2._tcp`.
+        [rest @ .., b"_tcp" | b"_udp"] => (key(name), None, [key(name), key(rest)]),
+        _ => {
+            let service = key(name);
+            (service.clone(), None, [service, None])
+        }
     };
-    let of_port = port.and_then(|port| {
-        let name = format!("{}.{}", key.name(), str::from_utf8(port).ok()?);
-        ServiceKey::new(key.namespace(), &name).ok()
-    });
-    Subject::Service(Lookup {
-        service: key,
-        of_port,
-        is_leaf,
+    service.map_or(Subject::Nothing, |service| {
+        Subject::Service(Lookup {
+            service,
+            preferred,
+            suffixes,
+        })
     })
 }
 
