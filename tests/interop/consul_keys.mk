@@ -27,3 +27,9 @@ interop-consul-keys: debug $(VENV)/created $(CONSUL)
 # Run the locks and semaphores of Consul's Go client, consul-template, and Spring Cloud Consul Config.
 interop-consul-keys-clients: $(INTEROP_NEEDS) $(addprefix $(INTEROP_DIR)/,consul-keys-go/client consul-template/consul-template consul-keys-spring/built)
 	$(INTEROP_PYTEST) tests/interop/test_consul_keys_clients.py
+
+.PHONY: interop-consul-limits
+INTEROP_PARTS += interop-consul-limits
+# Fill the fixed limits on sessions and on tracked prefixes.
+interop-consul-limits: $(INTEROP_NEEDS)
+	$(INTEROP_PYTEST) tests/interop/test_consul_limits.py
