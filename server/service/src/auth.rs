@@ -1,6 +1,7 @@
 //! `etcdserverpb.Auth`: logins, users, roles and their permissions on keys.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_auth::{AuthError, AuthState, Change, External, ROOT, Rights};
 use quorate_proto::authpb::{Permission, permission};
@@ -8,6 +9,7 @@ use quorate_proto::etcdserverpb as pb;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
 use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
 use quorate_server_node::auth::{imported_hash, new_token_key, random_text};
+use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
 
 use super::{Caller, Service};
@@ -33,8 +35,15 @@ impl Service {
         quorate_auth::validate(&change).map_err(from_error)?;
         member.require_auth_version().await?;
         let action = quorate_auth::describe(&change);
+        let inherited = super::sso::inherited_role(&member.auth_state(), &change);
         let changing = member.change_auth(identity.actor(), change);
-        self.audited(caller, action, changing).await
+        let changed = self.audited(caller, action, changing).await;
+        changed.map_err(|error| match inherited {
+            Some(why) if error.is(EtcdError::Auth(AuthError::RoleNotGranted)) => {
+                from_code(ErrorCode::FailedPrecondition, &why)
+            }
+            _ => error,
+        })
     }
 
     changes! {
@@ -145,13 +154,13 @@ impl Service {
         }
     }
 
-    /// Checks a password against this member's own copy, and returns a token. It needs no quorum.
+    /// Checks a password against this member's own copy, and returns a token with its lifetime. It needs no quorum.
     pub async fn log_in(
         &self,
         caller: &Caller,
         name: String,
         password: String,
-    ) -> Result<String, ServiceError> {
+    ) -> Result<(String, Duration), ServiceError> {
         // The user may have been added through another member a moment ago.
         let is_current = self.catch_up().await;
         let token = self
@@ -168,7 +177,7 @@ impl Service {
         request: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, ServiceError> {
         let pb::AuthenticateRequest { name, password } = request;
-        let token = if caller.wants_local_login {
+        let (token, _) = if caller.wants_local_login {
             self.log_in(caller, name, password).await?
         } else {
             self.admit_anyone(caller)?.read_barrier().await?;
@@ -262,7 +271,7 @@ impl Service {
     }
 
     /// A linearizable read of the users and roles, for root and for a user who passes the check.
-    async fn read_auth(
+    pub(super) async fn read_auth(
         &self,
         caller: &Caller,
         is_allowed: impl Fn(&Rights<'_>) -> bool,
