@@ -45,11 +45,29 @@ $(ETCD_34_DIR)/etcd:
 	cd $(INTEROP_DIR)/etcd-3.4 && apt-get download 'etcd-client=3.4.*' 'etcd-server=3.4.*' && \
 		dpkg-deb -x etcd-client_*.deb . && dpkg-deb -x etcd-server_*.deb .
 
-.PHONY: interop-certificates
+.PHONY: interop-certificates interop-x509
 INTEROP_PARTS += interop-certificates
 # Compare which certificates, chains and keys etcd 3.7 and the server accept.
-interop-certificates: $(INTEROP_NEEDS)
+interop-certificates: $(INTEROP_NEEDS) interop-x509
 	$(INTEROP_PYTEST) tests/interop/test_certificate_matrix.py
+
+X509_DIR := $(INTEROP_DIR)/x509
+# More arguments for the comparison, such as -seed 2 -count 500000.
+X509 ?=
+# Compare core/tls with Go's crypto/x509 on published and generated chains.
+interop-x509: debug $(X509_DIR)/compare $(X509_DIR)/limbo.json
+	rm -f $(X509_DIR)/*.pem
+	$(X509_DIR)/compare -verifier target/debug/examples/verdicts -goroot "$$(go env GOROOT)" \
+		-limbo $(X509_DIR)/limbo.json -out $(X509_DIR) $(X509)
+
+$(X509_DIR)/compare: $(wildcard tests/interop/x509/*.go)
+	$(call need,go version,install Go to compare with its crypto/x509)
+	go build -o $@ $^
+
+$(X509_DIR)/limbo.json:
+	mkdir -p $(@D)
+	cd $(@D) && echo 'module limbo' >go.mod && go get github.com/C2SP/x509-limbo@v0.0.0-20260522003327-feb7caccc1af && \
+		ln -sf "$$(go list -m -f '{{.Dir}}' github.com/C2SP/x509-limbo)/limbo.json" .
 
 .PHONY: interop-snapshots
 INTEROP_PARTS += interop-snapshots

@@ -26,6 +26,9 @@ const PKCS1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1];
 const X9_62: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d];
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 const ED25519: &[u8] = &[0x2b, 0x65, 0x70];
+const DSA: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x38, 4, 1];
+
+pub(crate) const UNSUPPORTED_KEY: &str = "has an unsupported key; use ECDSA P-256, P-384 or P-521, Ed25519, or RSA with 2048 to 8192 bits";
 
 /// The signatures of a handshake, in the order of preference.
 pub(crate) const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
@@ -113,14 +116,15 @@ pub(crate) enum Hash {
 
 impl Hash {
     /// From the contents of an AlgorithmIdentifier.
-    fn parse(mut identifier: Reader<'_>) -> Option<Self> {
-        let hash = match identifier.read(OID)?.strip_prefix(SHA2)? {
+    fn parse(identifier: Reader<'_>) -> Option<Self> {
+        let (id, parameters) = identifier.algorithm()?;
+        let hash = match id.strip_prefix(SHA2)? {
             [1] => Self::Sha256,
             [2] => Self::Sha384,
             [3] => Self::Sha512,
             _ => return None,
         };
-        (identifier.0.is_empty() || identifier.0 == NULL).then_some(hash)
+        (parameters.0.is_empty() || parameters.0 == NULL).then_some(hash)
     }
 
     fn algorithm(self) -> &'static ring::digest::Algorithm {
@@ -204,32 +208,49 @@ pub(crate) enum PublicKey<'a> {
 }
 
 impl<'a> PublicKey<'a> {
-    /// From a SubjectPublicKeyInfo.
+    /// From a SubjectPublicKeyInfo; `None` if it is malformed, or on an unknown curve.
     pub(crate) fn parse(info: &'a [u8]) -> Option<Self> {
         let mut info = Reader(info).enter(SEQUENCE)?;
-        let (mut identifier, key) = (info.enter(SEQUENCE)?, info.bits()?);
-        let id = identifier.read(OID)?;
+        let (id, mut parameters) = info.enter(SEQUENCE)?.algorithm()?;
+        let (key, is_whole) = info.bits()?;
+        let positive = |numbers: &mut Reader<'a>| numbers.unsigned().filter(|one| *one != [0]);
         match (id.strip_prefix(PKCS1), id.strip_prefix(X9_62)) {
-            (Some([1]), _) if identifier.0 == NULL => {
+            (Some([1]), _) => {
                 let mut numbers = Reader(key).enter(SEQUENCE)?;
-                let (n, e) = (numbers.unsigned()?, numbers.unsigned()?);
-                Some(Self::Rsa { n, e })
+                let n = positive(&mut numbers)?;
+                let e = positive(&mut { numbers })?;
+                numbers.count(INTEGER)?;
+                (is_whole && parameters.0 == NULL).then_some(Self::Rsa { n, e })
             }
-            (_, Some([2, 1])) if key.starts_with(&[4]) => {
-                match (identifier.read(OID)?, key.len()) {
-                    ([0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7], 65) => {
-                        Some(Self::Ecdsa(Curve::P256, key))
-                    }
-                    ([0x2b, 0x81, 4, 0, 33], 57) => Some(Self::Ecdsa(Curve::P224, key)),
-                    ([0x2b, 0x81, 4, 0, 34], 97) => Some(Self::Ecdsa(Curve::P384, key)),
-                    ([0x2b, 0x81, 4, 0, 35], 133) => Some(Self::Ecdsa(Curve::P521, key)),
-                    _ => None,
+            (_, Some([2, 1])) => {
+                macro_rules! on {
+                    ($curve:ident, $name:ident) => {
+                        $curve::ecdsa::VerifyingKey::from_sec1_bytes(key).map(|_| Curve::$name)
+                    };
                 }
+                let curve = match parameters.read(OID)? {
+                    [0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7] => on!(p256, P256),
+                    [0x2b, 0x81, 4, 0, 33] => on!(p224, P224),
+                    [0x2b, 0x81, 4, 0, 34] => on!(p384, P384),
+                    [0x2b, 0x81, 4, 0, 35] => on!(p521, P521),
+                    _ => return None,
+                };
+                (is_whole && key.starts_with(&[4])).then_some(Self::Ecdsa(curve.ok()?, key))
             }
-            _ if id == ED25519 && identifier.0.is_empty() && key.len() == 32 => {
-                Some(Self::Ed25519(key))
+            _ if id == ED25519 => {
+                let key = (parameters.0.is_empty() && key.len() == 32).then_some(key)?;
+                Some(if is_whole {
+                    Self::Ed25519(key)
+                } else {
+                    Self::Unsupported
+                })
             }
-            _ => None,
+            _ if id == DSA => {
+                let mut numbers = parameters.enter(SEQUENCE)?;
+                (0..3).try_for_each(|_| positive(&mut numbers).map(drop))?;
+                positive(&mut Reader(key)).map(|_| Self::Unsupported)
+            }
+            _ => Some(Self::Unsupported),
         }
     }
 
@@ -244,11 +265,12 @@ impl<'a> PublicKey<'a> {
     /// Fails, with the fix, for a key with which no signature is accepted.
     pub(crate) fn check(self) -> Result<(), CertificateError> {
         match self {
-            Self::Rsa { n, .. } if RSA_BYTES.contains(&n.len()) => Ok(()),
+            // Go takes no exponent of over 31 bits.
+            Self::Rsa { n, e } if RSA_BYTES.contains(&n.len()) && (e.len(), e[0]) < (4, 0x80) => {
+                Ok(())
+            }
             Self::Ecdsa(..) | Self::Ed25519(_) => Ok(()),
-            _ => Err(defect(
-                "has an unsupported key; use ECDSA P-256, P-384 or P-521, Ed25519, or RSA with 2048 to 8192 bits",
-            )),
+            _ => Err(defect(UNSUPPORTED_KEY)),
         }
     }
 

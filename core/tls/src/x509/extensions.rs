@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::names::{Constraints, Name};
-use super::reader::{BIT_STRING, INTEGER, OCTET_STRING, OID, PRIMITIVE, Reader, SEQUENCE};
+use super::reader::{CONSTRUCTED, INTEGER, OCTET_STRING, OID, PRIMITIVE, Reader, SEQUENCE, is_oid};
+
+const AUTHORITY_INFO_ACCESS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 1];
+/// The tag of a URI among general names.
+const URI: u8 = PRIMITIVE + 6;
 
 /// The default is a certificate without extensions.
 #[derive(Default)]
@@ -16,6 +20,8 @@ pub(super) struct Extensions<'a> {
     /// The extended key usages; none allows all.
     pub(super) purposes: Vec<&'a [u8]>,
     pub(super) names: Vec<Name<'a>>,
+    /// The alternative names of all kinds, in DER.
+    pub(super) names_der: &'a [u8],
     pub(super) constraints: Option<Constraints<'a>>,
     pub(super) key_id: Option<&'a [u8]>,
     pub(super) issuer_key_id: Option<&'a [u8]>,
@@ -34,33 +40,40 @@ impl<'a> Extensions<'a> {
         let (mut all, mut seen) = (Self::default(), BTreeSet::new());
         Reader(list).enter(SEQUENCE)?.all(|list| {
             let mut extension = list.enter(SEQUENCE)?;
-            let (id, is_critical) = (extension.read(OID)?, extension.flag()?);
-            let is_known = all.add(id, extension.enter(OCTET_STRING)?)?;
+            let (id, is_critical) = (extension.oid()?, extension.flag()?);
+            let is_known = all.add(id, is_critical, extension.enter(OCTET_STRING)?)?;
             all.has_unknown_critical |= is_critical && !is_known;
             seen.insert(id).then_some(())
         })?;
         Some(all)
     }
 
-    /// Returns whether the extension may be critical: it is understood in full, and RFC 5280 allows that.
-    fn add(&mut self, id: &[u8], mut value: Reader<'a>) -> Option<bool> {
+    /// Returns whether the extension is understood in full. RFC 5280 forbids some to be critical.
+    fn add(&mut self, id: &[u8], is_critical: bool, mut value: Reader<'a>) -> Option<bool> {
+        if id == AUTHORITY_INFO_ACCESS {
+            value.enter(SEQUENCE)?.all(|list| {
+                let mut access = list.enter(SEQUENCE)?;
+                access.oid().and_then(|_| access.optional(URI))
+            })?;
+            return (!is_critical).then_some(true);
+        }
         // 2.5.29.*
         let [0x55, 29, number] = *id else {
             return Some(false);
         };
         match number {
+            14 | 35 if is_critical => return None,
             // subjectKeyIdentifier
-            14 => {
-                self.key_id = Some(value.read(OCTET_STRING)?);
-                return Some(false);
-            }
-            // keyUsage
+            14 => self.key_id = Some(value.read(OCTET_STRING)?),
+            // keyUsage, which has nine bits
             15 => {
-                let (_unused, bits) = value.read(BIT_STRING)?.split_first()?;
-                self.forbids_signing = bits.iter().any(|byte| *byte != 0) && bits[0] & 0x04 == 0;
+                let (bits, _) = value.bits()?;
+                let [first, second] = [0, 1].map(|at| bits.get(at).copied().unwrap_or(0));
+                self.forbids_signing = (first != 0 || second >= 0x80) && first & 0x04 == 0;
             }
             // subjectAltName
             17 => {
+                self.names_der = value.0;
                 let names = value.enter(SEQUENCE)?.all(Name::read)?;
                 self.names = names.into_iter().flatten().collect();
                 let are_valid = self.names.iter().all(|name| name.is_well_formed());
@@ -70,7 +83,9 @@ impl<'a> Extensions<'a> {
             19 => {
                 let mut fields = value.enter(SEQUENCE)?;
                 self.is_ca = fields.flag()?;
-                self.max_intermediates = fields.count(INTEGER)?;
+                if fields.is_at(INTEGER) {
+                    self.max_intermediates = Some(fields.count(INTEGER)??);
+                }
             }
             // nameConstraints
             30 => {
@@ -79,11 +94,12 @@ impl<'a> Extensions<'a> {
                 return Some(is_complete);
             }
             // cRLDistributionPoints: revocation lists come from files.
-            31 => {}
+            31 => drop(value.enter(SEQUENCE)?.all(distribution_point)?),
             // certificatePolicies
             32 => {
                 let list = value.enter(SEQUENCE)?;
-                self.policies = list.all(|list| list.enter(SEQUENCE)?.read(OID))?;
+                self.policies =
+                    list.all(|list| list.enter(SEQUENCE)?.read(OID).filter(|id| is_oid(id)))?;
                 let distinct: BTreeSet<_> = self.policies.iter().collect();
                 return (distinct.len() == self.policies.len()).then_some(true);
             }
@@ -95,10 +111,7 @@ impl<'a> Extensions<'a> {
                 })?;
             }
             // authorityKeyIdentifier
-            35 => {
-                self.issuer_key_id = value.enter(SEQUENCE)?.optional(PRIMITIVE)?;
-                return Some(false);
-            }
+            35 => self.issuer_key_id = value.enter(SEQUENCE)?.optional(PRIMITIVE)?,
             // policyConstraints
             36 => {
                 let mut fields = value.enter(SEQUENCE)?;
@@ -106,11 +119,21 @@ impl<'a> Extensions<'a> {
                 self.inhibit_policy_mapping = fields.count(PRIMITIVE + 1)?;
             }
             // extKeyUsage
-            37 => self.purposes = value.enter(SEQUENCE)?.all(|list| list.read(OID))?,
+            37 => self.purposes = value.enter(SEQUENCE)?.all(Reader::oid)?,
             // inhibitAnyPolicy
-            54 => self.inhibit_any_policy = Some(value.count(INTEGER)??),
+            54 if value.is_at(INTEGER) => self.inhibit_any_policy = value.count(INTEGER)?,
+            54 => return None,
             _ => return Some(false),
         }
         Some(true)
     }
+}
+
+/// Skips one, and checks its form up to its last URI.
+fn distribution_point(list: &mut Reader<'_>) -> Option<()> {
+    if let Some(name) = list.enter(SEQUENCE)?.optional(CONSTRUCTED)? {
+        let mut names = Reader(name).enter(CONSTRUCTED)?;
+        while names.optional(URI)?.is_some() {}
+    }
+    Some(())
 }

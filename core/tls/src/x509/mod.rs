@@ -1,25 +1,25 @@
 //! X.509 certificates, and which chains of them are valid.
 //!
-//! The rules are those of Go's `crypto/x509`, and so etcd's. webpki follows the stricter profile of the public web,
-//! and cannot be configured to accept a leaf that is version 1 or a CA, URI or e-mail name constraints, or critical
-//! policies; nor does it check a trust anchor. `make interop-certificates` compares these rules with etcd's.
+//! The rules are those of Go's `crypto/x509`, and so etcd's; `make interop-x509` compares the two.
+//! `docs/internals/certificates.md` says why no library does this.
 //!
 //! - `reader`: DER; this file and `extensions`: the fields of a certificate;
-//! - `path`: finds and checks a path to a trusted CA, with the rules in `names` and `policies`.
+//! - `path`: finds and checks a path to a trusted CA, with the rules in `names`, `uri` and `policies`.
 
 mod extensions;
 mod names;
 mod path;
 mod policies;
 pub(crate) mod reader;
+mod uri;
 
 use std::net::IpAddr;
 
 use self::extensions::Extensions;
 use self::names::Name;
 pub use self::path::Roots;
-use self::reader::{CONSTRUCTED, INTEGER, OID, PRIMITIVE, Reader, SEQUENCE, SET};
-use crate::signature::PublicKey;
+use self::reader::{CONSTRUCTED, INTEGER, PRIMITIVE, Reader, SEQUENCE, SET};
+use crate::signature::{Curve, PublicKey, UNSUPPORTED_KEY};
 
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 
@@ -45,7 +45,8 @@ pub struct Certificate<'a> {
     key_info: &'a [u8],
     is_version_3: bool,
     extensions: Extensions<'a>,
-    /// Why it is invalid in any chain, as a predicate. It does not spoil the other certificates of a CA file.
+    /// Why it must not even be sent along with a chain: a predicate, and the fix. It does not spoil the other
+    /// certificates of a CA file.
     flaw: Option<&'static str>,
 }
 
@@ -56,11 +57,13 @@ impl<'a> Certificate<'a> {
         let mut input = Reader(der);
         let mut outer = input.enter(SEQUENCE)?;
         let signed = outer.whole(SEQUENCE)?;
-        let (algorithm, signature) = (outer.enter(SEQUENCE)?, outer.bits()?);
+        let (algorithm, (signature, is_whole)) = (outer.enter(SEQUENCE)?, outer.bits()?);
+        algorithm.algorithm()?;
 
         let mut fields = Reader(signed).enter(SEQUENCE)?;
         let version = match fields.optional(CONSTRUCTED)? {
-            Some(version) => Reader(version).count(INTEGER)??,
+            Some(&[INTEGER, 1, version]) => version,
+            Some(_) => return None,
             None => 0,
         };
         let serial = fields.read(INTEGER)?;
@@ -69,24 +72,29 @@ impl<'a> Certificate<'a> {
         let mut validity = fields.enter(SEQUENCE)?;
         let subject = fields.whole(SEQUENCE)?;
         let key_info = fields.whole(SEQUENCE)?;
-        // The unique identifiers of version 2.
-        fields.optional(PRIMITIVE + 1)?;
-        fields.optional(PRIMITIVE + 2)?;
+        if version > 0 {
+            // The unique identifiers.
+            fields.optional(PRIMITIVE + 1)?;
+            fields.optional(PRIMITIVE + 2)?;
+        }
         let is_version_3 = version == 2;
-        let extensions = match fields.optional(CONSTRUCTED + 3)? {
-            Some(list) if is_version_3 => Extensions::parse(list),
-            _ => Some(Extensions::default()),
+        let extensions = match is_version_3 && fields.is_at(CONSTRUCTED + 3) {
+            true => Extensions::parse(fields.read(CONSTRUCTED + 3)?),
+            false => Some(Extensions::default()),
         };
         if version > 2 || signed_algorithm != algorithm.0 || !input.0.is_empty() {
             return None;
         }
 
         let name = common_name(issuer).and(common_name(subject));
+        let key = PublicKey::parse(key_info);
         let flaw = match &extensions {
-            None => Some("has a malformed or repeated extension"),
-            Some(all) if all.has_unknown_critical => Some("has an unsupported critical extension"),
-            _ if name.is_none() => Some("has a malformed subject or issuer"),
-            _ if reader::unsigned(serial).is_none() => Some("has a negative serial number"),
+            None => Some("has a malformed or repeated extension; issue it again"),
+            _ if name.is_none() => Some("has a malformed subject or issuer; issue it again"),
+            _ if reader::unsigned(serial).is_none() => {
+                Some("has a negative serial number; issue it again")
+            }
+            _ if key.is_none() => Some(UNSUPPORTED_KEY),
             _ => None,
         };
         Some(Self {
@@ -96,11 +104,11 @@ impl<'a> Certificate<'a> {
             not_before: validity.time()?,
             not_after: validity.time()?,
             common_name: name.unwrap_or_default(),
-            key: PublicKey::parse(key_info).unwrap_or(PublicKey::Unsupported),
+            key: key.unwrap_or(PublicKey::Unsupported),
             der,
             signed,
             algorithm,
-            signature,
+            signature: if is_whole { signature } else { &[] },
             key_info,
             is_version_3,
             extensions: extensions.unwrap_or_default(),
@@ -140,10 +148,22 @@ impl<'a> Certificate<'a> {
     /// Whether an alternative name matches this DNS name or IP address. The common name does not count.
     #[must_use]
     pub fn is_for_host(&self, host: &str) -> bool {
-        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        let literal = host
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        match literal.unwrap_or(host).parse::<IpAddr>() {
             Ok(address) => self.addresses().any(|own| own == address.to_canonical()),
             Err(_) => self.dns_names().any(|own| names::matches_host(own, host)),
         }
+    }
+
+    /// Whether a signature with its key takes milliseconds.
+    #[must_use]
+    pub fn has_slow_key(&self) -> bool {
+        matches!(
+            self.key,
+            PublicKey::Rsa { .. } | PublicKey::Ecdsa(Curve::P521, _)
+        )
     }
 
     /// Whether it has CA:TRUE.
@@ -157,7 +177,7 @@ fn common_name(name: &[u8]) -> Option<String> {
     let sets = Reader(name).enter(SEQUENCE)?.all(|sets| {
         sets.enter(SET)?.all(|set| {
             let mut attribute = set.enter(SEQUENCE)?;
-            Some((attribute.read(OID)?, attribute.text()?))
+            Some((attribute.oid()?, attribute.text()?))
         })
     })?;
     let mut attributes = sets.into_iter().flatten();

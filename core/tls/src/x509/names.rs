@@ -1,13 +1,14 @@
 //! Alternative names: how they match a host, and a CA's name constraints (RFC 5280, section 4.2.1.10).
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::mem::discriminant;
 use std::net::IpAddr;
 
 use super::reader::{CONSTRUCTED, Reader, SEQUENCE, ascii};
+use super::uri;
 
 /// An alternative name or a constraint on one.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 pub(super) enum Name<'a> {
     Email(&'a str),
     Dns(&'a str),
@@ -33,7 +34,7 @@ impl<'a> Name<'a> {
     pub(super) fn is_well_formed(self) -> bool {
         match self {
             Self::Ip(bytes) => address(bytes).is_some(),
-            Self::Uri(uri) => !uri.contains(char::is_control) && is_domain(authority(uri)),
+            Self::Uri(text) => uri::host_and_port(text).is_some_and(|host| is_domain(&host)),
             Self::Email(_) | Self::Dns(_) => true,
         }
     }
@@ -69,69 +70,130 @@ impl fmt::Display for Name<'_> {
 
 /// The names that the certificates below a CA may have.
 pub(super) struct Constraints<'a> {
-    permitted: Vec<Name<'a>>,
-    excluded: Vec<Name<'a>>,
+    permitted: Subtrees<'a>,
+    excluded: Subtrees<'a>,
 }
 
 impl<'a> Constraints<'a> {
     /// Also returns whether all are of the kinds in [`Name`].
     pub(super) fn parse(mut value: Reader<'a>) -> Option<(Self, bool)> {
-        let (mut fields, mut is_complete) = (value.enter(SEQUENCE)?, true);
+        let (mut fields, mut is_complete, mut has_any) = (value.enter(SEQUENCE)?, true, false);
         let mut subtrees = |tag| {
             let list = Reader(fields.optional(tag)?.unwrap_or_default());
             let names = list.all(|list| Name::read(&mut list.enter(SEQUENCE)?))?;
             is_complete &= names.iter().all(Option::is_some);
-            let names: Vec<Name<'a>> = names.into_iter().flatten().collect();
-            names
-                .iter()
-                .all(|name| name.is_constraint())
-                .then_some(names)
+            has_any |= !names.is_empty();
+            let mut subtrees = Subtrees::default();
+            for name in names.into_iter().flatten() {
+                subtrees.add(name)?;
+            }
+            Some(subtrees)
         };
         let all = Self {
             permitted: subtrees(CONSTRUCTED)?,
             excluded: subtrees(CONSTRUCTED + 1)?,
         };
-        let has_any = all.count() > 0 || !is_complete;
         (has_any && value.0.is_empty() && fields.0.is_empty()).then_some((all, is_complete))
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.permitted.len() + self.excluded.len()
+    /// The comparisons that a name takes: domains are looked up, and ranges are scanned.
+    pub(super) fn cost(&self, name: Name<'_>) -> usize {
+        match name {
+            Name::Ip(_) => self.permitted.ranges.len() + self.excluded.ranges.len(),
+            _ => 1,
+        }
     }
 
     /// A name that cannot be compared is not allowed, even if only other kinds are constrained.
     pub(super) fn allow(&self, name: Name<'_>) -> bool {
         let parts = match name {
             Name::Email(text) => mailbox(text),
-            Name::Dns(text) => is_domain(text).then_some((String::new(), text)),
-            Name::Uri(uri) => uri_domain(uri).map(|domain| (String::new(), domain)),
-            Name::Ip(_) => Some((String::new(), "")),
+            Name::Dns(text) => Some((String::new(), text.to_ascii_lowercase())),
+            Name::Uri(text) => uri::domain(text).map(|domain| (String::new(), domain)),
+            Name::Ip(_) => Some(Default::default()),
         };
-        let Some((user, domain)) = parts else {
+        let Some(parts) = parts.filter(|(_, domain)| is_domain(domain)) else {
             return false;
         };
-        let covers = |constraint: &Name<'_>, is_excluded: bool| match (*constraint, name) {
-            (Name::Ip(range), Name::Ip(address)) => {
-                let (network, mask) = range.split_at(range.len() / 2);
-                let mut bytes = address.iter().zip(network).zip(mask);
-                address.len() == network.len() && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0)
-            }
-            (Name::Email(text), Name::Email(_)) if text.contains('@') => mailbox(text)
-                .is_some_and(|(own, host)| own == user && host.eq_ignore_ascii_case(domain)),
-            (Name::Email(suffix), Name::Email(_))
-            | (Name::Dns(suffix), Name::Dns(_))
-            | (Name::Uri(suffix), Name::Uri(_)) => {
-                // A wildcard is also excluded if one of the names that it stands for is.
-                is_within(domain, suffix)
-                    || (is_excluded && domain.starts_with('*') && have_one_parent(domain, suffix))
-            }
-            _ => false,
-        };
-        let is_same_kind = |other: &Name<'_>| discriminant(other) == discriminant(&name);
-        let is_permitted = !self.permitted.iter().any(is_same_kind)
-            || self.permitted.iter().any(|one| covers(one, false));
-        is_permitted && !self.excluded.iter().any(|one| covers(one, true))
+        self.permitted.cover(name, &parts, false) != Some(false)
+            && self.excluded.cover(name, &parts, true) != Some(true)
     }
+}
+
+/// The permitted or the excluded names of a CA. Domains are in lower case.
+#[derive(Default)]
+struct Subtrees<'a> {
+    dns: Domains,
+    uris: Domains,
+    emails: Domains,
+    mailboxes: BTreeSet<(String, String)>,
+    /// Each is an address followed by a mask.
+    ranges: Vec<&'a [u8]>,
+}
+
+impl<'a> Subtrees<'a> {
+    /// `None` if the constraint is malformed.
+    fn add(&mut self, constraint: Name<'a>) -> Option<()> {
+        match constraint {
+            _ if !constraint.is_constraint() => return None,
+            Name::Email(text) if text.contains('@') => self.mailboxes.extend(mailbox(text)),
+            Name::Email(suffix) => self.emails.add(suffix),
+            Name::Dns(suffix) => self.dns.add(suffix),
+            Name::Uri(suffix) => self.uris.add(suffix),
+            Name::Ip(range) => self.ranges.push(range),
+        }
+        Some(())
+    }
+
+    /// `None` if there is no constraint of the name's kind. `parts` are its user and its domain.
+    fn cover(&self, name: Name<'_>, parts: &(String, String), is_excluded: bool) -> Option<bool> {
+        let by = |domains: &Domains| {
+            (!domains.suffixes.is_empty()).then(|| domains.cover(&parts.1, is_excluded))
+        };
+        match name {
+            Name::Dns(_) => by(&self.dns),
+            Name::Uri(_) => by(&self.uris),
+            Name::Email(_) if self.mailboxes.is_empty() => by(&self.emails),
+            Name::Email(_) => {
+                Some(self.mailboxes.contains(parts) || by(&self.emails) == Some(true))
+            }
+            Name::Ip(_) if self.ranges.is_empty() => None,
+            Name::Ip(own) => Some(self.ranges.iter().any(|range| is_in_range(own, range))),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Domains {
+    /// One that begins with a dot covers only subdomains, and an empty one everything.
+    suffixes: BTreeSet<String>,
+    /// The suffixes without their first labels.
+    parents: BTreeSet<String>,
+}
+
+impl Domains {
+    fn add(&mut self, suffix: &str) {
+        let suffix = suffix.to_ascii_lowercase();
+        self.parents.extend(parent(&suffix).map(str::to_owned));
+        self.suffixes.insert(suffix);
+    }
+
+    /// A wildcard is also excluded if one of the names that it stands for is.
+    fn cover(&self, domain: &str, is_excluded: bool) -> bool {
+        let dots = domain.match_indices('.').flat_map(|(at, _)| [at, at + 1]);
+        let mut starts = dots.chain([0, domain.len()]);
+        let wildcard = parent(domain).filter(|_| is_excluded && domain.starts_with('*'));
+        starts.any(|start| self.suffixes.contains(&domain[start..]))
+            || wildcard.is_some_and(|parent| self.parents.contains(parent))
+    }
+}
+
+fn is_in_range(own: &[u8], range: &[u8]) -> bool {
+    let (network, mask) = range.split_at(range.len() / 2);
+    // An IPv6 range has no IPv4-mapped address, unless it has only those.
+    let family = |bytes: &[u8]| (bytes.len(), address(bytes).map(|one| one.is_ipv4()));
+    let mut bytes = own.iter().zip(network).zip(mask);
+    family(own) == family(network) && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0)
 }
 
 pub(super) fn address(bytes: &[u8]) -> Option<IpAddr> {
@@ -143,26 +205,20 @@ pub(super) fn address(bytes: &[u8]) -> Option<IpAddr> {
 /// A wildcard stands for the whole first label.
 pub(super) fn matches_host(pattern: &str, host: &str) -> bool {
     let relative = host.strip_suffix('.').unwrap_or(host);
-    let is_wildcard = pattern.starts_with("*.") && is_domain(relative);
-    !relative.is_empty()
-        && (pattern.eq_ignore_ascii_case(host)
-            || pattern.eq_ignore_ascii_case(relative)
-            || (is_wildcard && have_one_parent(pattern, relative)))
+    let is_label = |label: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        !label.is_empty() && !label.starts_with('-') && label.bytes().all(is_allowed)
+    };
+    let wildcard = pattern.strip_prefix("*.").zip(parent(relative));
+    match relative.split('.').all(is_label) {
+        true if wildcard.is_some_and(|(one, other)| one.eq_ignore_ascii_case(other)) => true,
+        true if pattern.eq_ignore_ascii_case(relative) => true,
+        _ => !relative.is_empty() && pattern.eq_ignore_ascii_case(host),
+    }
 }
 
-fn have_one_parent(one: &str, other: &str) -> bool {
-    let both = one.split_once('.').zip(other.split_once('.'));
-    both.is_some_and(|((_, one), (_, other))| one.eq_ignore_ascii_case(other))
-}
-
-/// A suffix that begins with a dot covers only subdomains, and an empty one everything.
-fn is_within(domain: &str, suffix: &str) -> bool {
-    let start = domain.len().checked_sub(suffix.len());
-    let parts = start.and_then(|start| domain.split_at_checked(start));
-    parts.is_some_and(|(head, tail)| {
-        let is_at_label = head.is_empty() || head.ends_with('.') || tail.starts_with('.');
-        suffix.is_empty() || (is_at_label && tail.eq_ignore_ascii_case(suffix))
-    })
+fn parent(domain: &str) -> Option<&str> {
+    Some(domain.split_once('.')?.1)
 }
 
 /// Empty, or labels of printable characters.
@@ -172,42 +228,24 @@ fn is_domain(text: &str) -> bool {
     text.is_empty() || text.split('.').all(is_label)
 }
 
-/// The host and port of a URI; empty if it has none.
-fn authority(uri: &str) -> &str {
-    let rest = uri
-        .split_once(':')
-        .filter(|(scheme, _)| !scheme.contains(['/', '?', '#']));
-    let rest = rest.and_then(|(_, rest)| rest.strip_prefix("//"));
-    let authority = rest.and_then(|rest| rest.split(['/', '?', '#']).next());
-    authority
-        .and_then(|all| all.rsplit('@').next())
-        .unwrap_or_default()
-}
-
-/// The host of a URI, if that is a plain domain name.
-fn uri_domain(uri: &str) -> Option<&str> {
-    let authority = authority(uri);
-    let (host, port) = authority.split_once(':').unwrap_or((authority, ""));
-    let is_plain = !host.is_empty() && is_domain(host) && !host.contains(['[', '%', '\\']);
-    let has_port = port.bytes().all(|byte| byte.is_ascii_digit());
-    (is_plain && has_port && host.parse::<IpAddr>().is_err()).then_some(host)
-}
-
-/// The user of an e-mail address without any quoting, and its domain (RFC 2821, section 4.1.2).
-fn mailbox(address: &str) -> Option<(String, &str)> {
-    let (user, domain) = address.rsplit_once('@')?;
-    let quoted = user
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'));
-    let (mut letters, mut plain) = (quoted.unwrap_or(user).chars(), String::new());
-    while let Some(letter) = letters.next() {
-        let is_atom = letter.is_ascii_graphic() && !"(),:;<>@[]".contains(letter);
-        plain.push(match letter {
-            '\\' => letters.next()?,
-            _ if letter != '"' && (is_atom || quoted.is_some()) => letter,
+/// The user of an e-mail address without any quoting, and its domain in lower case (RFC 2821, section 4.1.2).
+fn mailbox(address: &str) -> Option<(String, String)> {
+    let quoted = address.strip_prefix('"');
+    let (mut letters, mut user) = (quoted.unwrap_or(address).chars(), String::new());
+    let is_quotable = |letter: &char| !"\0\n\r".contains(*letter);
+    let domain = loop {
+        user.push(match (letters.next()?, quoted.is_some()) {
+            ('"', true) => break letters.as_str().strip_prefix('@')?,
+            ('@', false) => break letters.as_str(),
+            ('\\', true) => letters.next().filter(is_quotable)?,
+            ('\\', false) => letters.next()?,
+            (letter, true) if is_quotable(&letter) && letter != '\t' => letter,
+            (letter, false) if letter.is_ascii_graphic() && !"\"(),:;<>[]".contains(letter) => {
+                letter
+            }
             _ => return None,
         });
-    }
-    let is_valid = quoted.is_some() || !plain.split('.').any(str::is_empty);
-    (is_valid && is_domain(domain)).then_some((plain, domain))
+    };
+    let is_valid = quoted.is_some() || !user.split('.').any(str::is_empty);
+    (is_valid && is_domain(domain)).then(|| (user, domain.to_ascii_lowercase()))
 }

@@ -31,7 +31,7 @@ pub struct Roots {
 
 impl Roots {
     /// Skips what is not a certificate.
-    pub(crate) fn new(certificates: impl IntoIterator<Item = CertificateDer<'static>>) -> Self {
+    pub fn new(certificates: impl IntoIterator<Item = CertificateDer<'static>>) -> Self {
         let mut roots = Self::default();
         for der in certificates {
             if let Some(subject) = Certificate::parse(&der).map(|one| one.subject.to_vec()) {
@@ -63,7 +63,12 @@ impl Roots {
         leaf.check_as_leaf(usage, now)?;
         let others: Option<Vec<_>> = others.iter().map(|der| Certificate::parse(der)).collect();
         let others = others.ok_or(CertificateError::BadEncoding)?;
-        others.iter().try_for_each(Certificate::check_key_size)?;
+        for other in &others {
+            other.check_key_size()?;
+            if let Some(flaw) = other.flaw {
+                return Err(other.blame(flaw));
+            }
+        }
         if self.certificates.iter().any(|der| der[..] == *leaf.der) {
             return Ok(());
         }
@@ -187,7 +192,7 @@ impl<'a> Search<'a> {
                 continue;
             };
             for name in path[..depth].iter().flat_map(|one| &one.extensions.names) {
-                self.comparisons += constraints.count();
+                self.comparisons += constraints.cost(*name);
                 if self.comparisons > MAX_NAME_COMPARISONS {
                     return Err(too_complex());
                 }
@@ -232,7 +237,12 @@ impl Certificate<'_> {
     /// The checks of every certificate in a path, the trusted one included.
     fn check_alone(&self, usage: Usage, time: UnixTime) -> Result<(), CertificateError> {
         if let Some(flaw) = self.flaw {
-            return Err(defect(format!("{flaw}; issue it again")));
+            return Err(defect(flaw));
+        }
+        if self.extensions.has_unknown_critical {
+            return Err(defect(
+                "has an unsupported critical extension; issue it again",
+            ));
         }
         let [not_before, not_after] = [self.not_before, self.not_after]
             .map(|seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds)));
@@ -261,7 +271,7 @@ impl Certificate<'_> {
     fn is_same_entity(&self, other: &Certificate<'_>) -> bool {
         self.subject == other.subject
             && self.key_info == other.key_info
-            && self.extensions.names == other.extensions.names
+            && self.extensions.names_der == other.extensions.names_der
     }
 
     /// The defect of a leaf, given that of this CA above it.

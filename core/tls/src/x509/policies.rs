@@ -16,16 +16,17 @@ pub(super) fn are_satisfied(path: &[&Certificate<'_>]) -> bool {
     };
     let (mut until_explicit, mut until_no_mapping, mut until_no_any) =
         (path.len(), path.len(), path.len());
-    let mut expected = BTreeSet::from([ANY]);
+    let (mut expected, mut all_have_policies) = (BTreeSet::from([ANY]), true);
     for ca in intermediates.iter().rev() {
         let (own, is_self_issued) = (&ca.extensions, ca.subject == ca.issuer);
         let valid = narrow(&expected, &own.policies, until_no_any > 0 || is_self_issued);
+        all_have_policies &= !own.policies.is_empty();
         expected.clone_from(&valid);
         for (from, _) in &own.policy_mappings {
             expected.remove(from);
         }
         for &(from, to) in own.policy_mappings.iter().filter(|_| until_no_mapping > 0) {
-            if from == ANY || to == ANY {
+            if all_have_policies && (from == ANY || to == ANY) {
                 return false;
             }
             if valid.contains(from) || valid.contains(ANY) {

@@ -1,7 +1,9 @@
 //! Walks through DER without copying it, so that signed bytes and names are compared as they were written.
+//!
+//! The `der` crate decodes lengths and dates. Its types for whole elements reject some that Go accepts, such as a time
+//! with an offset, `*` in a PrintableString, or a tag that it does not know.
 
-use der::asn1::AnyRef;
-use der::{DateTime, Decode as _};
+use der::{DateTime, Decode as _, Length};
 
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
@@ -23,10 +25,12 @@ pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 impl<'a> Reader<'a> {
     /// The tag and the contents of the next element.
     pub(crate) fn any(&mut self) -> Option<(u8, &'a [u8])> {
-        let tag = *self.0.first()?;
-        let (element, rest) = AnyRef::from_der_partial(self.0).ok()?;
+        // A tag number of 31 would continue in the next bytes.
+        let (tag, rest) = self.0.split_first().filter(|(tag, _)| *tag & 31 != 31)?;
+        let (length, rest) = Length::from_der_partial(rest).ok()?;
+        let (contents, rest) = rest.split_at_checked(length.try_into().ok()?)?;
         self.0 = rest;
-        Some((tag, element.value()))
+        Some((*tag, contents))
     }
 
     pub(crate) fn is_at(self, tag: u8) -> bool {
@@ -72,9 +76,28 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A BIT STRING of whole bytes.
-    pub(crate) fn bits(&mut self) -> Option<&'a [u8]> {
-        self.read(BIT_STRING)?.strip_prefix(&[0])
+    /// The bytes of a BIT STRING, and whether all their bits are used.
+    pub(crate) fn bits(&mut self) -> Option<(&'a [u8], bool)> {
+        let (unused, bytes) = self.read(BIT_STRING)?.split_first()?;
+        let zeros = bytes.last().map_or(0, |last| last.trailing_zeros().min(7));
+        (u32::from(*unused) <= zeros).then_some((bytes, *unused == 0))
+    }
+
+    /// An OBJECT IDENTIFIER whose numbers have at most 31 bits.
+    pub(crate) fn oid(&mut self) -> Option<&'a [u8]> {
+        let id = self.read(OID).filter(|id| is_oid(id))?;
+        let fits = |number: &[u8]| number.len() < 5 || (number.len() == 5 && number[0] < 0x88);
+        let mut numbers = id.split_inclusive(|byte| *byte < 0x80);
+        numbers.all(fits).then_some(id)
+    }
+
+    /// From the contents of an AlgorithmIdentifier: the OID, and any element of parameters.
+    pub(crate) fn algorithm(mut self) -> Option<(&'a [u8], Self)> {
+        let id = self.oid()?;
+        match self.0.first() {
+            Some(tag) => Some((id, Self(self.whole(*tag)?))),
+            None => Some((id, self)),
+        }
     }
 
     /// An INTEGER that is not negative, without leading zeros.
@@ -82,13 +105,15 @@ impl<'a> Reader<'a> {
         unsigned(self.read(INTEGER)?)
     }
 
-    /// An optional INTEGER that is not negative.
+    /// An optional INTEGER of at most 64 bits; `Some(None)` also if it is negative.
     pub(crate) fn count(&mut self, tag: u8) -> Option<Option<usize>> {
-        let Some(contents) = self.optional(tag)? else {
-            return Some(None);
-        };
         let shift = |sum: usize, byte: &u8| sum.saturating_mul(256).saturating_add((*byte).into());
-        Some(Some(unsigned(contents)?.iter().fold(0, shift)))
+        match self.optional(tag)? {
+            Some(contents) if contents.len() > 8 => None,
+            Some([0xff, 0x80..=0xff, ..]) => None,
+            None | Some([0x80..=0xff, ..]) => Some(None),
+            Some(contents) => Some(Some(unsigned(contents)?.iter().fold(0, shift))),
+        }
     }
 
     /// A UTCTime or GeneralizedTime, in Unix seconds; 0 for an earlier one.
@@ -113,14 +138,22 @@ impl<'a> Reader<'a> {
             b"Z" => 0,
             [sign @ (b'+' | b'-'), rest @ ..] => {
                 let (hours, minutes) = rest.split_at_checked(2)?;
-                let seconds = i64::from(two(hours)?) * 3_600 + i64::from(two(minutes)?) * 60;
+                let (hours @ 0..=24, minutes @ 0..60) = (two(hours)?, two(minutes)?) else {
+                    return None;
+                };
+                let seconds = i64::from(hours) * 3_600 + i64::from(minutes) * 60;
+                if seconds == 0 {
+                    return None;
+                }
                 if *sign == b'+' { -seconds } else { seconds }
             }
             _ => return None,
         };
         let year = u16::from(century) * 100 + u16::from(year);
         if year < 1970 {
-            return Some(0);
+            // The calendar repeats every 400 years.
+            let later = DateTime::new(year + 2_000, month, day, hour, minute, second);
+            return later.ok().map(|_| 0);
         }
         let time = DateTime::new(year, month, day, hour, minute, second).ok()?;
         Some(time.unix_duration().as_secs().saturating_add_signed(offset))
@@ -129,9 +162,18 @@ impl<'a> Reader<'a> {
     /// One of the string types that Go reads in a name.
     pub(crate) fn text(&mut self) -> Option<String> {
         match self.any()? {
-            // UTF8String; NumericString, PrintableString and IA5String.
+            // UTF8String.
             (0x0c, bytes) => String::from_utf8(bytes.to_vec()).ok(),
-            (0x12 | 0x13 | 0x16, bytes) => ascii(bytes).map(str::to_owned),
+            // NumericString, PrintableString and IA5String.
+            (tag @ (0x12 | 0x13 | 0x16), bytes) => {
+                let is_allowed = |byte: &u8| match tag {
+                    0x12 => byte.is_ascii_digit() || *byte == b' ',
+                    0x13 => byte.is_ascii_alphanumeric() || b" &'()*+,-./:=?".contains(byte),
+                    _ => true,
+                };
+                let text = ascii(bytes).filter(|_| bytes.iter().all(is_allowed));
+                text.map(str::to_owned)
+            }
             // T61String, which is Latin-1 in practice.
             (0x14, bytes) => Some(bytes.iter().copied().map(char::from).collect()),
             // BMPString.
@@ -143,7 +185,10 @@ impl<'a> Reader<'a> {
                 else {
                     return None;
                 };
-                let letter = |unit: &[u8; 2]| char::from_u32(u16::from_be_bytes(*unit).into());
+                let letter = |unit: &[u8; 2]| match u16::from_be_bytes(*unit) {
+                    0xfdd0..=0xfdef | 0xfffe.. => None,
+                    unit => char::from_u32(unit.into()),
+                };
                 units.iter().map(letter).collect()
             }
             _ => None,
@@ -158,6 +203,12 @@ pub(crate) fn unsigned(contents: &[u8]) -> Option<&[u8]> {
         [0] | [1..=0x7f, ..] => Some(contents),
         _ => None,
     }
+}
+
+/// Whether these are the contents of an OBJECT IDENTIFIER, with numbers of any size.
+pub(crate) fn is_oid(contents: &[u8]) -> bool {
+    let mut numbers = contents.split_inclusive(|byte| *byte < 0x80);
+    contents.last().is_some_and(|last| *last < 0x80) && numbers.all(|number| number[0] != 0x80)
 }
 
 pub(crate) fn ascii(bytes: &[u8]) -> Option<&str> {
