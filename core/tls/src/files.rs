@@ -15,7 +15,7 @@ use crate::pem::{self, Block};
 use crate::{Certificate, Reloading, Roots, signer};
 
 /// Far more than a bundle of all public CAs takes.
-const MAX_FILE_BYTES: u64 = 16 << 20;
+const MAX_PEM_MIB: u64 = 16;
 
 /// The side of a connection on which a certificate is presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,7 +178,7 @@ fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static st
 
 /// The blocks that are labelled as certificates, and the others that are wanted; at least one.
 fn select(
-    blocks: Vec<Block<'_>>,
+    blocks: Vec<Block>,
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     let (mut found, mut is_damaged) = (Vec::new(), false);
@@ -207,17 +207,24 @@ fn select(
 }
 
 fn read(kind: &str, path: &Path) -> Result<Vec<u8>, Error> {
+    read_file(kind, path, MAX_PEM_MIB)
+}
+
+/// The bytes of a file that may be binary. `kind` is what errors call it.
+///
+/// # Errors
+/// `InvalidArgument` if the file cannot be read, or is too large.
+pub fn read_file(kind: &str, path: &Path, max_mib: u64) -> Result<Vec<u8>, Error> {
     let name = path.as_os_str().as_encoded_bytes();
     if name.windows(10).any(|part| part == b"-----BEGIN") {
         let why = format!("expected the path of a {kind} file, not its contents");
         return Err(Error::new(ErrorCode::InvalidArgument, why));
     }
-    let mut text = Vec::new();
-    let read =
-        File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut text));
+    let (mut text, max_bytes) = (Vec::new(), max_mib << 20);
+    let read = File::open(path).and_then(|file| file.take(max_bytes + 1).read_to_end(&mut text));
     let why = match read {
-        Ok(length) if length as u64 <= MAX_FILE_BYTES => return Ok(text),
-        Ok(_) => "is larger than 16 MiB; check the path".to_owned(),
+        Ok(length) if length as u64 <= max_bytes => return Ok(text),
+        Ok(_) => format!("is larger than {max_mib} MiB; check the path"),
         Err(error) => format!("cannot be read: {error}; check the path and its permissions"),
     };
     Err(invalid(kind, path, why))

@@ -11,7 +11,7 @@
 mod connector;
 mod explain;
 mod files;
-mod pem;
+pub mod pem;
 mod reloading;
 mod signature;
 mod signer;
@@ -25,7 +25,9 @@ use rustls::crypto::CryptoProvider;
 
 pub use self::connector::{ClientOptions, Connector};
 pub use self::explain::{TLS_REQUIRED, certificate_defect, explain};
-pub use self::files::{Usage, identity_from_pem, read_certificates, read_key, read_roots};
+pub use self::files::{
+    Usage, identity_from_pem, read_certificates, read_file, read_key, read_roots,
+};
 pub use self::reloading::Reloading;
 pub use self::signature::{signature_schemes, verify_handshake};
 pub use self::stream::Stream;

@@ -1,30 +1,38 @@
 //! Splits a PEM file into its blocks as Go does: whatever is around them, and any damaged one, is skipped.
 
+use quorate_types::input::text;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
-pub(crate) struct Block<'a> {
-    pub(crate) label: &'a [u8],
+/// A block of a PEM file.
+pub struct Block {
+    /// Such as `CERTIFICATE`.
+    pub label: Vec<u8>,
     pub(crate) is_encrypted: bool,
     /// `None` if it is damaged or has no end.
-    pub(crate) der: Option<Vec<u8>>,
+    pub der: Option<Vec<u8>>,
 }
 
-impl Block<'_> {
+impl Block {
     pub(crate) fn is_key(&self) -> bool {
         self.label.ends_with(b"PRIVATE KEY")
     }
 }
 
-pub(crate) fn blocks(text: &[u8]) -> Vec<Block<'_>> {
+/// The blocks of a text in UTF-8, UTF-16 or UTF-32; none if it is DER.
+#[must_use]
+pub fn blocks(bytes: &[u8]) -> Vec<Block> {
+    // The comments around the blocks may be in any code page.
+    let decoded = text::decode(bytes);
+    let text = decoded.as_ref().map_or(bytes, String::as_bytes);
     let (mut blocks, mut body) = (Vec::new(), None);
-    // Windows tools write a byte order mark, which ends up anywhere when files are joined.
+    // A byte order mark ends up anywhere when files are joined.
     let lines = text.split(|byte| matches!(byte, b'\n' | b'\r'));
     for line in lines.map(|line| line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line)) {
         if let Some(label) = boundary(line, b"-----BEGIN ") {
             let is_encrypted = label.starts_with(b"ENCRYPTED");
             blocks.push(Block {
-                label,
+                label: label.to_vec(),
                 is_encrypted,
                 der: None,
             });

@@ -15,16 +15,18 @@ use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use quorate_tls::Reloading;
+use quorate_tls::{Reloading, pem, read_file};
 use quorate_types::{Error, ErrorCode};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 
 use super::certificate::{Certificate, CertificateId};
+
+/// Room for millions of certificates.
+const MAX_FILE_MIB: u64 = 256;
 
 #[derive(Debug)]
 pub struct Revocations {
@@ -43,8 +45,12 @@ impl Revocations {
     pub fn load(path: &Path) -> Result<Arc<Self>, Error> {
         let owned = path.to_owned();
         let load = move || {
-            read(&owned).map_err(|why| {
-                let message = format!("the CRL file {} {why}", owned.display());
+            parse(read_file("CRL", &owned, MAX_FILE_MIB)?).ok_or_else(|| {
+                let message = format!(
+                    "the CRL file {} is not a revocation list in PEM or DER; check the path, or create one with \
+                     'openssl ca -gencrl'",
+                    owned.display()
+                );
                 Error::new(ErrorCode::InvalidArgument, message)
             })
         };
@@ -81,20 +87,18 @@ impl Revocations {
     }
 }
 
-/// One list in DER, or any number in PEM.
-fn read(path: &Path) -> Result<HashSet<CertificateId>, String> {
-    const INVALID: &str = "is not a revocation list in PEM or DER; check the path, or create one with 'openssl ca -gencrl'";
-    let bytes = std::fs::read(path)
-        .map_err(|error| format!("cannot be read: {error}; check the path and its permissions"))?;
-    let lists = CertificateRevocationListDer::pem_slice_iter(&bytes);
-    let mut lists: Vec<_> = lists.collect::<Result<_, _>>().map_err(|_| INVALID)?;
+/// One list in DER, or any number in PEM. A damaged one is not skipped, since that would lift its revocations.
+fn parse(bytes: Vec<u8>) -> Option<HashSet<CertificateId>> {
+    let blocks = pem::blocks(&bytes).into_iter();
+    let lists = blocks.filter(|block| block.label == b"X509 CRL");
+    let mut lists: Vec<_> = lists.map(|block| block.der).collect::<Option<_>>()?;
     if lists.is_empty() {
-        lists.push(bytes.into());
+        lists.push(bytes);
     }
     let mut revoked = HashSet::new();
     for der in &lists {
         let Ok(([], list)) = CertificateRevocationList::from_der(der) else {
-            return Err(INVALID.to_owned());
+            return None;
         };
         let issuer = list.issuer().to_string();
         revoked.extend(list.iter_revoked_certificates().map(|one| CertificateId {
@@ -102,7 +106,7 @@ fn read(path: &Path) -> Result<HashSet<CertificateId>, String> {
             serial: one.serial().to_bytes_be(),
         }));
     }
-    Ok(revoked)
+    Some(revoked)
 }
 
 /// A connection that fails once the other side's certificate is revoked.

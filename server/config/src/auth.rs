@@ -5,16 +5,15 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use jsonwebtoken::Algorithm;
 use quorate_types::input;
 
 use super::ServeArguments;
 use super::sso::SsoOptions;
 use super::values::cause;
 
-const METHODS: [&str; 12] = [
-    "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "HS256",
-    "HS384", "HS512",
+const METHODS: [&str; 13] = [
+    "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA",
+    "HS256", "HS384", "HS512",
 ];
 
 /// How a member hashes passwords and issues tokens.
@@ -45,7 +44,8 @@ impl Default for AuthOptions {
 /// The value of `--auth-token jwt,...`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JwtOptions {
-    pub method: Algorithm,
+    /// The `alg` of a token's header.
+    pub method: &'static str,
     pub public_key: Option<PathBuf>,
     pub private_key: Option<PathBuf>,
     pub ttl: Duration,
@@ -101,8 +101,9 @@ impl FromStr for TokenKind {
         }
         options.retain(|_, value| !value.is_empty());
         let given = options.get("sign-method").copied().unwrap_or_default();
-        let method = METHODS.iter().find(|name| name.eq_ignore_ascii_case(given));
-        let method = method.and_then(|name| name.parse().ok());
+        let method = METHODS
+            .into_iter()
+            .find(|name| name.eq_ignore_ascii_case(given));
         Ok(Self(Some(JwtOptions {
             method: method
                 .ok_or_else(|| format!("sign-method must be one of {}", METHODS.join(", ")))?,

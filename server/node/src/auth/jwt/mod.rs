@@ -1,14 +1,17 @@
 //! JSON Web Tokens with etcd's claims, signed with the keys that `--auth-token` names.
 
+mod es512;
 mod keys;
 pub(super) mod provider;
 
 use std::time::Duration;
 
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
+use jsonwebtoken::{Header, Validation};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_config::JwtOptions;
 use serde::Deserialize;
+
+use self::keys::Keys;
 
 /// The numbers may have fractions, as in etcd.
 #[derive(Deserialize)]
@@ -20,34 +23,21 @@ pub(super) struct Claims {
 }
 
 pub struct Jwt {
-    method: Algorithm,
     ttl: Duration,
-    /// `None`: tokens come from elsewhere.
-    signing: Option<EncodingKey>,
-    verifying: DecodingKey,
-    validation: Validation,
+    /// Without one that signs, tokens come from elsewhere.
+    keys: Keys,
 }
 
 impl Jwt {
     /// Reads the keys, and checks that they fit the method and each other.
     pub fn load(options: &JwtOptions) -> Result<Self, String> {
         provider::install();
-        let (signing, verifying) =
-            keys::read(options).map_err(|why| format!("--auth-token: {why}"))?;
-        let mut validation = Validation::new(options.method);
-        validation.leeway = 0;
-        validation.validate_nbf = true;
-        validation.validate_aud = false;
-        validation.required_spec_claims.clear();
         let jwt = Self {
-            method: options.method,
             ttl: options.ttl,
-            signing,
-            verifying,
-            validation,
+            keys: keys::read(options).map_err(|why| format!("--auth-token: {why}"))?,
         };
         let round_trip = || jwt.verify(&jwt.sign("test", 1, u64::from(u32::MAX)).ok()?);
-        if jwt.signing.is_some() && round_trip().is_none() {
+        if options.private_key.is_some() && round_trip().is_none() {
             return Err("--auth-token: pub-key does not belong to priv-key".to_owned());
         }
         Ok(jwt)
@@ -64,21 +54,36 @@ impl Jwt {
         revision: u64,
         expiry: u64,
     ) -> Result<String, ServiceError> {
-        let key = self.signing.as_ref().ok_or_else(|| {
-            ServiceError::failed_precondition(
-                "auth: token signing attempted with verify-only key; get a token from its issuer, or add priv-key to \
-                 the server's --auth-token",
-            )
-        })?;
         let claims = serde_json::json!({ "username": user, "revision": revision, "exp": expiry });
-        jsonwebtoken::encode(&Header::new(self.method), &claims, key)
-            .map_err(|error| ServiceError::internal(format!("cannot sign a token: {error}")))
+        let token = match &self.keys {
+            Keys::Usual(method, Some(key), _) => {
+                let token = jsonwebtoken::encode(&Header::new(*method), &claims, key);
+                token.map_err(|error| error.to_string())
+            }
+            Keys::Es512(Some(key), _) => es512::sign(&claims, key),
+            _ => {
+                return Err(ServiceError::failed_precondition(
+                    "auth: token signing attempted with verify-only key; get a token from its issuer, or add \
+                     priv-key to the server's --auth-token",
+                ));
+            }
+        };
+        token.map_err(|error| ServiceError::internal(format!("cannot sign a token: {error}")))
     }
 
     /// The claims, if the method and the signature are right and the token has not expired.
     pub(super) fn verify(&self, token: &str) -> Option<Claims> {
-        let decoded = jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation);
-        let claims = decoded.ok()?.claims;
+        let claims: Claims = match &self.keys {
+            Keys::Usual(method, _, key) => {
+                let mut validation = Validation::new(*method);
+                validation.leeway = 0;
+                validation.validate_nbf = true;
+                validation.validate_aud = false;
+                validation.required_spec_claims.clear();
+                jsonwebtoken::decode(token, key, &validation).ok()?.claims
+            }
+            Keys::Es512(_, key) => serde_json::from_value(es512::verify(token, key)?).ok()?,
+        };
         // The library skips an expiry that is not a positive number.
         claims.exp.is_none_or(|exp| exp > 0.0).then_some(claims)
     }
