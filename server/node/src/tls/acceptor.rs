@@ -22,7 +22,7 @@ use tokio_rustls::server::TlsStream;
 use super::failures::Failures;
 use super::protocol::Protocol;
 use super::verifier::Verifier;
-use super::{Session, Side, UserCertificate, source};
+use super::{Session, Side, UserCertificate, slow_keys, source};
 
 /// How long the names of a member are resolved while plaintext is allowed: well below the dialler's timeout.
 const LENIENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -82,7 +82,7 @@ impl Acceptor {
     }
 
     /// Shakes hands, without a timeout. A failure is logged. `allows_plaintext` says so of the address.
-    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         &self,
         socket: S,
         from: IpAddr,
@@ -100,7 +100,12 @@ impl Acceptor {
         let config = self.config(verifier.clone());
         let config = config.inspect_err(|error| self.rejected(from, &error.to_string()));
         let accepting = TlsAcceptor::from(Arc::new(config.ok()?)).accept(socket);
-        let stream = match accepting.into_fallible().await {
+        // The peer port has a thread for its handshakes anyway.
+        let accepted = match self.side == Side::Client && self.has_slow_key() {
+            true => slow_keys::run(accepting.into_fallible()).await?,
+            false => accepting.into_fallible().await,
+        };
+        let stream = match accepted {
             Ok(stream) => stream,
             Err((error, mut socket)) => {
                 let rejection = verifier.and_then(|verifier| verifier.rejection.get().cloned());
@@ -135,6 +140,12 @@ impl Acceptor {
             session: session.inspect_err(|why| self.rejected(from, why)),
             stream: Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after),
         })
+    }
+
+    fn has_slow_key(&self) -> bool {
+        let identity = self.identity.get();
+        let leaf = quorate_tls::Certificate::parse(&identity.cert[0]);
+        leaf.is_some_and(|leaf| leaf.has_slow_key())
     }
 
     fn config(&self, verifier: Option<Arc<Verifier>>) -> Result<ServerConfig, rustls::Error> {

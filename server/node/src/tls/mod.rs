@@ -12,6 +12,7 @@ mod protocol;
 
 mod self_signed;
 mod setup;
+mod slow_keys;
 mod source;
 mod status;
 mod verifier;
