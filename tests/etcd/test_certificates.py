@@ -2,10 +2,11 @@
 
 import json
 import os
+from pathlib import Path
 
 import pytest
 from certificate_matrix import BOTH, CASES, HOST, TOO_WEAK, Trial, chain, context_of, quorate_connects, write
-from pki import HOUR, Pki, authority, name, names, revocation_list
+from pki import HOUR, Pki, authority, name, names, pem, revocation_list
 from servers import QUORATE, run
 
 QUICK = [
@@ -66,6 +67,47 @@ def test_a_list_revokes_a_version_1_certificate_of_a_p521_ca(servers, pki, tmp_p
         identity = write(tmp_path / "client", kept.edit(cert=leaf.pem()))[:2]
         assert quorate_connects(server, ca_file, identity) == is_accepted
     server.until("the reason is logged", lambda: "has been revoked" in server.output())
+
+
+def test_files_in_any_encoding_and_a_watch_whose_certificate_is_revoked(servers, pki, tmp_path):
+    built = chain(pki)
+    ca, crl = built.path[-1], tmp_path / "crl"
+    leaf = pki.issue(ca, built.path[0].key)
+    context = context_of(*write(tmp_path / "plain", built))
+
+    def save(file, text, encoding, newline):
+        (tmp_path / "new").write_text(text, encoding=encoding, newline=newline)
+        return (tmp_path / "new").replace(tmp_path / file)
+
+    def revoke(one):
+        save(crl, pem("X509 CRL", revocation_list(ca, one)), "utf-16", "\r\n")
+
+    cert, key = save("cert", built.cert, "utf-16", "\r\n"), save("key", built.key, "utf-16-be", "\r")
+    ca_file, own = save("ca", f"Zürich\n{built.ca}", "latin-1", "\n"), save("own", leaf.pem(), "utf-32", "\n")
+    revoke(pki.issue(ca, leaf.key))
+    flags = ["--cert-file", cert, "--key-file", key, "--trusted-ca-file", ca_file, "--client-crl-file", crl]
+    server = servers.start("serve", *flags, context=context)
+    flags = ["--tls-ca", ca_file, "--tls-cert", own, "--tls-key", key]
+    server.quorate("put", "k", "v", *flags)
+    commands = [["watch", "k", "--revision", "1"], ["instances", "web", "--watch"]]
+    watches = [servers.spawn(one[0], QUORATE, *one, *flags, "--endpoints", server.url) for one in commands]
+    watches[0].until("it has the key", lambda: "PUT" in watches[0].output())
+    revoke(leaf)
+    for watch in watches:
+        watch.until("it reports the rejection", lambda watch=watch: "quorate: TLS handshake failed" in watch.output())
+
+
+def test_a_slow_key_signs_on_threads_of_its_own(servers, pki, tmp_path):
+    cert, key, _ = files = write(tmp_path / "tls", chain(pki, key="rsa2048"))
+    server = servers.start("serve", "--cert-file", cert, "--key-file", key, context=context_of(*files))
+
+    def wakeups():
+        threads = [path.read_text() for path in Path(f"/proc/{server.process.pid}/task").glob("*/status")]
+        return [text.partition("voluntary_ctxt_switches")[2] for text in threads if "tls-signer" in text]
+
+    before = wakeups()
+    assert server.http("/version")[0] == 200
+    server.until("those threads have run", lambda: wakeups() != before)
 
 
 @pytest.mark.parametrize("flag", ["--peer-cert-allowed-cn", "--peer-cert-allowed-hostname"])

@@ -43,6 +43,7 @@ pub mod reach;
 pub mod register;
 mod registry_calls;
 mod resize;
+mod retries;
 mod role;
 mod rollout;
 mod scan;
@@ -346,6 +347,7 @@ pub fn block_on(work: impl Future<Output = Ending>) -> ExitCode {
             .report();
         }
     };
+    retries::report(runtime.handle().clone());
     let ending = runtime.block_on(work);
     runtime.shutdown_timeout(Duration::from_millis(100));
     ending.unwrap_or_else(|failure| failure.report())

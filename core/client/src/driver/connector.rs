@@ -58,7 +58,11 @@ impl Handshaker {
         let handshake = Box::pin(self.connector.connect(host, socket));
         let result = tokio::time::timeout(self.timeout.unwrap_or(Duration::MAX), handshake).await;
         let error = match result.map_err(|_| "the TLS handshake timed out")? {
-            Ok(stream) => return Ok(stream),
+            Ok(stream) => {
+                // The same failure is logged again if it returns.
+                self.failed.lock().take();
+                return Ok(stream);
+            }
             Err(error) if error.code() == ErrorCode::Unavailable => return Err(error.into()),
             Err(error) => error,
         };
