@@ -273,7 +273,7 @@ include tests/conformance/performers/jvm/performer.mk
 include tests/interop/interop.mk
 
 # FUZZ selects the parsers, and FUZZ_SECONDS is the time for each. `make -j2 fuzz` runs two at a time.
-FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway policy
+FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway policy certificate
 FUZZ_SECONDS ?= 600
 .PHONY: fuzz fuzzer
 fuzz: $(FUZZ:%=fuzz-%)

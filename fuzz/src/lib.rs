@@ -4,6 +4,7 @@
 //! it to the parser's public entry point. It panics if the parser does, or if an accepted input breaks an invariant.
 
 mod cache;
+mod certificate;
 mod config;
 mod etcd_snapshot;
 mod gateway;
@@ -51,6 +52,7 @@ pub fn target(name: &str) -> &'static Target {
         &selector::TARGET,
         &gateway::TARGET,
         &policy::TARGET,
+        &certificate::TARGET,
     ];
     let found = targets.into_iter().find(|target| target.name == name);
     found.unwrap_or_else(|| {

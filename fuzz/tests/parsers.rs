@@ -113,6 +113,11 @@ fn policies() {
 }
 
 #[test]
+fn certificates() {
+    survives_mutations("certificate", 3000);
+}
+
+#[test]
 fn every_notation_reads_back_the_same_settings() {
     let mut random = random();
     let file = tempfile::NamedTempFile::new().unwrap();
