@@ -142,6 +142,11 @@ def test_rpcs_and_their_bytes_are_counted(servers):
     # The boot time is in whole seconds.
     assert earliest - 2 <= total(server, "process_start_time_seconds") <= time.time() + 2
     assert total(server, "etcd_network_client_grpc_received_bytes_total") == 0
+    healthy = total(server, "etcd_server_health_success")
+    assert server.http("/health")[0] == 200
+    assert total(server, "etcd_server_health_success") == healthy + 1
+    assert total(server, "etcd_network_known_peers") == 1
+    assert 0 < total(server, "os_fd_used") < total(server, "os_fd_limit")
     server.etcdctl("put", "key", "x" * 50_000)
     server.quorate("put", "other", "value")
     assert server.etcdctl("put", "key", "value", "--lease=1", check=False).returncode != 0

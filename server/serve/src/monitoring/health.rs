@@ -3,6 +3,7 @@
 //! Alive is one that answers from its own state: restarting it would help nobody who waits for a leader. Ready is one
 //! that also reaches a majority. The registry has a readiness of its own, because it works without one.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Json;
@@ -21,6 +22,13 @@ use super::Watched;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 type Check = (&'static str, Result<(), ServiceError>);
+
+/// Counts the responses of `/health`.
+#[derive(Default)]
+pub(super) struct Outcomes {
+    pub(super) successes: AtomicU64,
+    pub(super) failures: AtomicU64,
+}
 
 /// The checks of `/livez` and `/readyz`.
 #[derive(Clone, Copy)]
@@ -86,10 +94,16 @@ pub(super) async fn health(
     } else {
         majority(&watched).await
     };
-    let (status, reason) = match &outcome {
-        Ok(()) => (StatusCode::OK, ""),
-        Err(status) => (StatusCode::SERVICE_UNAVAILABLE, status.message()),
+    let counts = &watched.health_checks;
+    let (status, reason, count) = match &outcome {
+        Ok(()) => (StatusCode::OK, "", &counts.successes),
+        Err(status) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            status.message(),
+            &counts.failures,
+        ),
     };
+    count.fetch_add(1, Ordering::Relaxed);
     let health = outcome.is_ok().to_string();
     (status, Json(json!({ "health": health, "reason": reason })))
 }

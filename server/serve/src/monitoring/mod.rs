@@ -35,6 +35,7 @@ struct Watched {
     may_vote: bool,
     has_grpc_histograms: bool,
     front_ends: Arc<[WriteMetrics]>,
+    health_checks: Arc<health::Outcomes>,
 }
 
 /// The paths, for a listener's routes.
@@ -64,6 +65,7 @@ pub(crate) fn router(
             links,
             connections,
             front_ends,
+            health_checks: Arc::default(),
             may_vote: config.role.may_vote(),
             has_grpc_histograms: config.etcd.extensive_metrics || !config.from_etcd,
         })

@@ -86,7 +86,8 @@ impl Service {
         let action = format!("defragment member {:x}", member.options().member_id);
         let running = self.maintenance().defragmenter.run(member);
         self.audited_if_enabled(caller, action, running).await?;
-        let header = Some(member.header());
+        // etcd sends none, and scripts compare its JSON with `{}`.
+        let header = (!member.options().etcd.sends_etcd_snapshots).then(|| member.header());
         Ok(DefragmentResponse { header })
     }
 

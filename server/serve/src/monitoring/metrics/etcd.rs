@@ -1,6 +1,7 @@
 //! The metrics that etcd's alert rules and dashboards use, with etcd's names, labels and buckets.
 
 use std::fmt;
+use std::sync::atomic::Ordering;
 
 use quorate_server_api::request_metrics;
 use quorate_server_api::sheet::Sheet;
@@ -71,6 +72,22 @@ impl Watched {
             "Writes that were not committed in time, or whose client stopped waiting",
             counted.failed_proposals,
         )?;
+        // Gauges, because the encoder would add `_total` to the name of a counter.
+        to.gauge(
+            "etcd_server_health_success",
+            "Requests to /health that have found this member healthy",
+            self.health_checks.successes.load(Ordering::Relaxed),
+        )?;
+        to.gauge(
+            "etcd_server_health_failures",
+            "Requests to /health that have found this member unhealthy",
+            self.health_checks.failures.load(Ordering::Relaxed),
+        )?;
+        to.gauge(
+            "etcd_debugging_auth_revision",
+            "Revision of the users and roles on this member",
+            self.auth.state().revision(),
+        )?;
         // The rules divide by it, so a 0 would raise an alert.
         if self.member.options().quota_bytes > 0 {
             to.gauge(
@@ -125,6 +142,15 @@ impl Watched {
             links.map(move |(id, link)| ([(label, id.as_str())], link))
         };
         let own = format!("{:x}", self.member.options().member_id);
+        let known = self.member.node().status().members.into_iter();
+        to.gauges(
+            "etcd_network_known_peers",
+            "Always 1; there is a series for each member of the cluster, including this one",
+            known.map(|peer| {
+                let remote = format!("{:x}", peer.id);
+                ([("Local", own.clone()), ("Remote", remote)], 1)
+            }),
+        )?;
         to.gauges(
             "etcd_network_active_peers",
             "1 if this member has a working connection to the peer, otherwise 0",

@@ -34,20 +34,18 @@ pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
         )?;
     }
     to.gauge("process_threads", "Number of OS threads", usage.threads)?;
-    to.gauge(
-        "process_open_fds",
-        "Number of open file descriptors",
-        usage.open_files,
-    )?;
+    // etcd has the same two under names of its own.
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    match limit {
-        Some(most) => to.gauge(
-            "process_max_fds",
-            "Maximum number of open file descriptors",
-            most,
-        ),
-        None => Ok(()),
+    for (open, max) in [
+        ("process_open_fds", "process_max_fds"),
+        ("os_fd_used", "os_fd_limit"),
+    ] {
+        to.gauge(open, "Number of open file descriptors", usage.open_files)?;
+        if let Some(limit) = limit {
+            to.gauge(max, "Maximum number of open file descriptors", limit)?;
+        }
     }
+    Ok(())
 }
 
 /// In seconds since the Unix epoch.
