@@ -164,8 +164,12 @@ impl Algorithm {
 
 /// The hash of PSS parameters that use it for the mask too, with a salt of its length (RFC 4055, section 3.1).
 fn pss_hash(mut parameters: Reader<'_>) -> Option<Hash> {
-    let hash = Hash::parse(parameters.enter(CONSTRUCTED)?.enter(SEQUENCE)?)?;
-    let mut mask = parameters.enter(CONSTRUCTED + 1)?.enter(SEQUENCE)?;
+    let mut explicit = |tag| {
+        let mut field = parameters.enter(tag)?;
+        field.enter(SEQUENCE).filter(|_| field.0.is_empty())
+    };
+    let hash = Hash::parse(explicit(CONSTRUCTED)?)?;
+    let mut mask = explicit(CONSTRUCTED + 1)?;
     let is_usual = mask.read(OID)?.strip_prefix(PKCS1)? == [8]
         && Hash::parse(mask.enter(SEQUENCE)?)? == hash
         && parameters.enter(CONSTRUCTED + 2)?.count(INTEGER)?? == hash.algorithm().output_len()
