@@ -76,9 +76,9 @@ func (t trial) expected() error {
 	return err
 }
 
-// isValidWithFewer finds the paths that Go misses among many cross-signed CAs, because it gives up after 100 candidates.
+// isValidWithFewer finds the paths that Go misses among cross-signed CAs, because it gives up after 100 candidates.
 func (t trial) isValidWithFewer() bool {
-	if _, err := x509.ParseCertificates(slices.Concat(t.chain...)); err != nil || len(t.chain) <= 4 || len(t.chain) > 10 {
+	if _, err := x509.ParseCertificates(slices.Concat(t.chain...)); err != nil || len(t.chain) > 10 {
 		return false
 	}
 	for index := 1; index < len(t.chain); index++ {
@@ -170,7 +170,7 @@ func main() {
 				fmt.Printf("%s (host %q)\n\tGo: %.200v\n\tQuorate: %s\n", t.name, t.host, expected, found)
 			}
 		}
-		fmt.Printf("%s: %d chains, %d valid,  %d differences\n", suite, len(trials), accepted, different)
+		fmt.Printf("%s: %d chains, %d valid, %d differences\n", suite, len(trials), accepted, different)
 		// A suite with only one verdict shows nothing.
 		hasFailed = hasFailed || different > 0 || accepted == 0 || accepted == len(trials)
 	}
