@@ -173,10 +173,11 @@ fn pss_hash(mut parameters: Reader<'_>) -> Option<Hash> {
     let is_usual = mask.read(OID)?.strip_prefix(PKCS1)? == [8]
         && Hash::parse(mask.enter(SEQUENCE)?)? == hash
         && parameters.enter(CONSTRUCTED + 2)?.count(INTEGER)?? == hash.algorithm().output_len()
-        && matches!(
-            parameters.optional(CONSTRUCTED + 3)?,
-            None | Some([INTEGER, 1, 1])
-        );
+        && match parameters.optional(CONSTRUCTED + 3)? {
+            Some(trailer @ ([] | [INTEGER, ..])) => trailer.starts_with(&[INTEGER, 1, 1]),
+            // Go takes a trailer field of another type for absent.
+            _ => true,
+        };
     is_usual.then_some(hash)
 }
 
