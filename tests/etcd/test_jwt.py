@@ -78,3 +78,15 @@ def test_es512_needs_a_p521_key_and_its_own_public_key(pki, tmp_path):
         flags = ["--data-dir", tmp_path / "data", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
         done = run(QUORATE, "serve", *flags, "--auth-token", f"jwt,sign-method=ES512,{keys}", check=False)
         assert (done.returncode, cause in done.stderr) == (2, True), done.stderr
+
+
+def test_an_rsa_key_of_an_unusual_size_signs(servers, tmp_path):
+    private = tmp_path / "private.pem"
+    private.write_bytes(openssl("genrsa", "2176"))
+    server = servers.start("serve", "--auth-token", f"jwt,sign-method=RS256,priv-key={private}", "--bcrypt-cost", "4")
+    server.quorate("user", "add", "root", stdin="secret\n")
+    server.quorate("auth", "enable")
+    token = json.loads(server.http("/v3/auth/authenticate", '{"name": "root", "password": "secret"}')[1])["token"]
+    message, signature = token.rsplit(".", 1)
+    assert decode(signature) == openssl("dgst", "-sha256", "-sign", private, stdin=message.encode())
+    assert server.http("/v3/auth/user/list", "{}", headers={"Authorization": token})[0] == 200

@@ -30,6 +30,7 @@ pub use self::files::{
 };
 pub use self::reloading::Reloading;
 pub use self::signature::{signature_schemes, verify_handshake};
+pub use self::signer::rsa_pair;
 pub use self::stream::Stream;
 pub use self::verifier::{ServerCheck, has_uri_prefix, uri_names};
 pub use self::x509::{Certificate, Roots};

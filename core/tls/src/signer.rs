@@ -40,13 +40,7 @@ pub(crate) fn signer(
     key: &PrivateKeyDer<'_>,
     public: PublicKey<'_>,
 ) -> Option<Arc<dyn SigningKey>> {
-    let mut inner = key.secret_der();
-    if let PrivateKeyDer::Pkcs8(_) = key {
-        let mut fields = Reader(inner).enter(SEQUENCE)?;
-        fields.read(INTEGER)?;
-        fields.read(SEQUENCE)?;
-        inner = fields.read(OCTET_STRING)?;
-    }
+    let inner = unwrapped(key)?;
     match public {
         PublicKey::Ecdsa(curve, point) => ecdsa_signer(inner, curve, point),
         PublicKey::Ed25519(public) => {
@@ -58,6 +52,28 @@ pub(crate) fn signer(
         PublicKey::Rsa { n, e } => rsa_signer(inner, n, e),
         PublicKey::Unsupported => None,
     }
+}
+
+/// The signer of an RSA key of any size, and its public key in PKCS #1. `None` for a key of another kind.
+#[must_use]
+pub fn rsa_pair(key: &PrivateKeyDer<'_>) -> Option<(Arc<dyn SigningKey>, Vec<u8>)> {
+    let inner = unwrapped(key)?;
+    let mut fields = Reader(inner).enter(SEQUENCE)?;
+    fields.read(INTEGER)?;
+    let (n, e) = (fields.whole(INTEGER)?, fields.whole(INTEGER)?);
+    let signer = rsa_signer(inner, Reader(n).unsigned()?, Reader(e).unsigned()?)?;
+    Some((signer, element(SEQUENCE, &[n, e])?))
+}
+
+/// Without the wrapper of PKCS #8.
+fn unwrapped<'a>(key: &'a PrivateKeyDer<'_>) -> Option<&'a [u8]> {
+    let PrivateKeyDer::Pkcs8(_) = key else {
+        return Some(key.secret_der());
+    };
+    let mut fields = Reader(key.secret_der()).enter(SEQUENCE)?;
+    fields.read(INTEGER)?;
+    fields.read(SEQUENCE)?;
+    fields.read(OCTET_STRING)
 }
 
 fn ecdsa_signer(sec1: &[u8], curve: Curve, point: &[u8]) -> Option<Arc<dyn SigningKey>> {
@@ -87,7 +103,8 @@ fn ecdsa_signer(sec1: &[u8], curve: Curve, point: &[u8]) -> Option<Arc<dyn Signi
 
 fn element(tag: u8, contents: &[&[u8]]) -> Option<Vec<u8>> {
     let tag = der::Decode::from_der(&[tag]).ok()?;
-    let (contents, mut buffer) = (contents.concat(), [0; 256]);
+    let contents = contents.concat();
+    let mut buffer = vec![0; contents.len() + 8];
     let encoded = AnyRef::new(tag, &contents)
         .ok()?
         .encode_to_slice(&mut buffer);

@@ -117,7 +117,7 @@ fn key_kind(method: &str) -> &'static str {
         "ES384" => "a P-384 key",
         "ES512" => "a P-521 key",
         "EdDSA" => "an Ed25519 key",
-        _ => "an RSA key of 2048, 3072 or 4096 bits",
+        _ => "an RSA key of 2048 to 8192 bits",
     }
 }
 

@@ -1,15 +1,22 @@
 //! Connects jsonwebtoken to ring, for which it has no backend.
 
+use std::sync::Arc;
+
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::signature::{Error, Signer, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
-    self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaEncoding,
-    RsaKeyPair, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+    self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaParameters,
+    RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
+use rustls::SignatureScheme;
+use rustls::sign::SigningKey;
 use x509_parser::der_parser::parse_der;
+
+/// Public keys of 2048 to 8192 bits in PKCS #1, which ring verifies with.
+const RSA_KEY_BYTES: std::ops::RangeInclusive<usize> = 268..=1040;
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |method, key: &EncodingKey| Ok(Box::new(Key(*method, key.as_bytes().to_vec()))),
@@ -33,7 +40,7 @@ pub(in crate::auth) fn install() {
 /// ring's algorithms for a method.
 enum Scheme {
     Hmac(hmac::Algorithm),
-    Rsa(&'static dyn RsaEncoding, &'static RsaParameters),
+    Rsa(SignatureScheme, &'static RsaParameters),
     Ecdsa(
         &'static EcdsaSigningAlgorithm,
         &'static dyn VerificationAlgorithm,
@@ -47,12 +54,21 @@ fn scheme(method: Algorithm) -> Option<Scheme> {
         Algorithm::HS256 => Scheme::Hmac(hmac::HMAC_SHA256),
         Algorithm::HS384 => Scheme::Hmac(hmac::HMAC_SHA384),
         Algorithm::HS512 => Scheme::Hmac(hmac::HMAC_SHA512),
-        Algorithm::RS256 => Scheme::Rsa(&RSA_PKCS1_SHA256, &RSA_PKCS1_2048_8192_SHA256),
-        Algorithm::RS384 => Scheme::Rsa(&RSA_PKCS1_SHA384, &RSA_PKCS1_2048_8192_SHA384),
-        Algorithm::RS512 => Scheme::Rsa(&RSA_PKCS1_SHA512, &RSA_PKCS1_2048_8192_SHA512),
-        Algorithm::PS256 => Scheme::Rsa(&RSA_PSS_SHA256, &RSA_PSS_2048_8192_SHA256),
-        Algorithm::PS384 => Scheme::Rsa(&RSA_PSS_SHA384, &RSA_PSS_2048_8192_SHA384),
-        Algorithm::PS512 => Scheme::Rsa(&RSA_PSS_SHA512, &RSA_PSS_2048_8192_SHA512),
+        Algorithm::RS256 => Scheme::Rsa(
+            SignatureScheme::RSA_PKCS1_SHA256,
+            &RSA_PKCS1_2048_8192_SHA256,
+        ),
+        Algorithm::RS384 => Scheme::Rsa(
+            SignatureScheme::RSA_PKCS1_SHA384,
+            &RSA_PKCS1_2048_8192_SHA384,
+        ),
+        Algorithm::RS512 => Scheme::Rsa(
+            SignatureScheme::RSA_PKCS1_SHA512,
+            &RSA_PKCS1_2048_8192_SHA512,
+        ),
+        Algorithm::PS256 => Scheme::Rsa(SignatureScheme::RSA_PSS_SHA256, &RSA_PSS_2048_8192_SHA256),
+        Algorithm::PS384 => Scheme::Rsa(SignatureScheme::RSA_PSS_SHA384, &RSA_PSS_2048_8192_SHA384),
+        Algorithm::PS512 => Scheme::Rsa(SignatureScheme::RSA_PSS_SHA512, &RSA_PSS_2048_8192_SHA512),
         Algorithm::ES256 => {
             Scheme::Ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, &ECDSA_P256_SHA256_FIXED)
         }
@@ -68,17 +84,15 @@ fn scheme(method: Algorithm) -> Option<Scheme> {
 pub(super) fn public_key(method: Algorithm, der: &[u8]) -> Option<Vec<u8>> {
     Some(match scheme(method)? {
         Scheme::Hmac(_) => return None,
-        Scheme::Rsa(..) => rsa(der)?.public_key().as_ref().to_vec(),
+        Scheme::Rsa(..) => Some(rsa(der)?.1).filter(|key| RSA_KEY_BYTES.contains(&key.len()))?,
         Scheme::Ecdsa(signing, _) => ecdsa(signing, der)?.public_key().as_ref().to_vec(),
         Scheme::Ed25519 => ed25519(der)?.public_key().as_ref().to_vec(),
     })
 }
 
 /// From PKCS#8 or PKCS#1.
-fn rsa(der: &[u8]) -> Option<RsaKeyPair> {
-    RsaKeyPair::from_pkcs8(der)
-        .or_else(|_| RsaKeyPair::from_der(der))
-        .ok()
+fn rsa(der: &[u8]) -> Option<(Arc<dyn SigningKey>, Vec<u8>)> {
+    quorate_tls::rsa_pair(&der.try_into().ok()?)
 }
 
 /// From PKCS#8 or SEC1.
@@ -109,12 +123,7 @@ impl Key {
             Scheme::Hmac(hash) => hmac::sign(&hmac::Key::new(hash, key), message)
                 .as_ref()
                 .to_vec(),
-            Scheme::Rsa(padding, _) => {
-                let pair = rsa(key)?;
-                let mut signature = vec![0; pair.public().modulus_len()];
-                pair.sign(padding, &random, message, &mut signature).ok()?;
-                signature
-            }
+            Scheme::Rsa(scheme, _) => rsa(key)?.0.choose_scheme(&[scheme])?.sign(message).ok()?,
             Scheme::Ecdsa(signing, _) => ecdsa(signing, key)?
                 .sign(&random, message)
                 .ok()?
