@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/access.proto",
             "quorate/calls.proto",
             "quorate/certificates.proto",
+            "quorate/edge.proto",
             "quorate/peer.proto",
             "quorate/policy.proto",
             "quorate/log.proto",
@@ -52,6 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".quorate.log.v1.Command.op.v2")
         .boxed(".quorate.log.v1.Command.op.consul")
         .boxed(".mvccpb.KeyValue.consul")
+        .boxed(".quorate.v1.EdgeMessage.body.request")
+        .boxed(".quorate.v1.EdgeMessage.body.response")
         // They hold secrets.
         .skip_debug([
             ".quorate.v1.EnrollRequest",
@@ -60,6 +63,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.CertificateAuthority",
             ".quorate.v1.CheckSecrets",
             ".quorate.v1.CheckHeader",
+            ".quorate.v1.ClientCredentials",
+            ".quorate.v1.ClientIdentity",
+            ".quorate.v1.ClientPassword",
+            ".quorate.v1.EdgeHello",
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")

@@ -10,6 +10,9 @@ use quorate_server_service::Caller;
 
 use super::Scope;
 
+/// The header of a request that an edge node forwards.
+pub const FORWARDED_BY_EDGE: &str = "quorate-edge";
+
 /// Splits a gRPC request into its caller and its message.
 pub fn split<T>(request: tonic::Request<T>) -> (Caller, T) {
     (
@@ -49,6 +52,7 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
             "authorization" => authorization = authorization.or(Some(value)),
             "sec-websocket-protocol" => protocols = protocols.or(Some(value)),
             "forwarded" | "x-forwarded-for" => caller.source = None,
+            FORWARDED_BY_EDGE => caller.credentials.forget_certificate(),
             "hasleader" => caller.requires_leader = value == "true",
             "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
             "quorate-roles" => caller.wants_exact_roles = value == "exact",

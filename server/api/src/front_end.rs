@@ -21,6 +21,9 @@ use crate::{BrowserPolicy, Methods, Router};
 /// Writes a front end's metrics at each scrape.
 pub type WriteMetrics = fn(&mut Sheet<'_>) -> fmt::Result;
 
+/// Says by its method and path whether an edge node serves a request itself.
+pub type IsLocal = fn(&http::Method, &str) -> bool;
+
 /// The server calls these methods of every front end, also of one that its settings leave off.
 pub trait FrontEnd {
     /// Its flags of `quorate serve`. One that has a variable is also a key of the configuration file.
@@ -35,6 +38,11 @@ pub trait FrontEnd {
 
     fn metrics(&self) -> Option<WriteMetrics> {
         None
+    }
+
+    /// Its requests that need no member. An edge node forwards all others.
+    fn local_requests(&self) -> IsLocal {
+        |_, _| false
     }
 
     /// The name of its directory in the data directory, which is deleted with a removed member's data.

@@ -27,8 +27,8 @@ pub mod sheet;
 pub mod websocket;
 
 pub use self::budget::{Budget, Scope};
-pub use self::front_end::{FrontEnd, Host, WriteMetrics};
+pub use self::front_end::{FrontEnd, Host, IsLocal, WriteMetrics};
 pub use self::grpc::always;
 pub use self::http::{BrowserPolicy, Origins};
 pub use self::request_metrics::Methods;
-pub use self::router::Router;
+pub use self::router::{Answer, Router};

@@ -18,7 +18,7 @@ use super::http::dot_names;
 use super::request_body::RequestBody;
 use super::{BrowserPolicy, Budget, grpc_stream};
 
-type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+pub type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
 
 type IsPath = fn(&str) -> bool;

@@ -11,6 +11,7 @@ mod advertised;
 mod automatic;
 mod banner;
 mod bootstrap;
+pub mod edge;
 mod etcd_import;
 mod etcd_start;
 mod history_check;

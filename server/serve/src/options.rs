@@ -93,18 +93,27 @@ pub(super) fn registry_options(
     is_alone: bool,
 ) -> RegistryOptions {
     let identity = data_dir.identity();
-    let epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_micros() as u64);
-    let mut options = RegistryOptions::new(epoch, identity.cluster_id.0, identity.member_id.0);
+    let mut options = session_options(config, &member.client_urls);
+    (options.cluster_id, options.member_id) = (identity.cluster_id.0, identity.member_id.0);
     let warm_up = config.registry_warm_up;
     options.first_run = !data_dir.used_before();
     // Alone on a fresh directory, there is nobody to come back.
     let is_needed = !(is_alone && options.first_run);
     options.warm_up = (is_needed && !warm_up.is_zero()).then_some(warm_up);
     // Clients that are sent here write keys here, too.
-    let urls = member.client_urls.iter().filter(|_| !member.read_only);
-    let addresses = urls.map(|url| address::bare(url));
+    if member.read_only {
+        options.node.addresses.clear();
+    }
+    options
+}
+
+/// The options that members and edge nodes share, without any id.
+pub(super) fn session_options(config: &Config, client_urls: &[String]) -> RegistryOptions {
+    let epoch = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_micros() as u64);
+    let mut options = RegistryOptions::new(epoch, 0, 0);
+    let addresses = client_urls.iter().map(|url| address::bare(url));
     let is_reachable = |url: &&str| address::defect(url, false).is_none() && !address::is_unix(url);
     options.node = NodeOptions {
         zone: config.zone.clone(),

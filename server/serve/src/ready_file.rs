@@ -13,7 +13,7 @@ use serde::Serialize;
 
 /// What the file holds.
 #[derive(Debug, Serialize)]
-pub(super) struct Ready<'a> {
+pub(super) struct Ready<'a, I = Identity> {
     pub(super) pid: u32,
     /// Where clients connect.
     pub(super) client: &'a [SocketAddr],
@@ -26,7 +26,7 @@ pub(super) struct Ready<'a> {
     #[serde(flatten)]
     pub(super) front_ends: BTreeMap<&'a str, &'a [SocketAddr]>,
     #[serde(flatten)]
-    pub(super) identity: &'a Identity,
+    pub(super) identity: &'a I,
 }
 
 /// A ready file that may exist; removed when dropped.
@@ -57,7 +57,7 @@ impl ReadyFile {
     ///
     /// # Errors
     /// When it cannot be written.
-    pub(super) fn write(&self, ready: &Ready<'_>) -> Result<(), Failure> {
+    pub(super) fn write(&self, ready: &Ready<'_, impl Serialize>) -> Result<(), Failure> {
         let Some(path) = &self.0 else { return Ok(()) };
         let unfinished = unfinished(path);
         serde_json::to_vec_pretty(ready)

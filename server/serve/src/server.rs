@@ -16,6 +16,7 @@ use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config as config;
 use quorate_server_config::{Config, Transport};
 use quorate_server_data_dir::{DataDir, Origin};
+use quorate_server_edge::upstream::Upstream;
 use quorate_server_node::auth::Auth;
 use quorate_server_node::member::Member;
 use quorate_server_node::member::traffic::Traffic;
@@ -43,7 +44,7 @@ use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::{bootstrap, monitoring};
 
 /// Over how long clients spread their return after a drain notice.
-const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
 /// How long handing the leadership over may take at the end. It takes a few syncs of the disk.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 
@@ -146,7 +147,10 @@ impl Server {
         // Before any client is answered.
         slot_placement::hand_over(&member.catalog(), &registry);
         keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
-        keepers.spawn(policy_delivery::follow(&member, registry.clone()));
+        keepers.spawn(policy_delivery::follow(
+            member.store().catalog(),
+            registry.clone(),
+        ));
         keepers.spawn(quorate_server_node::quotas::keep(member.clone(), &registry));
         keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
@@ -259,6 +263,9 @@ impl Server {
         for front_end in &mut front_ends {
             front_end.start(&mut host)?;
         }
+        let edges = Upstream::new(member.clone(), registry.clone(), auth.clone());
+        host.tasks.spawn(edges.clone().run());
+        host.add_routes(|routes| routes.add_service(edges.server()));
         let client_routes = host.router.with_others(host.http.merge(host.routes));
         for (name, routes) in host.port_routes {
             listeners
@@ -279,6 +286,7 @@ impl Server {
             registry.clone(),
             Arc::clone(&admission),
             links,
+            Arc::new(edges),
         );
         let peer_routes =
             monitoring::peer_port::with_http(peer_routes, &member, &config.host_whitelist);

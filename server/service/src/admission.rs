@@ -12,6 +12,7 @@ use quorate_registry::Registry;
 use quorate_server_base::service_error;
 use quorate_server_base::service_error::{ServiceError, denied, nothing_done};
 use quorate_server_node::auth::{Auth, Identity};
+use quorate_server_node::edge::Edge;
 use quorate_server_node::member::{MESSAGE_OVERHEAD, Member};
 use quorate_server_node::peers::PeerLinks;
 use quorate_types::Error;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 
 use super::admin::Admin;
 use super::maintenance::Maintenance;
+use super::site::Site;
 use super::throttle::Throttle;
 use super::{Caller, Permitted, RegistryService, Trusted, User};
 
@@ -27,10 +29,9 @@ use super::{Caller, Permitted, RegistryService, Trusted, User};
 pub struct Service(Arc<Parts>);
 
 struct Parts {
-    member: Member,
+    site: Arc<Site>,
     auth: Auth,
     registry: RegistryService,
-    admin: Arc<Admin>,
     maintenance: Maintenance,
 
     compaction_requests: watch::Sender<()>,
@@ -44,25 +45,34 @@ impl Service {
         auth: Auth,
         links: Arc<PeerLinks>,
     ) -> (Self, Trusted) {
-        let admin = Arc::new(Admin::new(member.clone(), registry.clone()));
-        let trusted = Trusted::new(Arc::clone(&admin), auth.clone(), links);
+        let trace_url = member.options().trace_url.clone();
+        let admin = Box::new(Admin::new(member, registry));
+        Self::on(Site::Member(admin, links), auth, &trace_url)
+    }
+
+    /// As [`new`](Self::new), for an edge node. Every operation that needs a member fails.
+    pub fn of_edge(edge: Edge, registry: Registry, auth: Auth) -> (Self, Trusted) {
+        Self::on(Site::Edge(edge, registry), auth, "")
+    }
+
+    fn on(site: Site, auth: Auth, trace_url: &str) -> (Self, Trusted) {
+        let site = Arc::new(site);
+        let trusted = Trusted::new(Arc::clone(&site), auth.clone());
         let service = Self(Arc::new(Parts {
-            admin,
             registry: RegistryService::new(
-                registry,
-                member.traffic().clone(),
+                site.registry().clone(),
+                site.traffic().clone(),
                 auth.clone(),
-                &member.options().trace_url,
-                Throttle(member.quotas().clone()),
+                trace_url,
+                Throttle(site.quotas().clone()),
                 {
-                    let member = member.clone();
-                    move || member.has_leader()
+                    let site = Arc::clone(&site);
+                    move || site.has_leader()
                 },
             ),
             maintenance: Maintenance::default(),
-
             compaction_requests: watch::Sender::default(),
-            member,
+            site,
             auth,
         }));
         (service, trusted)
@@ -74,12 +84,15 @@ impl Service {
     /// `Unauthenticated` if authentication is on, and the caller has no valid credentials.
     pub fn permit(&self, caller: &Caller) -> Result<Permitted, Error> {
         let user = self.0.registry.user(caller)?;
-        Ok(Permitted::of_user(Arc::clone(&self.0.admin), user))
+        Ok(Permitted::of_user(Arc::clone(&self.0.site), user))
     }
 
     /// Fails if the caller requires a leader and this member has none.
     pub fn require_leader(&self, caller: &Caller) -> Result<(), ServiceError> {
-        self.admit_anyone(caller).map(drop)
+        if caller.requires_leader && !self.0.site.has_leader() {
+            return Err(nothing_done(service_error::no_leader()));
+        }
+        Ok(())
     }
 
     /// Admits a request that needs no user.
@@ -87,10 +100,8 @@ impl Service {
     /// # Errors
     /// `etcdserver: no leader` if the caller requires a leader and this member has none.
     pub(super) fn admit_anyone(&self, caller: &Caller) -> Result<&Member, ServiceError> {
-        if caller.requires_leader && !self.0.member.has_leader() {
-            return Err(nothing_done(service_error::no_leader()));
-        }
-        Ok(&self.0.member)
+        self.require_leader(caller)?;
+        Ok(self.0.site.member()?)
     }
 
     /// Admits any user; while authentication is disabled, anybody.
@@ -112,6 +123,21 @@ impl Service {
         let identity = checked(member, check).await.map_err(denied)?;
         self.0.registry.throttle.admit(caller, &identity, None)?;
         Ok((member, identity))
+    }
+
+    /// As [`admit_user`](Self::admit_user), also on an edge node.
+    pub(super) async fn admit_anywhere(&self, caller: &Caller) -> Result<Identity, ServiceError> {
+        if self.0.site.member().is_ok() {
+            return Ok(self.admit_user(caller).await?.1);
+        }
+        self.0.auth.resolve(&caller.credentials).await?;
+        let identity = self
+            .0
+            .auth
+            .require_user(&caller.credentials)
+            .map_err(denied)?;
+        self.0.registry.throttle.admit(caller, &identity, None)?;
+        Ok(identity)
     }
 
     /// As [`admit_if`](Self::admit_if), for an operation on keys.
@@ -158,7 +184,7 @@ impl Service {
         &self,
         caller: &Caller,
     ) -> Result<(Caller, BoxFuture<'static, ServiceError>), ServiceError> {
-        let Parts { member, auth, .. } = &*self.0;
+        let (member, auth) = (self.0.site.member()?, &self.0.auth);
         let identity = checked(member, || auth.require_user(&caller.credentials)).await;
         let identity = identity.map_err(|error| nothing_done(denied(error)))?;
         let lost = auth.lost(identity.clone(), |_| true).map(denied);
@@ -169,12 +195,15 @@ impl Service {
 
     /// Waits briefly for the newest state, if there is a leader; `false` if the local copy may be old.
     pub async fn catch_up(&self) -> bool {
-        self.0.member.catch_up().await
+        match self.0.site.member() {
+            Ok(member) => member.catch_up().await,
+            Err(_) => false,
+        }
     }
 
     /// A response header at the local state's revision.
     pub(super) fn header(&self) -> Option<ResponseHeader> {
-        Some(self.0.member.header())
+        self.0.site.member().ok().map(Member::header)
     }
 
     pub(super) fn auth(&self) -> &Auth {
@@ -203,17 +232,17 @@ impl Service {
     /// Admits a request of the registry's admin API. Any user may read it, without a leader; a change checks the
     /// user's rights.
     pub(super) fn admit_operator(&self, caller: &Caller) -> Result<(&Admin, User), Error> {
-        Ok((&self.0.admin, self.0.registry.user(caller)?))
+        Ok((self.0.site.admin()?, self.0.registry.user(caller)?))
     }
 
     /// The largest message that an API should decode for a write.
     pub fn max_message_bytes(&self) -> usize {
-        self.0.member.options().max_request_bytes + MESSAGE_OVERHEAD
+        self.0.site.max_bytes().0 + MESSAGE_OVERHEAD
     }
 
     /// The largest response, in bytes.
     pub fn max_response_bytes(&self) -> usize {
-        self.0.member.options().max_answer_bytes
+        self.0.site.max_bytes().1
     }
 
     pub fn registry(&self) -> &RegistryService {

@@ -27,7 +27,7 @@ impl Service {
     ) -> Result<Caller, ServiceError> {
         let auth = self.auth();
         let Some((name, password)) = login.filter(|_| auth.is_enabled()) else {
-            return Ok(caller.pinned(self.admit_user(caller).await?.1));
+            return Ok(caller.pinned(self.admit_anywhere(caller).await?));
         };
         let check = || auth.check_password(caller.login_source, name.clone(), password.clone());
         let epoch = auth.epoch();

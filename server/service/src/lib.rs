@@ -17,7 +17,7 @@
 //! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
-//! - `throttle`: load shedding;
+//! - `site`: a member or an edge node; `throttle`: load shedding;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -56,6 +56,7 @@ mod registry;
 mod registry_admission;
 mod rollouts;
 mod session;
+mod site;
 mod spellings;
 pub mod sso;
 mod standby;

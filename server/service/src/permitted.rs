@@ -33,14 +33,14 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::Admin;
 use crate::registry_admission::scope_of;
+use crate::site::Site;
 use crate::{Caller, User, audit};
 
 /// An authenticated user's access, or anybody's while authentication is off. Each check reads the newest rights.
 #[derive(Clone)]
 pub struct Permitted {
-    admin: Arc<Admin>,
+    site: Arc<Site>,
     /// `None` for the server itself.
     user: Option<User>,
 }
@@ -50,7 +50,6 @@ pub struct Permitted {
 pub struct Trusted {
     permitted: Permitted,
     auth: Auth,
-    links: Arc<PeerLinks>,
 }
 
 /// Removes one persistent instance and stores another, for a user who may register both.
@@ -71,9 +70,9 @@ pub struct Replacement {
 
 /// The user and its rights.
 impl Permitted {
-    pub(crate) fn of_user(admin: Arc<Admin>, user: User) -> Self {
+    pub(crate) fn of_user(site: Arc<Site>, user: User) -> Self {
         let user = Some(user);
-        Self { admin, user }
+        Self { site, user }
     }
 
     /// `None` while authentication is off.
@@ -146,7 +145,7 @@ impl Permitted {
     /// Changes with a service's instances and overrides; `None` while this member's view of it is incomplete.
     pub async fn revision(&self, service: &ServiceKey) -> Result<Option<u64>, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.revision(self, service).await
+        self.site.registry().revision(self, service).await
     }
 
     pub async fn discover(
@@ -159,8 +158,8 @@ impl Permitted {
             selector: String::new(),
         };
         Ok(self
-            .admin
-            .registry
+            .site
+            .registry()
             .discover_as(self, &request)
             .await?
             .snapshot)
@@ -169,7 +168,7 @@ impl Permitted {
     /// Subscribes to a service. The right is checked only now, so check it again before passing a change on.
     pub fn watch(&self, service: &ServiceKey) -> Result<ServiceWatch, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.watch_as(
+        self.site.registry().watch_as(
             self,
             &v1::WatchServiceRequest {
                 service: Some(service.into()),
@@ -181,13 +180,13 @@ impl Permitted {
     /// As [`watch`](Self::watch), with the service's policy and ejections.
     pub fn feed(&self, service: &ServiceKey) -> Result<Feed, Error> {
         self.require(service, Discover)?;
-        self.admin.registry.feed(self, service)
+        self.site.registry().feed(self, service)
     }
 
     /// A live instance, for a user who may register it.
     pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
         self.require(service, Register).ok()?;
-        self.admin.registry.instance(service, id).await
+        self.site.registry().instance(service, id).await
     }
 
     /// Registers or renews the live instance of a persistent one.
@@ -197,23 +196,23 @@ impl Permitted {
         instance: v1::Instance,
     ) -> Result<(), Error> {
         self.require(service, Register)?;
-        let owner = InstanceOwner::of(&self.admin.member.catalog(), service, &instance.id);
+        let owner = InstanceOwner::of(&self.site.catalog(), service, &instance.id);
         let registered = self
-            .admin
-            .registry
+            .site
+            .registry()
             .register_persistent(&owner, service, instance);
         registered.await.map(drop)
     }
 
     pub async fn deregister(&self, request: &v1::DeregisterRequest) -> Result<(), Error> {
         self.require(&convert::service_key(request.service.as_ref())?, Register)?;
-        self.admin.registry.deregister(request).await.map(drop)
+        self.site.registry().deregister(request).await.map(drop)
     }
 
     /// A service's effective policy, if it has one and the user may discover the service.
     pub fn policy(&self, service: &ServiceKey) -> Option<Arc<ServicePolicy>> {
         self.require(service, Discover).ok()?;
-        self.admin.registry.policy(service)
+        self.site.registry().policy(service)
     }
 
     /// A client that counts as a subscriber in the call graph, and in the status of a policy.
@@ -224,7 +223,7 @@ impl Permitted {
         caller: Option<ServiceKey>,
         gaps: &'static PolicyGaps,
     ) -> Consumer {
-        self.admin.registry.consumer(name, source, caller, gaps)
+        self.site.registry().consumer(name, source, caller, gaps)
     }
 
     /// Adds a client's calls to the traffic statistics, as far as the user's rights go.
@@ -234,7 +233,7 @@ impl Permitted {
         caller: Option<&ServiceKey>,
         report: v1::TrafficReport,
     ) {
-        self.admin.member.traffic().report_calls(
+        self.site.traffic().report_calls(
             Source::new(self.name().unwrap_or_default(), client_id, 0)
                 .of_root(Requester::is_root(self)),
             caller,
@@ -270,13 +269,13 @@ impl Permitted {
         if is_repeat && !change.must_write {
             return Ok(None);
         }
-        let max = by.admin.member.options().limits.persistent_instances;
+        let member = by.site.member()?;
+        let max = member.options().limits.persistent_instances;
         let (amendment, action) =
             catalog::replace_instance(catalog, change.old, change.new, &owner, max)?;
-        by.admin
-            .member
+        member
             .quotas()
-            .admit_persistent(&by.admin.registry, catalog, &amendment)?;
+            .admit_persistent(by.site.registry(), catalog, &amendment)?;
         if is_repeat {
             return Ok(Some((amendment, None)));
         }
@@ -317,65 +316,74 @@ impl Permitted {
         };
         let amend = |catalog: Catalog| std::future::ready(audited(&catalog));
         let scope = scope_of(name.namespace(), name.name());
-        self.admin.amend_all(user, vec![scope], amend).await
+        self.site.admin()?.amend_all(user, vec![scope], amend).await
     }
 }
 
 /// The state of the cluster, which any user may know.
 impl Permitted {
     pub fn has_leader(&self) -> bool {
-        self.admin.member.has_leader()
+        self.site.has_leader()
     }
 
     /// Waits until this member has every change that was acknowledged before this call.
     pub async fn read_barrier(&self) -> Result<(), ServiceError> {
-        self.admin.member.read_barrier().await
+        self.site.member()?.read_barrier().await
     }
 
     /// Whether every other member responds to this one within `timeout`.
     pub async fn reaches_all_members(&self, timeout: Duration) -> bool {
-        let all = tokio::time::timeout(timeout, self.admin.member.member_versions()).await;
+        let Ok(member) = self.site.member() else {
+            return false;
+        };
+        let all = tokio::time::timeout(timeout, member.member_versions()).await;
         all.is_ok_and(|all| all.iter().all(|member| member.support.is_some()))
     }
 
     pub fn cluster_version(&self) -> u32 {
-        self.admin.member.options().cluster_version.get()
+        self.site.cluster_version()
     }
 
     /// Fails unless the cluster has at least this version. `feature` is a plural noun for the message.
     pub async fn require_version(&self, version: u32, feature: &str) -> Result<(), ServiceError> {
-        self.admin.member.require_version(version, feature).await
+        self.site.member()?.require_version(version, feature).await
+    }
+
+    pub fn is_edge(&self) -> bool {
+        self.site.member().is_err()
     }
 
     pub fn is_on_one_host(&self) -> bool {
-        let members = self.admin.member.node().status().members;
+        let Ok(member) = self.site.member() else {
+            return false;
+        };
+        let members = member.node().status().members;
         let mut urls = members.iter().flat_map(|one| &one.member.peer_urls);
         members.len() == 1 || urls.all(|url| address::is_local(url))
     }
 
     /// How often clients report their calls.
     pub fn traffic_interval(&self) -> Duration {
-        self.admin.member.traffic().interval()
+        self.site.traffic().interval()
     }
 
     /// Cancelled when this member shuts down.
     pub fn stopping(&self) -> CancellationToken {
-        self.admin.member.stopping()
+        self.site.stopping()
     }
 }
 
 impl Trusted {
-    pub(crate) fn new(admin: Arc<Admin>, auth: Auth, links: Arc<PeerLinks>) -> Self {
-        let permitted = Permitted { admin, user: None };
-        Self {
-            permitted,
-            auth,
-            links,
-        }
+    pub(crate) fn new(site: Arc<Site>, auth: Auth) -> Self {
+        let permitted = Permitted { site, user: None };
+        Self { permitted, auth }
     }
 
     pub(crate) fn member_and_links(&self) -> (Member, Arc<PeerLinks>) {
-        (self.admin.member.clone(), Arc::clone(&self.links))
+        match &*self.site {
+            Site::Member(admin, links) => (admin.member.clone(), Arc::clone(links)),
+            Site::Edge(..) => unreachable!("an edge node forwards the v2 API"),
+        }
     }
 
     /// Makes the replacements that `plan` derives from a version of the catalog, in one amendment and each with the rights
@@ -384,7 +392,7 @@ impl Trusted {
         &self,
         plan: impl Fn() -> (Catalog, Vec<Result<(Option<Replacement>, T), Error>>),
     ) -> Result<Vec<Result<T, Error>>, Error> {
-        let mut turn = self.admin.member.catalog_turn(None).await;
+        let mut turn = self.site.member()?.catalog_turn(None).await;
         loop {
             let (before, planned) = plan();
             // Each replacement meets the limits as those before it have left them.
@@ -423,29 +431,29 @@ impl Trusted {
 
     /// This member's copy of the catalog.
     pub fn catalog(&self) -> Catalog {
-        self.admin.member.catalog()
+        self.site.catalog()
     }
 
     pub fn catalog_changes(&self) -> watch::Receiver<Catalog> {
-        self.admin.member.store().catalog()
+        self.site.catalog_changes()
     }
 
     pub async fn list_services(
         &self,
         request: &v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
-        self.admin.registry.list_services(request).await
+        self.site.registry().list_services(request).await
     }
 
     /// Whether this member knows the services of every slot.
     pub fn is_listing_complete(&self) -> bool {
-        self.admin.registry.is_listing_complete()
+        self.site.registry().is_listing_complete()
     }
 
     /// The access of the user that an [`actor`](Permitted::actor) recorded. An empty `user` is anonymous.
     pub fn recorded(&self, user: String, generation: u64, serial: Vec<u8>) -> Permitted {
         let user = User::known(&self.auth, Identity::recorded(user, generation, serial));
-        Permitted::of_user(Arc::clone(&self.admin), user)
+        Permitted::of_user(Arc::clone(&self.site), user)
     }
 
     /// The caller that stands for all clients of a protocol without credentials: a user that the operator has named.

@@ -18,9 +18,11 @@ pub(super) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     let text = |text: OsString| text.to_string_lossy().into_owned();
     let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
     match EtcdRequest::read(line.into_iter().map(text), environment) {
-        Ok(EtcdRequest::Serve(settings)) => {
-            super::run_server(settings.arguments, settings.warnings)
-        }
+        Ok(EtcdRequest::Serve(settings)) => super::run_server(
+            settings.arguments,
+            settings.warnings,
+            quorate_server_serve::run,
+        ),
         Ok(EtcdRequest::Version) => say(&version()),
         Ok(EtcdRequest::Help) => say(&etcd_help()),
         Err(error) => Failure::new(Exit::Usage, error).report(),

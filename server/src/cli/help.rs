@@ -7,7 +7,7 @@ use clap::builder::StyledStr;
 
 /// Commands that are not named here are listed last, under "Other".
 const GROUPS: [(&str, &str); 8] = [
-    ("Server", "serve etcd"),
+    ("Server", "serve edge etcd"),
     (
         "Service discovery",
         "services instances why register deregister persistent sync override audit",

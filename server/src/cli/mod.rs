@@ -3,6 +3,7 @@
 //! `serve` is the server; the client commands and the agents have crates of their own.
 
 mod completion;
+mod edge;
 mod etcd;
 mod help;
 mod line;
@@ -41,6 +42,7 @@ struct CommandLine {
 enum Command {
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(Box<ServeArguments>),
+    Edge(Box<ServeArguments>),
     /// Run a server with etcd's flags, ETCD_* variables and configuration file
     ///
     /// The binary does the same when it is invoked under the name etcd. 'quorate etcd --help' lists the flags.
@@ -139,10 +141,8 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     line.unexpanded_homes()
         .for_each(quorate_server_base::failure::warn);
     match command {
-        Command::Serve(arguments) => {
-            let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-            run_server(*arguments, misspelt_variables(&front_ends::flags(), names))
-        }
+        Command::Serve(arguments) => run_server(*arguments, misspelt(), serve::run),
+        Command::Edge(arguments) => run_server(*arguments, misspelt(), serve::edge::run),
         Command::Etcd { line } => etcd::run(line),
         Command::Client(command) => {
             check_client_variables();
@@ -158,14 +158,20 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
+fn misspelt() -> Vec<String> {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    misspelt_variables(&edge::flags(), names)
+}
+
 fn check_client_variables() {
-    quorate_server_cli::check_variables(&ServeArguments::setting_names(&front_ends::flags()));
+    quorate_server_cli::check_variables(&ServeArguments::setting_names(&edge::flags()));
 }
 
 /// The whole command line, with the flags of the front ends.
 fn command() -> clap::Command {
     CommandLine::command().mut_subcommands(|command| match command.get_name() {
         "serve" => command.args(front_ends::flags()),
+        "edge" => edge::command(command),
         _ => command,
     })
 }
@@ -177,20 +183,30 @@ fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
 fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, clap::Error>) {
     let root = help::grouped(command());
     let line = Line::normalize(&root, line);
-    let matches = line::relax(root).try_get_matches_from(&line.arguments);
+    let mut root = line::relax(root);
+    let matches = root.try_get_matches_from_mut(&line.arguments);
     let parsed = matches.and_then(|matches| {
         let mut command = CommandLine::from_arg_matches(&matches)?.command;
-        if let (Command::Serve(arguments), Some((_, given))) = (&mut command, matches.subcommand())
-        {
-            arguments.front_ends = FrontEndSettings::read(&front_ends::flags(), given);
+        match (&mut command, matches.subcommand()) {
+            (Command::Serve(arguments), Some((_, given))) => {
+                arguments.front_ends = FrontEndSettings::read(&front_ends::flags(), given);
+            }
+            (Command::Edge(arguments), Some((name, given))) => {
+                root.find_subcommand(name)
+                    .map_or(Ok(()), |edge| edge::check(edge, given))?;
+                arguments.front_ends = FrontEndSettings::read(&edge::flags(), given);
+            }
+            _ => {}
         }
         Ok(command)
     });
     (line, parsed)
 }
 
+type Run = fn(Config, Vec<Box<dyn quorate_server_api::FrontEnd>>) -> Result<(), Failure>;
+
 /// Runs a server to its end; `warnings` are the first it logs.
-fn run_server(arguments: ServeArguments, mut warnings: Vec<String>) -> ExitCode {
+fn run_server(arguments: ServeArguments, mut warnings: Vec<String>, run: Run) -> ExitCode {
     let spelling = arguments.etcd.spelling.clone();
     let outcome = Config::resolve(arguments).and_then(|config| {
         let output = LogOutput::open(
@@ -207,7 +223,7 @@ fn run_server(arguments: ServeArguments, mut warnings: Vec<String>) -> ExitCode 
         for warning in warnings {
             tracing::warn!("{warning}");
         }
-        serve::run(config, front_ends::all())
+        run(config, front_ends::all())
     });
     exit_code(
         outcome

@@ -35,6 +35,21 @@ impl FrontEnd for Consul {
         FrontEndSettings::flags_of::<ConsulArguments>()
     }
 
+    fn local_requests(&self) -> quorate_server_api::IsLocal {
+        |_, path| {
+            let queries = [
+                "health/service/",
+                "health/checks/",
+                "catalog/service/",
+                "catalog/datacenters",
+                "status/leader",
+                "agent/self",
+            ];
+            path.strip_prefix("/v1/")
+                .is_some_and(|rest| queries.iter().any(|query| rest.starts_with(query)))
+        }
+    }
+
     fn methods(&self) -> Methods {
         methods::METHODS
     }
@@ -69,12 +84,16 @@ impl FrontEnd for Consul {
     }
 
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
-        let pending = host.config.data_dir.join(PENDING_DIRECTORY);
+        // An edge node forwards every change, and must not take those of a member in the same directory.
+        let pending = match host.server.is_edge() {
+            true => std::path::PathBuf::new(),
+            false => host.config.data_dir.join(PENDING_DIRECTORY),
+        };
         let (consul, has_held_changes, task) =
             ConsulService::open(host.service.clone(), host.server.clone(), pending)?;
         let is_enabled = !self.0.listen_consul.is_empty();
         // Acknowledged changes are stored even if this start has no --listen-consul.
-        if is_enabled || has_held_changes {
+        if (is_enabled || has_held_changes) && !host.server.is_edge() {
             host.tasks.spawn(task);
         }
         if is_enabled {

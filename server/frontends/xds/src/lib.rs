@@ -21,6 +21,10 @@ use self::service::XdsService;
 pub struct Xds;
 
 impl FrontEnd for Xds {
+    fn local_requests(&self) -> quorate_server_api::IsLocal {
+        |_, path| path.starts_with("/envoy.service.") || path == "/v1/xds/clients"
+    }
+
     fn methods(&self) -> Methods {
         methods::METHODS
     }

@@ -95,6 +95,16 @@ impl Credentials {
         self.token = Some(token).filter(|token| !token.is_empty());
     }
 
+    /// Without `Bearer`.
+    pub(super) fn token(&self) -> Option<&[u8]> {
+        self.token.as_ref().map(|token| bare(token.as_bytes()))
+    }
+
+    /// Drops the connection's certificate, which is a proxy's and not the sender's.
+    pub fn forget_certificate(&mut self) {
+        self.known = Identity::Anonymous;
+    }
+
     pub fn has_token(&self) -> bool {
         self.token.is_some()
     }

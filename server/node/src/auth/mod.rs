@@ -7,8 +7,10 @@
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
 //! - `passwords`: bcrypt on a small pool;
 //! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`, `saved_keys`: its keys;
+//! - `delegation`: how members check the credentials of edge nodes' clients;
 //! - `session_ends`: ends the streams of a person whose session has expired.
 
+mod delegation;
 mod identity;
 mod issuer;
 mod jwks;
@@ -40,6 +42,7 @@ use quorate_store::AuthFeed;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::delegation::Verifier;
 pub use self::identity::{Credentials, Identity};
 use self::issuer::Issuer;
 pub use self::jwt::Jwt;
@@ -66,6 +69,8 @@ struct Inner {
     oidc: Option<Oidc>,
     service_accounts: Option<Issuer>,
     _session_timer: Option<AbortOnDropHandle<()>>,
+    /// Only on an edge node.
+    delegate: Option<delegation::Delegate>,
 }
 
 impl Auth {
@@ -87,6 +92,7 @@ impl Auth {
         });
         Ok(Self(Arc::new(Inner {
             _session_timer: timer,
+            delegate: None,
             feed,
             has_copy: AtomicBool::new(false),
             revocations: ArcSwapOption::empty(),
@@ -116,9 +122,17 @@ impl Auth {
     }
 
     /// From now on, requests are judged by the local copy.
-    pub(crate) fn set_has_copy(&self) {
-        self.0.has_copy.store(true, Ordering::Release);
-        self.0.feed.signal();
+    pub fn set_has_copy(&self) {
+        if !self.0.has_copy.swap(true, Ordering::AcqRel) {
+            self.0.feed.signal();
+        }
+    }
+
+    /// Rejects every request again, and ends all streams: the local copy may grant too much.
+    pub fn distrust_copy(&self) {
+        if self.0.has_copy.swap(false, Ordering::AcqRel) {
+            self.0.feed.signal();
+        }
     }
 
     /// Rejects these certificates too from now on. None is forgotten, so the order of concurrent calls does not matter.
@@ -334,6 +348,9 @@ impl Auth {
         name: String,
         password: String,
     ) -> Result<Identity, ServiceError> {
+        if let Some(delegate) = &self.0.delegate {
+            return self.delegate_password(delegate, name, password).await;
+        }
         let (state, _) = self.verify_password(source, &name, password).await?;
         let user = state.user(&name);
         Ok(Identity::Token {

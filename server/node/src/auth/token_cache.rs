@@ -61,6 +61,13 @@ impl TokenCache {
         Some(entry.identity.clone())
     }
 
+    /// Until when a token is valid, and for how long after each use.
+    pub(super) fn lifetime(&self, token: &[u8]) -> Option<(u64, u64)> {
+        let entries = self.entries.load();
+        let entry = entries.get(token)?;
+        Some((entry.valid_until.load(Relaxed), entry.idle_ms))
+    }
+
     pub(super) fn insert(&self, token: &[u8], key: &[u8], verified: Verified, now: u64) {
         let mut swept_at = self.swept_at.lock();
         let old = self.entries.load_full();

@@ -22,14 +22,16 @@ use super::token_cache::{TokenCache, Verified};
 use super::{Identity, Jwt};
 
 /// A longer token is invalid.
-const MAX_TOKEN_BYTES: usize = 8 << 10;
+pub(super) const MAX_TOKEN_BYTES: usize = 8 << 10;
 
 pub(super) struct Tokens {
     cluster_id: u64,
     simple_ttl: Duration,
     /// Replaces simple tokens.
     jwt: Option<Jwt>,
-    cache: TokenCache,
+    pub(super) cache: TokenCache,
+    /// On an edge node, whose state has no secrets: only the cache proves a token.
+    pub(super) is_delegated: bool,
     /// `None` without single sign-on. No person's token is accepted then.
     pub(super) session_ends: Option<SessionEnds>,
 }
@@ -41,6 +43,7 @@ impl Tokens {
             simple_ttl,
             jwt,
             cache: TokenCache::default(),
+            is_delegated: false,
             session_ends: None,
         }
     }
@@ -91,7 +94,7 @@ impl Tokens {
             return Ok(identity);
         }
         let text = str::from_utf8(token).ok();
-        let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES);
+        let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES && !self.is_delegated);
         let text = text.ok_or(AuthError::InvalidToken)?;
         let verified = match (self.verify_simple(state, key, text, now), &self.jwt) {
             (Some(verified), _) => verified,
@@ -154,7 +157,7 @@ impl Tokens {
         })
     }
 
-    fn signed(&self, claims: &str, user: &User) -> Vec<u8> {
+    pub(super) fn signed(&self, claims: &str, user: &User) -> Vec<u8> {
         let (cluster, hash) = (self.cluster_id, user.password_hash());
         format!("{cluster} {} {hash} {claims}", user.generation()).into_bytes()
     }

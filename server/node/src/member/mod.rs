@@ -509,7 +509,7 @@ impl Member {
         &self.0.node
     }
 
-    pub(crate) fn peers(&self) -> &Arc<dyn Peers> {
+    pub fn peers(&self) -> &Arc<dyn Peers> {
         &self.0.peers
     }
 

@@ -58,7 +58,7 @@ pub(crate) fn obstacles(members: &[MemberVersion], version: u32) -> String {
 impl Member {
     /// Whether the data may predate the limits that came with cluster version 2. Their defaults only warn then,
     /// because the cluster may have served writes that exceed them.
-    pub(crate) fn is_upgraded(&self) -> bool {
+    pub fn is_upgraded(&self) -> bool {
         !self.options().began_new_cluster
             && self
                 .store()

@@ -25,6 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::edge::EdgeRelay;
 use crate::member::Member;
 use crate::peers::{Admission, LinkMetrics, Outbox, Party, PeerLinks, Refused, split};
 
@@ -45,6 +46,7 @@ struct PeerDoor {
     party: Party,
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
+    edges: Arc<dyn EdgeRelay>,
     /// Whose refusal was logged: by cluster and member.
     strangers: Arc<Mutex<HashSet<(u64, u64)>>>,
     /// One snapshot is received at a time.
@@ -58,6 +60,7 @@ pub fn routes(
     registry: Registry,
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
+    edges: Arc<dyn EdgeRelay>,
 ) -> Routes {
     let party = Party::of(member.options());
     let door = PeerDoor {
@@ -66,6 +69,7 @@ pub fn routes(
         party,
         admission,
         links,
+        edges,
         strangers: Arc::default(),
         receiving: Arc::default(),
     };
@@ -355,6 +359,11 @@ impl PeerDoor {
             Some(
                 body @ (Body::TrafficBatch(_) | Body::TrafficQuery(_) | Body::TrafficFetch(_)),
             ) => Box::pin(self.member.traffic().answer(from, body)).await,
+            Some(Body::Detour(detour)) if detour.is_from_edge || detour.is_to_edge => {
+                let answer = self.edges.relay(from, detour).await;
+                peer_answer::Body::Registry(answer.unwrap_or_default())
+            }
+            Some(Body::Edges(_)) => peer_answer::Body::Edges(self.edges.list()),
             Some(Body::Detour(detour)) => self.pass_on(detour).await,
             Some(body) => match self.member.rejects_join(from, &body) {
                 Some(rejection) => rejection,

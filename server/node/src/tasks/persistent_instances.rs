@@ -99,9 +99,14 @@ impl Definitions for Stored {
     }
 }
 
+/// Lets the registry look definitions up in a catalog.
+pub fn define(catalog: watch::Receiver<Catalog>, registry: &Registry) {
+    registry.set_definitions(Stored(catalog));
+}
+
 /// Gives the registry the definitions at once. Keeps those of the slots that this node leads, until the future is dropped.
 pub fn keep(member: Member, registry: Registry) -> impl Future<Output = ()> {
-    registry.set_definitions(Stored(member.store().catalog()));
+    define(member.store().catalog(), &registry);
     let removing = Box::pin(orphaned_instances::remove(member.clone()));
     async move {
         tokio::join!(removing, Box::pin(follow_definitions(member, registry)));

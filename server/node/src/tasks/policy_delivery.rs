@@ -9,8 +9,7 @@ use quorate_registry::{Registry, ServicePolicy};
 use quorate_server_catalog::policies;
 use quorate_server_catalog::policies::Draft;
 use quorate_store::Catalog;
-
-use crate::member::Member;
+use tokio::sync::watch;
 
 /// An effective policy as JSON, and parsed.
 type Content = (Bytes, Arc<Policy>);
@@ -23,8 +22,10 @@ struct Delivery {
 }
 
 /// Hands the current policies over before it returns. The future does that with every change, until it is dropped.
-pub fn follow(member: &Member, registry: Registry) -> impl Future<Output = ()> + use<> {
-    let mut changes = member.store().catalog();
+pub fn follow(
+    mut changes: watch::Receiver<Catalog>,
+    registry: Registry,
+) -> impl Future<Output = ()> {
     let now = changes.borrow_and_update().clone();
     let first = Delivery {
         registry,

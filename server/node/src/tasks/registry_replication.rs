@@ -75,6 +75,7 @@ async fn tell(member: Member, registry: Registry, to: u64, mut replicator: Repli
                     from,
                     to,
                     request: Some(request),
+                    ..RegistryDetour::default()
                 }),
             ),
         };

@@ -7,6 +7,7 @@
 //! Hashing, tokens and clocks are the server's job.
 
 mod change;
+mod edge;
 mod error;
 mod etcd;
 mod external;
@@ -19,6 +20,7 @@ mod state;
 mod tests;
 mod validate;
 
+pub use self::edge::{EDGE_ROLE, without_secrets};
 pub use change::{
     DocumentChanges, MAX_BYTES, MAX_PERMISSIONS_PER_ROLE, MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS,
 };

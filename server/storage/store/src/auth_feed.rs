@@ -57,7 +57,8 @@ impl AuthFeed {
         feed
     }
 
-    pub(crate) fn publish(&self, state: &Arc<AuthState>) {
+    /// Makes this the newest state, and signals if it is another one.
+    pub fn publish(&self, state: &Arc<AuthState>) {
         if !Arc::ptr_eq(&self.0.state.load(), state) {
             self.0.state.store(Arc::clone(state));
             self.signal();

@@ -162,6 +162,18 @@ impl Catalog {
     /// not known. It ends with the document that reaches `max_bytes`.
     #[must_use]
     pub fn mirrored(&self, since: u64, after: &str, max_bytes: usize) -> MirrorCatalogResponse {
+        self.page(since, after, max_bytes, kinds::is_mirrored)
+    }
+
+    /// As [`mirrored`](Self::mirrored), of the documents whose names are `wanted`.
+    #[must_use]
+    pub fn page(
+        &self,
+        since: u64,
+        after: &str,
+        max_bytes: usize,
+        wanted: fn(&str) -> bool,
+    ) -> MirrorCatalogResponse {
         let next = since.saturating_add(1);
         let is_listing = since == 0 || (since != self.version && !self.journal.contains_key(&next));
         let mut changed = BTreeSet::new();
@@ -178,7 +190,7 @@ impl Catalog {
             ..MirrorCatalogResponse::default()
         };
         let mut bytes = 0;
-        for name in names.filter(|name| kinds::is_mirrored(name)) {
+        for name in names.filter(|name| wanted(name)) {
             if bytes >= max_bytes {
                 page.more = true;
                 break;
@@ -261,6 +273,24 @@ impl Catalog {
         let put = put.map(|document| (document.name, Some(document.content)));
         self.advance(removed.chain(put));
         true
+    }
+
+    /// Puts and removes documents in a partial copy that no log entry changes.
+    ///
+    /// # Errors
+    /// The name of a user's or role's document that cannot be read. Nothing is changed then.
+    pub fn copy(&mut self, changes: BTreeMap<String, Option<Vec<u8>>>) -> Result<(), String> {
+        let changes_auth = changes
+            .keys()
+            .any(|name| name.starts_with(quorate_auth::DIRECTORY));
+        let mut next = self.clone();
+        next.advance(changes);
+        if changes_auth {
+            let auth = AuthState::load(next.under(quorate_auth::DIRECTORY))?;
+            next.auth = Arc::new(auth);
+        }
+        *self = next;
+        Ok(())
     }
 
     /// Changes users or roles, and their documents.

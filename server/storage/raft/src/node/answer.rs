@@ -88,6 +88,7 @@ impl Node {
                 | PeerRequest::TrafficQuery(_)
                 | PeerRequest::TrafficFetch(_)
                 | PeerRequest::Registry(_)
+                | PeerRequest::Edges(_)
                 | PeerRequest::Detour(_) => {
                     Err(refusal(RefusalReason::Invalid, "not a Raft request"))
                 }

@@ -1,0 +1,79 @@
+//! Decides for each request to an edge node whether it is served here or forwarded.
+
+use std::sync::Arc;
+
+use http::Request;
+use http::header::{AUTHORIZATION, COOKIE};
+use quorate_server_api::request_body::RequestBody;
+use quorate_server_api::{IsLocal, Router, caller};
+use quorate_server_node::auth::Auth;
+use tonic::service::Routes;
+
+use crate::forward::Forwarder;
+use crate::node::EdgeNode;
+
+struct Gate {
+    local: Router,
+    is_local: Vec<IsLocal>,
+    /// `None` on a front end's own port, which identifies its clients itself.
+    auth: Option<Auth>,
+    forwarder: Forwarder,
+}
+
+/// The router of the client port, or of the front end's port with this name.
+pub fn router(
+    node: &EdgeNode,
+    port: Option<&'static str>,
+    local: Router,
+    is_local: Vec<IsLocal>,
+) -> Router {
+    let mut outer = local.only(Routes::default());
+    let gate = Arc::new(Gate {
+        local,
+        is_local,
+        auth: port.is_none().then(|| node.auth.clone()),
+        forwarder: Forwarder::new(node, port),
+    });
+    outer.set_transcoder(
+        |_| true,
+        move |request| {
+            let gate = Arc::clone(&gate);
+            Box::pin(async move {
+                let (head, body) = request.into_parts();
+                let is_served = gate.serves(&head).await;
+                let request: Request<RequestBody> = Request::from_parts(head, body);
+                match is_served {
+                    true => gate.local.route(request).await,
+                    false => Ok(gate.forwarder.forward(request).await),
+                }
+            })
+        },
+    );
+    outer
+}
+
+impl Gate {
+    async fn serves(&self, head: &http::request::Parts) -> bool {
+        if !self
+            .is_local
+            .iter()
+            .any(|is_local| is_local(&head.method, head.uri.path()))
+        {
+            return false;
+        }
+        let Some(auth) = self.auth.as_ref().filter(|auth| auth.is_enabled()) else {
+            return true;
+        };
+        let credentials = caller::from_headers(&head.headers).credentials;
+        if !credentials.has_token() {
+            // The console's cookie.
+            return !head.headers.contains_key(COOKIE);
+        }
+        // A handler has a password checked itself. Without a member, forwarding fails in the request's protocol.
+        let is_password = head
+            .headers
+            .get(AUTHORIZATION)
+            .is_some_and(|value| value.as_bytes().starts_with(b"Basic "));
+        is_password || auth.resolve(&credentials).await.is_ok()
+    }
+}

@@ -1,0 +1,224 @@
+//! An edge node's main loop: reads its upstream's stream, and moves to another member when that is needed or better.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use quorate_proto::v1::edge_message::Body;
+use quorate_proto::v1::{
+    EdgeLoad, EdgeMessage, EdgeRequest, UpstreamStatus, edge_request, edge_response,
+};
+use quorate_registry::Registry;
+use quorate_server_base::dial::readable;
+use quorate_server_base::failure::{Exit, Failure};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status, Streaming};
+
+use super::connection::{Connection, Opened};
+use super::dialer::{Dialer, Known};
+use super::replica::Replica;
+
+const MIN_RETRY: Duration = Duration::from_millis(100);
+const MAX_RETRY: Duration = Duration::from_secs(2);
+/// Between two warnings that no member is reached.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// An ordinary election is shorter. After it, the upstream may be the one that is cut off.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
+/// On average, between two tries to return to the preferred member.
+const REBALANCE_INTERVAL: Duration = Duration::from_secs(300);
+const LOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// An unchanged load is sent this often, as a heartbeat.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Tries until a member accepts the edge node. `rejected` is called when one rejects its credentials.
+///
+/// # Errors
+/// At the first connection, every address rejects it for good. Later, only another cluster responds.
+pub(super) async fn connect(
+    dialer: &Dialer,
+    known: &Known,
+    rejected: impl Fn(),
+) -> Result<Opened, Failure> {
+    let (mut pause, mut warn_at) = (MIN_RETRY, Instant::now());
+    loop {
+        let errors = match dialer
+            .first_of(dialer.urls(&known.status), known, |_| true)
+            .await
+        {
+            Ok(opened) => return Ok(opened),
+            Err(errors) => errors,
+        };
+        let reasons = errors
+            .iter()
+            .map(|(url, status)| format!("{url}: {}", status.message()));
+        let reasons = reasons.collect::<Vec<_>>().join("; ");
+        let is_final = |(url, status): &(String, Status)| match status.code() {
+            Code::Aborted => true,
+            Code::Unauthenticated | Code::FailedPrecondition => known.status.cluster_id == 0,
+            _ => !dialer.seeds.contains(url),
+        };
+        if errors.iter().all(is_final) {
+            return Err(Failure::new(
+                Exit::Failed,
+                format!("cannot join: {reasons}"),
+            ));
+        }
+        if errors
+            .iter()
+            .any(|(_, status)| status.code() == Code::Unauthenticated)
+        {
+            rejected();
+        }
+        if Instant::now() >= warn_at {
+            tracing::warn!("no member accepts this edge node; still trying: {reasons}");
+            warn_at = Instant::now() + WARNING_INTERVAL;
+        }
+        sleep(pause.mul_f64(0.5 + fastrand::f64())).await;
+        pause = MAX_RETRY.min(2 * pause);
+    }
+}
+
+/// Runs until it is dropped, or cannot go on.
+pub(super) async fn follow(
+    dialer: Dialer,
+    mut replica: Replica,
+    mut opened: Opened,
+) -> Result<Infallible, Failure> {
+    loop {
+        let (connection, messages) = opened;
+        tracing::info!(url = connection.url, "connected to a member");
+        replica.link.current.send_replace(Some(connection.clone()));
+        replica.connected(connection.status.clone());
+        let (registry, status) = (replica.registry.clone(), replica.status.subscribe());
+        let catalog_version = replica.catalog_version;
+        let end = tokio::select! {
+            end = receive(&connection, messages, &mut replica) => Err(end),
+            never = report_load(&connection, &registry) => match never {},
+            better = find_better(&dialer, status, catalog_version) => Ok(better),
+        };
+        connection.outbox.close();
+        opened = match end {
+            Ok(better) => better,
+            Err(end) => {
+                tracing::warn!(
+                    url = connection.url,
+                    "lost the connection to a member: {}",
+                    end.message()
+                );
+                replica.link.current.send_replace(None);
+                replica
+                    .status
+                    .send_modify(|status| status.has_leader = false);
+                // It would not learn of any further change of rights.
+                let distrust = || replica.auth.distrust_copy();
+                if matches!(end.code(), Code::Unauthenticated | Code::DataLoss) {
+                    distrust();
+                    sleep(MIN_RETRY).await;
+                }
+                connect(&dialer, &replica.known(), distrust).await?
+            }
+        };
+    }
+}
+
+/// Returns the error that has ended the stream.
+async fn receive(
+    connection: &Connection,
+    mut messages: Streaming<EdgeMessage>,
+    replica: &mut Replica,
+) -> Status {
+    loop {
+        let body = match messages.message().await {
+            Ok(Some(message)) => message.body,
+            Ok(None) => return Status::unavailable("the member has closed the stream"),
+            Err(status) => return readable(status),
+        };
+        match body {
+            Some(Body::Request(request)) => respond(connection, *request, &replica.registry).await,
+            Some(Body::Response(response)) => connection.outbox.complete(*response),
+            Some(Body::Status(status)) => replica.update(status),
+            Some(Body::Catalog(page)) => {
+                if let Err(name) = replica.add_page(page) {
+                    return Status::data_loss(format!(
+                        "cannot read the document {name:?}; upgrade this edge node"
+                    ));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+async fn respond(connection: &Connection, request: EdgeRequest, registry: &Registry) {
+    let response = match request.body {
+        Some(edge_request::Body::Registry(detour)) => {
+            let answer = registry.answer(detour.from, detour.request.unwrap_or_default());
+            Some(edge_response::Body::Registry(answer))
+        }
+        _ => None,
+    };
+    connection.outbox.respond(request.number, response).await;
+}
+
+async fn report_load(connection: &Connection, registry: &Registry) -> Infallible {
+    let (mut sent, mut sent_at) = (EdgeLoad::default(), Instant::now());
+    loop {
+        let metrics = registry.metrics();
+        let load = EdgeLoad {
+            sessions: metrics.sessions_connected as u32,
+            instances: metrics.instances,
+        };
+        if load != sent || sent_at.elapsed() >= HEARTBEAT_INTERVAL {
+            connection.outbox.send(Body::Load(load)).await;
+            (sent, sent_at) = (load, Instant::now());
+        }
+        sleep(LOAD_INTERVAL).await;
+    }
+}
+
+/// Opens a stream to a member with a leader if the upstream has none, and now and then to the preferred member.
+async fn find_better(
+    dialer: &Dialer,
+    mut changes: watch::Receiver<UpstreamStatus>,
+    catalog_version: u64,
+) -> Opened {
+    loop {
+        let wait = REBALANCE_INTERVAL.mul_f64(0.5 + fastrand::f64());
+        let is_leaderless = timeout(wait, pin!(until_leaderless(&mut changes)))
+            .await
+            .is_ok();
+        let status = changes.borrow().clone();
+        let mut members = dialer.members(&status);
+        if !is_leaderless {
+            members.truncate(1);
+        }
+        members.retain(|(id, _)| *id != status.member_id);
+        let urls = members.into_iter().map(|(_, url)| url).collect();
+        let known = Known {
+            status,
+            catalog_version,
+        };
+        if let Ok(opened) = dialer
+            .first_of(urls, &known, |other| other.has_leader)
+            .await
+        {
+            return opened;
+        }
+    }
+}
+
+async fn until_leaderless(changes: &mut watch::Receiver<UpstreamStatus>) {
+    loop {
+        drop(changes.wait_for(|status| !status.has_leader).await);
+        if timeout(
+            LEADERLESS_TIMEOUT,
+            changes.wait_for(|status| status.has_leader),
+        )
+        .await
+        .is_err()
+        {
+            return;
+        }
+    }
+}

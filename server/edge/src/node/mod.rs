@@ -1,0 +1,193 @@
+//! An edge node's side.
+//!
+//! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
+//! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it.
+
+mod connection;
+mod dialer;
+mod follow;
+pub(crate) mod link;
+mod replica;
+
+use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_proto::v1::{self, UpstreamStatus};
+use quorate_raft::NoPeers;
+use quorate_registry::{Registry, RegistryOptions, SystemClock};
+use quorate_server_base::authority::random;
+use quorate_server_base::dial::Outgoing;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_node::auth::Auth;
+use quorate_server_node::edge::Edge;
+use quorate_server_node::member::traffic::Traffic;
+use quorate_server_node::quotas::Quotas;
+use quorate_server_node::tasks::{
+    persistent_instances, policy_delivery, registry_expiry, registry_rights,
+};
+use quorate_store::{AuthFeed, Catalog};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+pub use self::connection::Login;
+use self::dialer::{Dialer, Known};
+use self::link::Link;
+use self::replica::Replica;
+
+/// How long the start waits for the preferred member, when another has responded.
+const PREFERRED_TIMEOUT: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long the start waits for the data nodes to respond.
+const DATA_NODES_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub struct Options {
+    /// The URLs of `--join`.
+    pub seeds: Vec<String>,
+    pub tls: watch::Receiver<Outgoing>,
+    pub login: Option<Login>,
+    /// Without its id.
+    pub node: v1::EdgeNode,
+    /// Without the ids.
+    pub registry: RegistryOptions,
+}
+
+/// An edge node that has joined.
+pub struct EdgeNode {
+    pub id: u64,
+    pub edge: Edge,
+    pub registry: Registry,
+    pub auth: Auth,
+    pub(crate) link: Arc<Link>,
+    pub(crate) is_read_only: bool,
+    tasks: JoinSet<Result<Infallible, Failure>>,
+}
+
+impl EdgeNode {
+    /// Returns when it can serve. It waits for as long as no member responds.
+    ///
+    /// # Errors
+    /// The members reject it.
+    pub async fn join(mut options: Options, stopping: CancellationToken) -> Result<Self, Failure> {
+        let secret = random::<16>().map_err(failed)?;
+        let (id, is_read_only) = (crate::id_of(&secret), options.node.is_read_only);
+        let link = Arc::new(Link {
+            current: watch::Sender::new(None),
+            tls: options.tls,
+            tickets: Mutex::default(),
+        });
+        let dialer = Dialer {
+            link: Arc::clone(&link),
+            seeds: options.seeds,
+            login: options.login,
+            secret,
+            node: v1::EdgeNode { id, ..options.node },
+        };
+        let opened = first_connection(&dialer).await?;
+        let status = opened.0.status.clone();
+        (options.registry.cluster_id, options.registry.member_id) = (status.cluster_id, id);
+        let registry = Registry::new(options.registry, Arc::new(SystemClock::new()));
+        let feed = AuthFeed::default();
+        let auth = Auth::of_edge(feed.clone(), link.clone()).map_err(failed)?;
+        let interval = Duration::from_millis(status.traffic_interval_ms.into());
+        let replica = Replica {
+            id,
+            link: Arc::clone(&link),
+            registry: registry.clone(),
+            auth: auth.clone(),
+            feed,
+            catalog: watch::Sender::new(Catalog::default()),
+            status: watch::Sender::new(status),
+            catalog_version: 0,
+            pending: BTreeMap::new(),
+            members: HashMap::new(),
+        };
+        let edge = Edge {
+            catalog: replica.catalog.subscribe(),
+            status: replica.status.subscribe(),
+            traffic: Traffic::new(id, interval, &registry, Arc::new(NoPeers)),
+            quotas: Quotas::default(),
+            stopping,
+        };
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Box::pin(follow::follow(dialer, replica, opened)));
+        let mut node = Self {
+            id,
+            edge,
+            registry,
+            auth,
+            link,
+            is_read_only,
+            tasks,
+        };
+        let mut catalog = node.edge.catalog.clone();
+        tokio::select! {
+            failure = node.failure() => return Err(failure),
+            true = async { catalog.wait_for(|copy| copy.get("cluster/slots").is_some()).await.is_ok() } => {}
+        }
+        node.start_tasks();
+        let reached = async {
+            while !node.registry.is_listing_complete() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        drop(tokio::time::timeout(DATA_NODES_TIMEOUT, reached).await);
+        Ok(node)
+    }
+
+    fn start_tasks(&mut self) {
+        let (catalog, registry) = (&self.edge.catalog, &self.registry);
+        persistent_instances::define(catalog.clone(), registry);
+        let all = futures::future::join3(
+            policy_delivery::follow(catalog.clone(), registry.clone()),
+            registry_expiry::sweep(registry.clone()),
+            registry_rights::enforce(self.auth.clone(), registry.clone()),
+        );
+        self.tasks.spawn(async {
+            all.await;
+            Err(failed("a background task has ended"))
+        });
+    }
+
+    /// Resolves when it cannot go on.
+    pub async fn failure(&mut self) -> Failure {
+        match self.tasks.join_next().await {
+            Some(Ok(Err(failure))) => failure,
+            Some(Err(error)) => failed(error),
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Tells whether it has an upstream at the moment.
+    pub fn is_connected(&self) -> impl Fn() -> bool + Clone + Send + Sync + use<> {
+        let link = Arc::clone(&self.link);
+        move || link.connection().is_some()
+    }
+
+    pub fn status(&self) -> UpstreamStatus {
+        self.edge.status.borrow().clone()
+    }
+}
+
+/// A fleet that joins through one address still spreads over the members.
+async fn first_connection(dialer: &Dialer) -> Result<connection::Opened, Failure> {
+    let first = follow::connect(dialer, &Known::default(), || ()).await?;
+    let known = Known {
+        status: first.0.status.clone(),
+        catalog_version: 0,
+    };
+    let preferred = dialer.members(&known.status).into_iter().take(1);
+    let urls = preferred
+        .filter(|(id, _)| *id != known.status.member_id)
+        .map(|(_, url)| url);
+    let moving = dialer.first_of(urls.collect(), &known, |other| other.has_leader);
+    let moved = tokio::time::timeout(PREFERRED_TIMEOUT, moving).await;
+    Ok(moved.ok().and_then(Result::ok).unwrap_or(first))
+}
+
+fn failed(why: impl std::fmt::Display) -> Failure {
+    Failure::new(Exit::Failed, why)
+}

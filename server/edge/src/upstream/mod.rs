@@ -1,0 +1,125 @@
+//! A member's side: it is the upstream of the edge nodes that connect to it, and a data node for those of all members.
+//!
+//! - `stream`: serves one edge node; `users`: the rights that it has through its clients;
+//! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster.
+
+mod relay;
+mod status;
+mod stream;
+mod users;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use quorate_proto::v1::edges_server::{Edges, EdgesServer};
+use quorate_proto::v1::{EdgeList, EdgeMessage, ListEdgesRequest, UpstreamStatus};
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_registry::Registry;
+use quorate_server_api::caller;
+use quorate_server_api::grpc_stream::{Placeholder, respond};
+use quorate_server_base::service_error::denied;
+use quorate_server_base::version;
+use quorate_server_node::auth::Auth;
+use quorate_server_node::edge::EdgeRelay;
+use quorate_server_node::member::Member;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tonic::{Request, Response, Status, Streaming};
+
+use self::relay::Replicators;
+use self::stream::Connection;
+
+/// Of an edge node. The registry's requests are about 1 MiB at most.
+const MAX_MESSAGE_BYTES: usize = 8 << 20;
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Upstream(Arc<Inner>);
+
+struct Inner {
+    member: Member,
+    registry: Registry,
+    auth: Auth,
+    /// By the edge node's id. `--max-connections` bounds them.
+    connections: Mutex<HashMap<u64, Arc<Connection>>>,
+    replicators: Replicators,
+    /// Kept current only while it has receivers.
+    status: watch::Sender<UpstreamStatus>,
+    background: Handle,
+}
+
+impl Upstream {
+    /// Call it on the background runtime.
+    pub fn new(member: Member, registry: Registry, auth: Auth) -> Self {
+        Self(Arc::new(Inner {
+            member,
+            registry,
+            auth,
+            connections: Mutex::default(),
+            replicators: Replicators::default(),
+            status: watch::Sender::default(),
+            background: Handle::current(),
+        }))
+    }
+
+    /// The background task, which runs until it is dropped.
+    pub async fn run(self) {
+        tokio::join!(self.publish_status(), self.expire_replicators());
+    }
+
+    pub fn server(&self) -> EdgesServer<Self> {
+        EdgesServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    fn connections(&self) -> Vec<Arc<Connection>> {
+        self.0.connections.lock().values().cloned().collect()
+    }
+}
+
+#[tonic::async_trait]
+impl Edges for Upstream {
+    type ConnectStream = Placeholder<EdgeMessage>;
+
+    async fn connect(
+        &self,
+        request: Request<Streaming<EdgeMessage>>,
+    ) -> Result<Response<Self::ConnectStream>, Status> {
+        let (caller, messages) = caller::split(request);
+        Ok(respond(
+            Box::pin(self.accept(caller, messages)).await?,
+            None,
+        ))
+    }
+
+    async fn list(&self, request: Request<ListEdgesRequest>) -> Result<Response<EdgeList>, Status> {
+        let (caller, request) = caller::split(request);
+        let Inner { member, auth, .. } = &*self.0;
+        auth.require_user(&caller.credentials).map_err(denied)?;
+        let mut all = EdgeRelay::list(self);
+        let mut others = member.node().status().members;
+        let has_edges = member.options().cluster_version.get() >= version::EDGES;
+        others.retain(|other| has_edges && other.id != member.options().member_id);
+        let calls = others.iter().map(|other| {
+            tokio::time::timeout(
+                LIST_TIMEOUT,
+                member.peers().call(other.id, PeerRequest::Edges(request)),
+            )
+        });
+        let answers = join_all(calls.collect::<Vec<_>>()).await;
+        for (other, answer) in others.into_iter().zip(answers) {
+            match answer {
+                Ok(Ok(PeerAnswer::Edges(list))) => all.edges.extend(list.edges),
+                _ => all.unreachable.push(other.member.name),
+            }
+        }
+        // An edge node that has moved may still be listed by its former upstream.
+        all.edges
+            .sort_by(|a, b| (&a.name, a.id, a.connected_ms).cmp(&(&b.name, b.id, b.connected_ms)));
+        all.edges.dedup_by_key(|edge| edge.id);
+        Ok(Response::new(all))
+    }
+}

@@ -1,0 +1,317 @@
+//! Serves the stream of one edge node.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::stream::{self, BoxStream, FuturesUnordered};
+use futures::{FutureExt as _, StreamExt as _};
+use parking_lot::Mutex;
+use quorate_auth::{AuthError, EDGE_ROLE};
+use quorate_proto::v1::edge_message::Body;
+use quorate_proto::v1::{
+    EdgeHello, EdgeLoad, EdgeMessage, EdgeNode, EdgeRequest, UpstreamStatus, client_credentials,
+    edge_request, edge_response,
+};
+use quorate_scheduler::Lane;
+use quorate_server_base::printable::printable;
+use quorate_server_base::service_error::{denied, server_stopped};
+use quorate_server_base::{address, version};
+use quorate_server_catalog::edge::pages;
+use quorate_server_node::auth::random_text;
+use quorate_server_service::Caller;
+use quorate_types::ErrorCode;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::{Status, Streaming};
+
+use super::users::Users;
+use super::{Inner, Upstream};
+use crate::outbox::Outbox;
+
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// An edge node reports its load every second or so. One that is silent for this long is gone.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Requests of one edge node that are handled at a time. Further ones fail.
+const MAX_IN_FLIGHT: usize = 512;
+const MAX_ADDRESSES: usize = 8;
+const MAX_TEXT: usize = 300;
+
+/// A connected edge node.
+pub(super) struct Connection {
+    pub(super) node: EdgeNode,
+    pub(super) load: Mutex<EdgeLoad>,
+    pub(super) users: Users,
+    pub(super) outbox: Outbox,
+    pub(super) forwarding_key: String,
+    caller: Caller,
+    since: Instant,
+}
+
+impl Connection {
+    pub(super) fn describe(&self, upstream: &str) -> EdgeNode {
+        let load = *self.load.lock();
+        EdgeNode {
+            upstream: upstream.to_owned(),
+            connected_ms: self.since.elapsed().as_millis() as u64,
+            sessions: load.sessions,
+            instances: load.instances,
+            ..self.node.clone()
+        }
+    }
+}
+
+/// Lists a connection until it is dropped.
+struct Listed(Upstream, Arc<Connection>);
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        let Self(upstream, edge) = self;
+        edge.outbox.close();
+        let mut all = upstream.0.connections.lock();
+        if all
+            .get(&edge.node.id)
+            .is_some_and(|one| Arc::ptr_eq(one, edge))
+        {
+            all.remove(&edge.node.id);
+        }
+    }
+}
+
+impl Upstream {
+    pub(super) async fn accept(
+        &self,
+        caller: Caller,
+        mut messages: Streaming<EdgeMessage>,
+    ) -> Result<BoxStream<'static, Result<EdgeMessage, Status>>, Status> {
+        let Inner { member, auth, .. } = &*self.0;
+        let admit = || {
+            let users = Users::new(auth.clone(), auth.require_user(&caller.credentials)?);
+            users.check().map(|()| users)
+        };
+        if admit().is_err() {
+            member.catch_up().await;
+        }
+        let users = admit().map_err(rejection)?;
+        if member.options().cluster_version.get() < version::EDGES {
+            member.require_version(version::EDGES, "edge nodes").await?;
+        }
+        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await;
+        let Some(Body::Hello(hello)) = first
+            .ok()
+            .transpose()?
+            .flatten()
+            .and_then(|first| first.body)
+        else {
+            return Err(Status::invalid_argument(
+                "the first message must be a hello",
+            ));
+        };
+        // The edge node's rights would go back in time.
+        if hello.cluster_id == member.options().cluster_id
+            && member.catalog().version() < hello.catalog_version
+            && !member.catch_up().await
+        {
+            return Err(Status::unavailable("this member is behind the others"));
+        }
+        for identity in hello
+            .tickets
+            .iter()
+            .filter_map(|ticket| auth.redeem(ticket))
+        {
+            users.add(identity);
+        }
+        quorate_scheduler::prioritize();
+        let (outbox, outgoing) = Outbox::new();
+        let edge = Arc::new(Connection {
+            node: description(&hello),
+            load: Mutex::default(),
+            users,
+            outbox,
+            forwarding_key: random_text()?,
+            caller,
+            since: Instant::now(),
+        });
+        self.0
+            .connections
+            .lock()
+            .insert(edge.node.id, Arc::clone(&edge));
+        let serving = Box::pin(Listed(self.clone(), edge).serve(messages, hello.catalog_version));
+        let serving = AbortOnDropHandle::new(tokio::spawn(quorate_scheduler::inherit(
+            Lane::Streams,
+            serving,
+        )));
+        let end = serving
+            .map(|end| Err(end.unwrap_or_else(|_| Status::internal("the stream's task failed"))));
+        Ok(stream::select(ReceiverStream::new(outgoing).map(Ok), end.into_stream()).boxed())
+    }
+}
+
+impl Listed {
+    /// Returns the error that ends the stream.
+    async fn serve(self, messages: Streaming<EdgeMessage>, catalog_version: u64) -> Status {
+        let Self(upstream, edge) = &self;
+        let stopping = upstream.0.member.stopping();
+        let end = tokio::select! {
+            biased;
+            error = self.until_rejected() => rejection(error),
+            () = stopping.cancelled() => server_stopped().into(),
+            never = self.send_status() => match never {},
+            () = self.send_catalog(catalog_version) => server_stopped().into(),
+            end = self.receive(messages) => end,
+        };
+        tracing::debug!(
+            edge = edge.node.name,
+            why = end.message(),
+            "an edge node's stream ended"
+        );
+        end
+    }
+
+    async fn until_rejected(&self) -> AuthError {
+        let mut changes = self.0.0.auth.changes();
+        loop {
+            if let Err(error) = self.1.users.check() {
+                return error;
+            }
+            // The sender lives as long as the member's `Auth`.
+            drop(changes.changed().await);
+        }
+    }
+
+    async fn send_status(&self) -> Infallible {
+        let Self(upstream, edge) = self;
+        let mut changes = upstream.0.status.subscribe();
+        upstream.update_status();
+        loop {
+            let status = UpstreamStatus {
+                forwarding_key: edge.forwarding_key.clone(),
+                user: edge.users.own_name().to_owned(),
+                ..changes.borrow_and_update().clone()
+            };
+            edge.outbox.send(Body::Status(status)).await;
+            // The sender lives as long as `upstream`.
+            drop(changes.changed().await);
+        }
+    }
+
+    async fn send_catalog(&self, mut since: u64) {
+        let mut changes = self.0.0.member.store().catalog();
+        let mut is_first = true;
+        loop {
+            let catalog = changes.borrow_and_update().clone();
+            for page in pages(&catalog, since) {
+                if is_first || page.is_listing || !page.documents.is_empty() {
+                    self.1.outbox.send(Body::Catalog(page)).await;
+                }
+            }
+            (since, is_first) = (catalog.version(), false);
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn receive(&self, mut messages: Streaming<EdgeMessage>) -> Status {
+        let edge = &self.1;
+        let mut in_flight = FuturesUnordered::new();
+        loop {
+            let message = tokio::select! {
+                Some(()) = in_flight.next() => continue,
+                message = tokio::time::timeout(SILENCE_TIMEOUT, messages.message()) => message,
+            };
+            let body = match message {
+                Ok(Ok(Some(message))) => message.body,
+                Ok(Ok(None)) => return Status::cancelled("the edge node has left"),
+                Ok(Err(status)) => return status,
+                Err(_) => return Status::unavailable("the edge node has missed its heartbeats"),
+            };
+            match body {
+                Some(Body::Request(request)) if in_flight.len() < MAX_IN_FLIGHT => {
+                    in_flight.push(self.handle(*request))
+                }
+                Some(Body::Request(request)) => edge.outbox.respond(request.number, None).await,
+                Some(Body::Response(response)) => edge.outbox.complete(*response),
+                Some(Body::Load(load)) => *edge.load.lock() = load,
+                _ => {}
+            }
+        }
+    }
+
+    async fn handle(&self, request: EdgeRequest) {
+        let Self(upstream, edge) = self;
+        let response = match request.body {
+            Some(edge_request::Body::Registry(detour)) => {
+                let relayed =
+                    upstream.relay_from(edge, detour.to, detour.request.unwrap_or_default());
+                relayed.await.map(edge_response::Body::Registry)
+            }
+            Some(edge_request::Body::Identify(credentials)) => match credentials.kind {
+                Some(credentials) => Some(Box::pin(self.identify(credentials)).await),
+                None => None,
+            },
+            _ => None,
+        };
+        edge.outbox.respond(request.number, response).await;
+    }
+
+    async fn identify(&self, credentials: client_credentials::Kind) -> edge_response::Body {
+        let (Inner { member, auth, .. }, edge) = (&*self.0.0, &self.1);
+        let check = || auth.identify_client(edge.caller.login_source, credentials.clone());
+        let epoch = auth.epoch();
+        let mut checked = check().await;
+        // The user may have been added through another member a moment ago.
+        if checked.is_err() && member.catch_up().await && auth.epoch() != epoch {
+            checked = check().await;
+        }
+        match checked {
+            Ok((identity, client)) => {
+                edge.users.add(identity);
+                edge_response::Body::Identity(client)
+            }
+            Err(error)
+                if matches!(
+                    error.code(),
+                    ErrorCode::Unavailable | ErrorCode::ResourceExhausted
+                ) =>
+            {
+                edge_response::Body::Failure(error.message().to_owned())
+            }
+            Err(_) => edge_response::Body::IsDenied(true),
+        }
+    }
+}
+
+/// What an edge node says of itself, within bounds.
+fn description(hello: &EdgeHello) -> EdgeNode {
+    let given = hello.node.clone().unwrap_or_default();
+    let addresses = given.addresses.iter().take(MAX_ADDRESSES);
+    let addresses =
+        addresses.filter(|one| one.len() <= MAX_TEXT && address::defect(one, false).is_none());
+    EdgeNode {
+        id: crate::id_of(&hello.secret),
+        name: printable(&given.name, MAX_TEXT).to_string(),
+        zone: printable(&given.zone, MAX_TEXT).to_string(),
+        version: printable(&given.version, MAX_TEXT).to_string(),
+        addresses: addresses
+            .map(|one| printable(one, MAX_TEXT).to_string())
+            .collect(),
+        is_read_only: given.is_read_only,
+        takes_referrals: given.takes_referrals && !given.is_read_only,
+        ..EdgeNode::default()
+    }
+}
+
+/// Unauthenticated, unless the member cannot know yet: the edge node then stops serving.
+fn rejection(error: AuthError) -> Status {
+    Status::unauthenticated(match error {
+        AuthError::NotReady => return denied(error).into(),
+        AuthError::UserEmpty => {
+            format!("authentication is enabled; give --join-user a user with the role {EDGE_ROLE}")
+        }
+        AuthError::PermissionDenied => format!(
+            "the edge node's user lacks the role {EDGE_ROLE}; grant it with 'quorate user grant-role'"
+        ),
+        _ => denied(error).message().to_owned(),
+    })
+}
