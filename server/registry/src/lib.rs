@@ -99,7 +99,7 @@ pub use persistent::{Definitions, ProbeLog};
 pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
 pub use policies::ServicePolicy;
 pub use registry::Registry;
-pub use replication::Replicator;
+pub use replication::{EdgeRights, Replicator, Screening, screen, screen_for_edge};
 pub use session::{Consumer, Feed, FeedEvent, Reporter, Rights, Session, SessionEnd, TrafficSink};
 pub use users::{STOPPED_AFTER, Users};
 pub use watch::ServiceWatch;

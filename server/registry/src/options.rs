@@ -32,6 +32,10 @@ pub struct RegistryOptions {
     pub eviction_budget: Option<EvictionBudget>,
     /// What this node is to the others.
     pub node: NodeOptions,
+    /// Whether this node is an edge: no member of the cluster, and never a replica.
+    pub is_edge: bool,
+    /// Whether an edge shares clients with other nodes. Otherwise it serves its own host, and sends no client away.
+    pub takes_referrals: bool,
     /// What is refused rather than held.
     pub limits: Limits,
 }
@@ -134,6 +138,8 @@ impl RegistryOptions {
                 takes_sessions: true,
                 addresses: Vec::new(),
             },
+            is_edge: false,
+            takes_referrals: true,
             limits: Limits::default(),
         }
     }

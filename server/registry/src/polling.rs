@@ -24,6 +24,14 @@ impl Registry {
         Ok(slot.freshness(key, now).complete.then_some(revision))
     }
 
+    /// Whether this node serves a service from a mirror that it has not been able to compare with a replica lately.
+    #[must_use]
+    pub fn is_stale(&self, service: &ServiceKey) -> bool {
+        let slot = self.plane.slots.lock(service);
+        let mirror = slot.get(service).and_then(|one| one.mirror.as_ref());
+        mirror.is_some_and(|mirror| mirror.is_stale)
+    }
+
     /// Whether this node knows the name from a registration, and not just from reads.
     #[must_use]
     pub fn was_registered(&self, key: &ServiceKey) -> bool {

@@ -372,6 +372,23 @@ impl Registry {
         Replicator::new(self.plane.clone(), member_id)
     }
 
+    /// A member's side toward an edge: it sends the changes of the services that the edge mirrors. It must exist
+    /// before the edge's requests are [answered](Self::answer). One at a time for each.
+    #[must_use]
+    pub fn edge_replicator(&self, edge: u64) -> Replicator {
+        Replicator::toward_edge(self.plane.clone(), edge)
+    }
+
+    /// Has an edge check a member now, because its state may have changed.
+    pub fn recheck(&self, member: u64) {
+        self.plane.relay.recheck(member);
+    }
+
+    /// Sets a member's connected edges that take referrals.
+    pub fn set_edges(&self, edges: Vec<v1::SessionNode>) {
+        self.plane.spread.set_edges(edges);
+    }
+
     /// Takes in what another node's [`Replicator`] says, and answers it.
     #[must_use]
     pub fn answer(&self, from: u64, request: v1::RegistryRequest) -> v1::RegistryAnswer {

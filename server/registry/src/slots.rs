@@ -63,7 +63,7 @@ pub(crate) struct Slot {
 
 impl Slots {
     /// Empty slots, whose services' versions start above `floor`.
-    pub(crate) fn new(floor: u64, warming: bool, limits: Limits) -> Self {
+    pub(crate) fn new(floor: u64, holding: Holding, limits: Limits) -> Self {
         let overrides = Arc::new(Overrides::default());
         let slot = |number| {
             Mutex::new(Slot {
@@ -71,11 +71,7 @@ impl Slots {
                 floor,
                 overrides: overrides.clone(),
                 number,
-                holding: if warming {
-                    Holding::Filling { since: 0 }
-                } else {
-                    Holding::Whole
-                },
+                holding,
             })
         };
         Self {
@@ -85,8 +81,14 @@ impl Slots {
             is_upgraded: AtomicBool::new(false),
             kept: Kept::default(),
             overview: Mutex::new(Overview {
-                whole: [if warming { 0 } else { u8::MAX }; _],
-                filling: (0..SLOTS).filter(|_| warming).collect(),
+                whole: [if holding == Holding::Whole {
+                    u8::MAX
+                } else {
+                    0
+                }; _],
+                filling: (0..SLOTS)
+                    .filter(|_| matches!(holding, Holding::Filling { .. }))
+                    .collect(),
             }),
         }
     }
@@ -265,7 +267,7 @@ mod tests {
 
     #[test]
     fn a_slot_frees_the_room_of_forgotten_services() {
-        let slots = Slots::new(0, false, Limits::default());
+        let slots = Slots::new(0, Holding::Whole, Limits::default());
         let slot = &mut *slots.lock_number(0);
         let keys = (0..100).map(|n| ServiceKey::new("shop", &format!("s{n}")).unwrap());
         for key in keys.clone() {

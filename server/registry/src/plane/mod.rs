@@ -29,7 +29,7 @@ use crate::replication::{Nodes, Receipts, Relay, Run, Runs};
 use crate::revisions::Revisions;
 use crate::service::{Context, Service};
 use crate::session::{Sessions, Spread, TrafficSink};
-use crate::slots::Slots;
+use crate::slots::{Holding, Slots};
 use crate::sweep::{Deadlines, Due};
 use crate::users::Users;
 use crate::warm_up::WarmUp;
@@ -74,16 +74,23 @@ pub(crate) struct Plane {
 impl Plane {
     pub(crate) fn new(options: RegistryOptions, clock: Arc<dyn Clock>) -> Self {
         let lease = LeaseClock::new(clock);
-        let warm_up = options.warm_up.filter(|duration| !duration.is_zero());
+        let warm_up = options
+            .warm_up
+            .filter(|duration| !duration.is_zero() && !options.is_edge);
+        let holding = match warm_up {
+            _ if options.is_edge => Holding::Foreign,
+            Some(_) => Holding::Filling { since: 0 },
+            None => Holding::Whole,
+        };
         // Views of services nobody ever registered still need a version: the start.
         let floor = lease.moment().unix.as_micros() as u64;
         Self {
-            slots: Slots::new(floor, warm_up.is_some(), options.limits.clone()),
+            slots: Slots::new(floor, holding, options.limits.clone()),
             pools: Pools::new(&options.limits),
             // This node is never silent to itself.
             runs: Runs::new(Run::new(options.member_id, options.epoch, i64::MAX)),
             relay: Relay::default(),
-            nodes: Nodes::new(options.member_id),
+            nodes: Nodes::new(options.member_id, options.is_edge),
             receipts: Receipts::default(),
             learnt: Notify::new(),
             spread: Spread::default(),

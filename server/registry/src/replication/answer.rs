@@ -31,15 +31,21 @@ pub(super) struct Part {
 
 impl Plane {
     /// Takes in what another node says, and answers what it asks.
-    pub(crate) fn answer(&self, from: u64, request: v1::RegistryRequest) -> v1::RegistryAnswer {
+    pub(crate) fn answer(&self, from: u64, mut request: v1::RegistryRequest) -> v1::RegistryAnswer {
+        let rejected = if request.from_edge {
+            self.restrict(from, &mut request)
+        } else {
+            Vec::new()
+        };
         let run = self.hear(from, request.epoch, request.clock);
-        let body = request.body.and_then(|body| {
+        let mut body = request.body.and_then(|body| {
             Some(match body {
                 Body::Pulse(pulse) => {
                     let table = &self.nodes.routes().table;
                     Answer::State(v1::RegistryState {
                         node: Some(self.state()),
                         table: (table.epoch > pulse.table_epoch).then(|| (**table).clone()),
+                        expects_digests: false,
                     })
                 }
                 Body::Changes(facts) => Answer::Objections(self.take_in(from, facts)),
@@ -47,17 +53,37 @@ impl Plane {
                 Body::Digests(digests) => Answer::Differing(self.differing(&run, &digests)),
                 Body::Fetch(fetch) => Answer::Fetched(self.fetched(fetch)),
                 Body::Follow(follow) => Answer::Followed(self.feed(from, &follow)),
-                Body::List(request) => Answer::List(self.list_here(&request).ok()?),
+                Body::List(request) => Answer::List(self.list_for(from, &request)?),
+                Body::ListMore(mut request) => {
+                    request.after = Some(self.relay.line(from)?.listed.take()?);
+                    Answer::List(self.list_for(from, &request)?)
+                }
                 Body::Explain(request) => Answer::Explain(self.explain_here(&request).ok()?),
                 Body::Inspect(request) => Answer::Inspected(self.inspect_here(&request)?),
                 Body::Preview(request) => Answer::Previewed(self.preview_here(&request)),
             })
         });
+        if let Some(Answer::Objections(objections)) = &mut body {
+            objections.rejected = rejected;
+        }
         v1::RegistryAnswer {
             epoch: self.runs.me.epoch,
             clock: self.revisions.last(),
             body,
+            table_epoch: 0,
         }
+    }
+
+    fn list_for(
+        &self,
+        node: u64,
+        request: &v1::ListServicesRequest,
+    ) -> Option<v1::ListServicesResponse> {
+        let page = self.list_here(request).ok()?;
+        if let Some(mut line) = self.relay.line(node) {
+            line.listed = page.services.last().and_then(|last| last.service.clone());
+        }
+        Some(page)
     }
 
     /// Notes that a node lives, and how late it is there.

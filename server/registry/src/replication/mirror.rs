@@ -30,6 +30,8 @@ pub(crate) struct Mirror {
     pub(crate) is_awaited: bool,
     /// Whether absence means something.
     pub(crate) complete: bool,
+    /// An edge has been unable to compare it for a while, and serves it as it is.
+    pub(crate) is_stale: bool,
     /// When a replica that knows everything was last compared with.
     pub(crate) confirmed: u64,
     wanted_until: u64,
@@ -54,6 +56,7 @@ impl Plane {
                 && service.subscriber_count() == 0
                 && !complete,
             complete,
+            is_stale: false,
             confirmed: now,
             wanted_until: now + LINGER,
             scheduled: now + AWAITED,
@@ -164,6 +167,7 @@ impl Plane {
         let mut is_news = std::mem::take(&mut mirror.is_awaited);
         if answer.complete {
             mirror.confirmed = now;
+            mirror.is_stale = false;
             let before = std::mem::take(&mut mirror.missing);
             let mut has_forgotten = false;
             if let Some(listed) = listed.filter(|_| !is_kept) {
@@ -219,6 +223,8 @@ impl Plane {
             .add(mirror.scheduled, Due::Mirror(key.clone()));
         let was_awaited = std::mem::take(&mut mirror.is_awaited);
         let has_aged = mirror.complete && mirror.confirmed + SURE <= now;
+        mirror.is_stale = has_aged && self.options.is_edge;
+        let has_aged = has_aged && !mirror.is_stale;
         if has_aged {
             mirror.complete = false;
             service.restart_history(self.lease.moment());

@@ -10,11 +10,13 @@
 //! - `runs`: the nodes that keep instances alive; `silence`: what becomes of those when one is not heard any more;
 //! - `relay`: what is to be said; `receipt`: who waits for replicas to have it; `wire`: facts as messages;
 //! - `replicator`: what one other node is told, and asked; `answer`: the other side of that;
-//! - `merging`: what such facts do here; `mirror`: services that are kept elsewhere.
+//! - `merging`: what such facts do here; `mirror`: services that are kept elsewhere;
+//! - `screening`: what an edge may send and receive.
 //!
 //! Which of two facts counts is said in [`fact`](crate::fact).
 
 mod answer;
+mod from_edge;
 mod merging;
 mod mirror;
 mod nodes;
@@ -22,6 +24,7 @@ mod receipt;
 mod relay;
 mod replicator;
 mod runs;
+mod screening;
 mod silence;
 mod wire;
 
@@ -31,6 +34,7 @@ pub(crate) use self::receipt::Receipts;
 pub(crate) use self::relay::{Relay, Telling};
 pub use self::replicator::Replicator;
 pub(crate) use self::runs::{Run, Runs, fingerprint};
+pub use self::screening::{EdgeRights, Screening, screen, screen_for_edge};
 
 /// Between two comparisons, in milliseconds.
 const ROUND: u64 = 3_000;

@@ -26,6 +26,7 @@ pub(crate) struct Nodes {
 
 #[derive(Default)]
 struct Known {
+    is_edge: bool,
     /// The newest that was agreed on.
     table: Option<Arc<v1::SlotTable>>,
     others: BTreeMap<u64, Reach>,
@@ -34,8 +35,11 @@ struct Known {
 }
 
 impl Nodes {
-    pub(crate) fn new(me: u64) -> Self {
-        let known = Known::default();
+    pub(crate) fn new(me: u64, is_edge: bool) -> Self {
+        let known = Known {
+            is_edge,
+            ..Known::default()
+        };
         Self {
             routes: RwLock::new(known.routes(me)),
             known: Mutex::new(known),
@@ -71,7 +75,12 @@ impl Nodes {
 
 impl Known {
     fn routes(&self, me: u64) -> Arc<Routes> {
-        let all = || Arc::new(provisional(self.others.keys().copied().chain([me])));
+        let members = self
+            .others
+            .keys()
+            .copied()
+            .chain((!self.is_edge).then_some(me));
+        let all = || Arc::new(provisional(members));
         Arc::new(Routes::new(
             me,
             self.table.clone().unwrap_or_else(all),
@@ -177,6 +186,8 @@ impl Plane {
             is_refilling: self.is_refilling(),
             is_cut_off: routes.is_cut_off(),
             suspects: self.counters.suspects.get(),
+            reads_sparse_digests: false,
+            edges: self.spread.sample_of_edges(),
         }
     }
 

@@ -144,6 +144,13 @@ impl Plane {
                 doubted.insert((Arc::new(key), doubt.id));
             }
         }
+        let rejected = objections.rejected.into_iter().filter_map(|one| {
+            Some((
+                Arc::new(convert::service_key(one.service.as_ref()).ok()?),
+                one.id,
+            ))
+        });
+        let rejected: HashSet<_> = rejected.collect();
         let mut again = Vec::new();
         for receipt in receipts.iter().filter(|receipt| receipt.waits()) {
             let (key, id) = (&receipt.key, receipt.record.id());
@@ -156,9 +163,10 @@ impl Plane {
                 again.push(receipt);
             } else if is_among(&doubted) {
                 again.push(receipt);
-            } else if !objections
-                .foreign_slots
-                .contains(&key.slot().number().into())
+            } else if !is_among(&rejected)
+                && !objections
+                    .foreign_slots
+                    .contains(&key.slot().number().into())
             {
                 self.count(receipt, member);
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
-use quorate_proto::v1::{registry_answer, registry_request};
+use quorate_proto::v1::{self, registry_answer, registry_request};
 use quorate_types::ServiceKey;
 use tokio::sync::{Notify, oneshot};
 
@@ -35,6 +35,10 @@ pub(super) struct Line {
     pub(super) in_step: bool,
     /// It may keep other slots than when it was compared with last.
     pub(super) wants_comparing: bool,
+    /// Its state may have changed.
+    pub(super) wants_pulse: bool,
+    /// Where the last page of services that an edge requested has ended.
+    pub(super) listed: Option<v1::ServiceKey>,
     pub(super) facts: VecDeque<Told>,
     /// The services it follows here, by their hash, and until when on the lease clock.
     pub(super) follows: HashMap<u64, u64>,
@@ -93,6 +97,13 @@ impl Relay {
     pub(super) fn compare_all(&self) {
         for line in self.lines.lock().values_mut() {
             line.wants_comparing = true;
+            line.wake.notify_one();
+        }
+    }
+
+    pub(crate) fn recheck(&self, member: u64) {
+        if let Some(mut line) = self.line(member) {
+            line.wants_pulse = true;
             line.wake.notify_one();
         }
     }

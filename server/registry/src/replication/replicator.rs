@@ -26,7 +26,7 @@ const QUICK_PULSE: u64 = 250;
 /// Facts taken from the relay at a time: they are encoded without its lock.
 const FACTS_AT_A_TIME: usize = 128;
 /// Most services followed by one message.
-const SERVICES_AT_A_TIME: usize = 512;
+pub(super) const SERVICES_AT_A_TIME: usize = 512;
 
 /// Tells one other node what it has to know, and asks it what this one has to.
 ///
@@ -35,6 +35,8 @@ const SERVICES_AT_A_TIME: usize = 512;
 pub struct Replicator {
     plane: Arc<Plane>,
     member: u64,
+    /// Whether the other node is an edge.
+    is_toward_edge: bool,
     news: Arc<Notify>,
     /// Whether it answered the last question.
     answers: bool,
@@ -63,11 +65,25 @@ struct Asked {
 
 impl Replicator {
     pub(crate) fn new(plane: Arc<Plane>, member: u64) -> Self {
+        let replicator = Self::open(plane, member, false);
+        replicator.plane.meet(member);
+        replicator
+    }
+
+    pub(crate) fn toward_edge(plane: Arc<Plane>, edge: u64) -> Self {
+        let replicator = Self::open(plane, edge, true);
+        if let Some(mut line) = replicator.plane.relay.line(edge) {
+            line.in_step = true;
+        }
+        replicator
+    }
+
+    fn open(plane: Arc<Plane>, member: u64, is_toward_edge: bool) -> Self {
         let news = plane.relay.open(member);
-        plane.meet(member);
         Self {
             plane,
             member,
+            is_toward_edge,
             news,
             answers: false,
             asked: Asked::default(),
@@ -87,7 +103,19 @@ impl Replicator {
     /// Nothing: how long to wait at most before asking again, unless there is [`news`](Self::news).
     pub fn next_request(&mut self) -> Result<v1::RegistryRequest, Duration> {
         let now = self.plane.lease.elapsed();
-        let body = if now >= self.next_pulse {
+        if self
+            .plane
+            .relay
+            .line(self.member)
+            .is_some_and(|mut line| std::mem::take(&mut line.wants_pulse))
+        {
+            self.next_pulse = 0;
+        }
+        let body = if self.is_toward_edge {
+            self.question()
+                .or_else(|| self.changes())
+                .ok_or(Duration::from_secs(3_600))?
+        } else if now >= self.next_pulse {
             Body::Pulse(v1::RegistryPulse {
                 table_epoch: self.plane.nodes.routes().table.epoch,
             })
@@ -95,11 +123,14 @@ impl Replicator {
             self.work()
                 .ok_or(Duration::from_millis(self.next_pulse - now))?
         };
-        self.plane.asks(self.member);
+        if !self.is_toward_edge {
+            self.plane.asks(self.member);
+        }
         Ok(v1::RegistryRequest {
             epoch: self.plane.runs.me.epoch,
             clock: self.plane.revisions.last(),
             body: Some(body),
+            ..Default::default()
         })
     }
 
@@ -112,10 +143,24 @@ impl Replicator {
     pub fn answered(&mut self, answer: Option<v1::RegistryAnswer>) {
         let (plane, member) = (self.plane.clone(), self.member);
         let asked = std::mem::take(&mut self.asked);
+        if self.is_toward_edge {
+            // Nobody has screened this response.
+            let asker = plane
+                .relay
+                .line(member)
+                .and_then(|mut line| line.asker.take());
+            if let (Some(asker), Some(body @ Answer::Inspected(_))) =
+                (asker, answer.and_then(|answer| answer.body))
+            {
+                drop(asker.send(body));
+            }
+            return;
+        }
         let Some(v1::RegistryAnswer {
             epoch,
             clock,
             body: Some(body),
+            ..
         }) = answer
         else {
             return self.lost();
@@ -256,6 +301,7 @@ impl Replicator {
             slots,
             in_flux: in_flux.into_iter().map(Into::into).collect(),
             heard: heard.map(|run| run.to_wire(now)).collect(),
+            ..Default::default()
         }))
     }
 
@@ -344,6 +390,8 @@ impl fmt::Debug for Replicator {
 impl Drop for Replicator {
     fn drop(&mut self) {
         self.plane.relay.close(self.member);
-        self.plane.part(self.member);
+        if !self.is_toward_edge {
+            self.plane.part(self.member);
+        }
     }
 }

@@ -101,7 +101,7 @@ impl Plane {
     fn expire_in_slot(&self, run: &Arc<Run>, slot: u16, now: u64, search: &mut Search) -> usize {
         let routes = self.nodes.routes();
         // That is for the replicas, unless all are gone that knew.
-        if !routes.of(slot).is_kept && !routes.of(slot).has_stand_in {
+        if self.options.is_edge || (!routes.of(slot).is_kept && !routes.of(slot).has_stand_in) {
             return 0;
         }
         let context = self.context(self.lease.moment());

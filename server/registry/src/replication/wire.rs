@@ -85,6 +85,7 @@ impl Parcel {
                     claim: tombstone.claim,
                     member_id: tombstone.member,
                     presumed: tombstone.presumed,
+                    only_if_owned: false,
                 };
                 self.bytes += removal.encoded_len();
                 self.last().removals.push(removal);

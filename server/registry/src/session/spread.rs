@@ -29,6 +29,18 @@ struct State {
     nodes: Vec<v1::SessionNode>,
     /// In milliseconds of this process.
     next_round: u64,
+    /// This member's connected edges that take referrals.
+    edges: Vec<v1::SessionNode>,
+}
+
+impl Spread {
+    pub(crate) fn set_edges(&self, edges: Vec<v1::SessionNode>) {
+        self.0.lock().edges = edges;
+    }
+
+    pub(crate) fn sample_of_edges(&self) -> Vec<v1::SessionNode> {
+        self.0.lock().edges.iter().take(8).cloned().collect()
+    }
 }
 
 /// For each session that is to leave a node with `own` of them, which of the `others` gets it.

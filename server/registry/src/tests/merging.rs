@@ -27,7 +27,7 @@ fn message(revision: u64, member_id: u64, id: u8, removed: bool) -> v1::Registry
             removal,
             claim: revision,
             member_id,
-            presumed: false,
+            ..Default::default()
         });
     } else {
         let record = Draft::new(Instance::new(id)).into_record(revision);
@@ -49,6 +49,7 @@ fn message(revision: u64, member_id: u64, id: u8, removed: bool) -> v1::Registry
             services: vec![service],
             users: Vec::new(),
         })),
+        ..Default::default()
     }
 }
 

@@ -382,6 +382,7 @@ fn an_update_that_an_earlier_release_passes_on_does_not_hide_the_user() {
                 epoch: 1,
                 clock: 7,
                 body,
+                ..Default::default()
             },
         ));
     }
