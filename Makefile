@@ -94,7 +94,7 @@ check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
 # The longest first, so that both cores are busy until the end.
-SUITES := rust etcd frontends console docs governance languages stored python conformance foreign packages-quick c node \
+SUITES := rust etcd frontends console docs governance languages stored python edge conformance foreign packages-quick c node \
 	recipes jvm go parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
@@ -181,7 +181,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-recipes test-frontends test-console chromium
+.PHONY: test-stored test-etcd test-governance test-recipes test-frontends test-edge test-console chromium
 
 # TEST selects tests by a part of their name, such as cluster::leases.
 test-rust: $(if $(TEST),debug,test-rustdoc) ## Run the Rust tests, or with TEST=NAME some of them; test-python, -node, -c, -jvm and -go test an SDK
@@ -264,6 +264,9 @@ test-recipes: debug python $(VENV)/etcdctl
 
 test-frontends: debug python
 	$(VENV_PYTHON) -m pytest -q tests/frontends
+
+test-edge: debug python $(VENV)/etcdctl
+	$(VENV_PYTHON) -m pytest -q tests/edge
 
 test-console: chromium debug python $(CONSOLE_MODULES)
 	$(VENV_PYTHON) -m pytest -q tests/console

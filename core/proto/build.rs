@@ -67,6 +67,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.ClientIdentity",
             ".quorate.v1.ClientPassword",
             ".quorate.v1.EdgeHello",
+            ".quorate.v1.EdgeMessage",
+            ".quorate.v1.EdgeRequest",
+            ".quorate.v1.EdgeResponse",
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")

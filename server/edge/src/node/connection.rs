@@ -67,7 +67,7 @@ pub(super) async fn open(
         }
         let mut client =
             EdgesClient::new(channel.clone()).max_decoding_message_size(LARGEST_MESSAGE);
-        let mut messages = client.connect(request).await?.into_inner();
+        let mut messages = client.attach(request).await?.into_inner();
         let Some(Body::Status(status)) = messages.message().await?.and_then(|first| first.body)
         else {
             return Err(Status::unavailable("the member has sent no status"));

@@ -82,12 +82,12 @@ impl Upstream {
 
 #[tonic::async_trait]
 impl Edges for Upstream {
-    type ConnectStream = Placeholder<EdgeMessage>;
+    type AttachStream = Placeholder<EdgeMessage>;
 
-    async fn connect(
+    async fn attach(
         &self,
         request: Request<Streaming<EdgeMessage>>,
-    ) -> Result<Response<Self::ConnectStream>, Status> {
+    ) -> Result<Response<Self::AttachStream>, Status> {
         let (caller, messages) = caller::split(request);
         Ok(respond(
             Box::pin(self.accept(caller, messages)).await?,

@@ -48,7 +48,7 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Standby/MirrorRegistry",
         "quorate.v1.Standby/MirrorRange",
         "quorate.v1.Standby/MirrorCatalog",
-        "quorate.v1.Edges/Connect",
+        "quorate.v1.Edges/Attach",
         "quorate.v1.Edges/List",
         "quorate.v1.Access/WhoAmI",
         "quorate.v1.Access/GrantService",
@@ -68,7 +68,7 @@ pub(crate) const METHODS: Methods = Methods {
     ],
     streams: &[
         ("quorate.v1.Calls/Exchange", "bidi_stream"),
-        ("quorate.v1.Edges/Connect", "bidi_stream"),
+        ("quorate.v1.Edges/Attach", "bidi_stream"),
         ("quorate.v1.Registry/Session", "bidi_stream"),
         ("quorate.v1.Registry/WatchService", "server_stream"),
     ],
