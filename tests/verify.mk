@@ -66,7 +66,7 @@ governance-simulation:
 	GOVERNANCE_SEEDS=$(GOVERNANCE_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} \
 		$(CARGO_TEST) --release -p quorate-rollout --test simulation -- --nocapture
 
-PARTS ?= properties conformance simulation governance alerts churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+PARTS ?= properties conformance simulation governance alerts edge churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -91,6 +91,10 @@ part-governance: governance-simulation ;
 part-alerts: debug python
 	$(call need,unshare --user --map-root-user --mount true,allow unprivileged user namespaces)
 	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_server_alerts.py
+
+# EDGE_NODES, EDGE_INSTANCES and DATA_NODES set the sizes, and QUORATE_BINARY names an optimized server for large ones.
+part-edge: debug python
+	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_edge_fleet.py
 
 CHURN_SECONDS ?= 3600
 part-churn: debug python

@@ -43,7 +43,7 @@ def test_no_view_shrinks_when_an_edge_node_and_an_upstream_are_killed(servers):
         grows(3)
         upstream(third, members).kill()
         grows(4)
-        held.pop().close()
+        held.pop().deregister()
         until("the removal arrives", lambda: len(seen(consumer, "web")) == 3)
 
 

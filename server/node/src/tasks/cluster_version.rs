@@ -8,6 +8,9 @@ use quorate_server_data_dir::DataDir;
 
 use crate::member::{Member, versions};
 
+/// Each member has a connection to and from each of the others.
+pub const MAX_NON_VOTERS: usize = 128;
+
 /// The pause between attempts starts short, so that a new cluster gets its version at once, and doubles.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -63,6 +66,9 @@ pub fn adopt(member: &Member, data_dir: &DataDir) -> Result<(), Failure> {
         tracing::info!(
             "the cluster version is now {recorded}; releases that do not support it can no longer run in this cluster"
         );
+    }
+    if known.get() >= version::MANY_NON_VOTERS {
+        member.node().allow_learners(MAX_NON_VOTERS);
     }
     Ok(())
 }

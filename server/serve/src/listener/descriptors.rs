@@ -1,10 +1,13 @@
 //! File descriptors: connections must leave enough of them to the log and the state, which cannot
 //! go on without.
 
+use quorate_server_node::tasks::cluster_version::MAX_NON_VOTERS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// What all but client connections may need: the log's files, the state's, listeners, peers.
 const RESERVED: u64 = 256;
+/// The connections from other members that [`RESERVED`] covers.
+const MIN_PEER_CONNECTIONS: usize = 32;
 /// What each client thread's runtime needs of its own.
 const PER_THREAD: u64 = 4;
 
@@ -41,11 +44,23 @@ pub(super) fn of_reserve(wanted: usize) -> usize {
     })
 }
 
+/// The connections from other members at a time: one each would do.
+pub(super) fn peer_connections() -> usize {
+    peers_within(getrlimit(Resource::Nofile).current)
+}
+
+fn peers_within(limit: Option<u64>) -> usize {
+    let fitting = limit.map_or(u64::MAX, |limit| limit / 32);
+    fitting.clamp(MIN_PEER_CONNECTIONS as u64, 2 * MAX_NON_VOTERS as u64) as usize
+}
+
 fn allowed(limit: Option<u64>, wanted: usize, threads: usize) -> usize {
     let Some(limit) = limit else {
         return wanted;
     };
-    let others = (threads as u64).saturating_mul(PER_THREAD) + RESERVED;
+    // In both directions.
+    let more_peers = 2 * (peers_within(Some(limit)) - MIN_PEER_CONNECTIONS) as u64;
+    let others = (threads as u64).saturating_mul(PER_THREAD) + RESERVED + more_peers;
     // Where there are too few for that, half: it may do for a small server.
     let left = limit.saturating_sub(others).max(limit / 2);
     usize::try_from(left).map_or(wanted, |left| wanted.min(left))

@@ -16,10 +16,9 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::client_threads::Dealer;
 use super::connection::Connection;
+use super::descriptors::peer_connections;
 use super::handshake::{Accepted, Port};
 
-/// Connections of other members at a time: one each would do.
-const PEER_CONNECTIONS: usize = 32;
 /// Connections at a time that have not finished their handshake.
 const MAX_PENDING: usize = 64;
 const FULL: &str = "too many peer connections; closed the newest";
@@ -36,7 +35,7 @@ pub(super) fn new(
     handshakes: Handle,
 ) -> (Dealer, ReceiverStream<Connection>, impl Future<Output = ()>) {
     let (way, accepted) = mpsc::channel(1);
-    let (opened, admitted) = mpsc::channel(PEER_CONNECTIONS);
+    let (opened, admitted) = mpsc::channel(peer_connections());
     // The limits are those of `admit`.
     let dealer = Dealer::new(vec![way], ConnectionLimit::new(usize::MAX), FULL);
     (
@@ -61,7 +60,7 @@ async fn admit(
     opened: mpsc::Sender<Connection>,
     handshakes: Handle,
 ) {
-    let places = Arc::new(Semaphore::new(PEER_CONNECTIONS));
+    let places = Arc::new(Semaphore::new(peer_connections()));
     let max_pending = super::descriptors::of_reserve(MAX_PENDING);
     // Oldest first.
     let (mut pending, mut tasks) = (Vec::<Pending>::new(), JoinSet::new());
