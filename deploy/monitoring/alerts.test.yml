@@ -107,6 +107,10 @@ tests:
         values: 1x90
       - series: 'quorate_build_info{job="uniform", instance="d", version="1"}'
         values: 1x90
+      - series: 'quorate_build_info{job="uniform", instance="edge", version="2"}'
+        values: 1x90
+      - series: 'quorate_edge_connected{job="uniform", instance="edge"}'
+        values: 1x90
     alert_rule_test:
       - { alertname: QuorateMixedVersions, eval_time: 59m, exp_alerts: [] }
       - alertname: QuorateMixedVersions
@@ -116,6 +120,23 @@ tests:
             exp_annotations:
               summary: "The members of quorate have run different versions for an hour."
               runbook: docs/operations/runbook.md#quoratemixedversions
+
+  - name: QuorateEdgeDisconnected
+    interval: 1m
+    input_series:
+      - series: 'quorate_edge_connected{job="quorate-edge", instance="a"}'
+        values: 0x90
+      - series: 'quorate_edge_connected{job="quorate-edge", instance="b"}'
+        values: 0 0 1x90
+    alert_rule_test:
+      - { alertname: QuorateEdgeDisconnected, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateEdgeDisconnected
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate-edge", instance: "a" }
+            exp_annotations:
+              summary: "The edge node a reaches no member, and serves stale instances."
+              runbook: docs/operations/runbook.md#quorateedgedisconnected
 
   - name: QuorateSlowFsync
     interval: 1m
@@ -376,6 +397,14 @@ tests:
         values: 605400x90
       - series: 'quorate_tls_certificate_expiry_timestamp_seconds{job="quorate", instance="b", certificate="peer"}'
         values: 605400x12 2592000x90
+      - series: 'quorate_tls_certificate_expiry_timestamp_seconds{job="edge", instance="c", certificate="client"}'
+        values: 4200x90
+      - series: 'quorate_tls_certificate_expiry_timestamp_seconds{job="edge", instance="d", certificate="client"}'
+        values: 86400x90
+      - series: 'quorate_edge_connected{job="edge", instance="c"}'
+        values: 1x90
+      - series: 'quorate_edge_connected{job="edge", instance="d"}'
+        values: 1x90
     alert_rule_test:
       - { alertname: QuorateCertificateExpiring, eval_time: 14m, exp_alerts: [] }
       - alertname: QuorateCertificateExpiring
@@ -384,6 +413,10 @@ tests:
           - exp_labels: { severity: warning, job: "quorate", instance: "a", certificate: "peer" }
             exp_annotations:
               summary: "The peer certificate of a has less than 7 days left."
+              runbook: docs/operations/runbook.md#quoratecertificateexpiring
+          - exp_labels: { severity: warning, job: "edge", instance: "c", certificate: "client" }
+            exp_annotations:
+              summary: "The client certificate of c has less than 7 days left."
               runbook: docs/operations/runbook.md#quoratecertificateexpiring
 
   - name: QuorateCertificateReloadFailing

@@ -55,13 +55,25 @@ groups:
           runbook: docs/operations/runbook.md#quoratememberlagging
 
       - alert: QuorateMixedVersions
-        expr: count by (job, namespace) (count by (job, namespace, version) (quorate_build_info)) > 1
+        expr: |
+          count by (job, namespace) (count by (job, namespace, version) (
+            quorate_build_info unless on (job, namespace, instance) quorate_edge_connected
+          )) > 1
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: "The members of {{ $labels.job }} have run different versions for an hour."
           runbook: docs/operations/runbook.md#quoratemixedversions
+
+      - alert: QuorateEdgeDisconnected
+        expr: quorate_edge_connected == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The edge node {{ $labels.instance }} reaches no member, and serves stale instances."
+          runbook: docs/operations/runbook.md#quorateedgedisconnected
 
   - name: quorate-latency
     rules:
@@ -190,9 +202,12 @@ groups:
           summary: "{{ $labels.instance }} stalled more than 3 times in 15 minutes."
           runbook: docs/operations/runbook.md#quorateprocessstalls
 
-      # A member with --secure renews its certificate when 30 of its 90 days are left.
+      # A member with --secure renews its certificate when 30 of its 90 days are left. An edge node's lasts a day.
       - alert: QuorateCertificateExpiring
-        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        expr: |
+          (quorate_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+            unless on (job, namespace, instance) quorate_edge_connected)
+          or quorate_tls_certificate_expiry_timestamp_seconds - time() < 3600
         for: 5m
         labels:
           severity: warning

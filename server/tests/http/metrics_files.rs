@@ -148,7 +148,9 @@ async fn every_metric_that_a_file_names_is_exported() {
         let words = file.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let is_metric = |word: &&str| {
             let is_log_target = *word == "quorate_raft";
-            (word.starts_with("quorate_") || word.starts_with("process_")) && !is_log_target
+            // Only an edge node has it; tests/edge checks its metrics.
+            let is_elsewhere = is_log_target || *word == "quorate_edge_connected";
+            (word.starts_with("quorate_") || word.starts_with("process_")) && !is_elsewhere
         };
         // A histogram without samples has only its family's name.
         let named = words.filter(is_metric);
