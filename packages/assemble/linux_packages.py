@@ -16,7 +16,7 @@ SCRIPTS = REPOSITORY / "packages/linux"
 DESCRIPTION = """\
 Service registry and coordination server
 Quorate serves etcd's v3 API and a service registry. This package has the
-server, which is also the command-line client, and its systemd unit."""
+server, which is also the command-line client, and its systemd units."""
 
 
 def contents(prefix: Path) -> list[dict[str, object]]:
@@ -31,7 +31,8 @@ def contents(prefix: Path) -> list[dict[str, object]]:
 
     entries = [
         entry(server_files.CONFIGURATION, "/etc/quorate/quorate.toml", type="config|noreplace"),
-        entry(server_files.UNIT, "/usr/lib/systemd/system/quorate.service"),
+        entry(server_files.EDGE_CONFIGURATION, "/etc/quorate/edge.toml", type="config|noreplace"),
+        *(entry(unit, f"/usr/lib/systemd/system/{unit.name}") for unit in server_files.UNITS),
         entry(REPOSITORY / "LICENSE", "/usr/share/doc/quorate/copyright", packager="deb"),
         entry(REPOSITORY / "LICENSE", "/usr/share/licenses/quorate/LICENSE", packager="rpm", type="license"),
         directory("/etc/quorate"),

@@ -15,9 +15,11 @@ def write_archive(build: Build, platform: str, server: Path, generator: list[str
         server_files.write_prefix(top, server, generator)
         server_files.copy(REPOSITORY / "LICENSE", top / "LICENSE")
         server_files.copy(server_files.CONFIGURATION, top / "etc/quorate/quorate.toml")
+        server_files.copy(server_files.EDGE_CONFIGURATION, top / "etc/quorate/edge.toml")
         if platform.startswith("linux"):
-            unit = server_files.UNIT.read_text().replace("=/usr/bin/", "=/usr/local/bin/")
-            server_files.write(top / "lib/systemd/system/quorate.service", unit.encode())
+            for unit in server_files.UNITS:
+                text = unit.read_text().replace("=/usr/bin/", "=/usr/local/bin/")
+                server_files.write(top / "lib/systemd/system" / unit.name, text.encode())
         write_tarball(build, top)
 
 

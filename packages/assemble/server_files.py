@@ -8,7 +8,8 @@ from . import notices
 from .build import REPOSITORY, Build
 from .tools import sysroot
 
-UNIT = REPOSITORY / "deploy/systemd/quorate.service"
+UNITS = [REPOSITORY / "deploy/systemd" / name for name in ("quorate.service", "quorate-edge.service")]
+EDGE_CONFIGURATION = REPOSITORY / "deploy/systemd/edge.toml"
 CONFIGURATION = REPOSITORY / "deploy/systemd/quorate.toml"
 COMPLETIONS = {
     "bash": "share/bash-completion/completions/quorate",

@@ -15,4 +15,7 @@ if [ -d /run/systemd/system ]; then
 	if systemctl --quiet is-active quorate.service; then
 		echo "quorate.service still runs the previous binary. Run 'systemctl restart quorate' on one member at a time."
 	fi
+	if systemctl --quiet is-active quorate-edge.service; then
+		echo "quorate-edge.service still runs the previous binary. Run 'systemctl restart quorate-edge'."
+	fi
 fi

@@ -4,11 +4,13 @@
 set -e
 
 case "$1" in remove | 0)
-	if [ -d /run/systemd/system ]; then
-		systemctl stop quorate.service || true
-	fi
-	if command -v systemctl >/dev/null; then
-		systemctl --no-reload disable quorate.service || true
-	fi
+	for unit in quorate-edge.service quorate.service; do
+		if [ -d /run/systemd/system ]; then
+			systemctl stop "$unit" || true
+		fi
+		if command -v systemctl >/dev/null; then
+			systemctl --no-reload disable "$unit" || true
+		fi
+	done
 	;;
 esac

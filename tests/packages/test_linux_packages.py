@@ -15,6 +15,7 @@ pytestmark = pytest.mark.full
 
 CONFIG = "/etc/quorate/quorate.toml"
 UNIT = "/usr/lib/systemd/system/quorate.service"
+EDGE_UNIT = "/usr/lib/systemd/system/quorate-edge.service"
 PATTERNS = {"deb": "quorate_*_amd64.deb", "rpm": "quorate-*.x86_64.rpm"}
 # Minimal systems exclude the man pages. A Debian machine's rpm database is empty, so it satisfies no dependency.
 INSTALL = {"deb": "dpkg --force-confold --path-include='*' --install", "rpm": "rpm --upgrade --nodeps"}
@@ -122,7 +123,8 @@ def test_an_upgrade_and_a_removal_keep_the_data(kind, system, artifact, previous
     assert terminate(server) == 0
 
     system.shell(REMOVE[kind])
-    assert {"stop quorate.service", "--no-reload disable quorate.service"} <= set(requests())
+    units = ("quorate.service", "quorate-edge.service")
+    assert {f"{action} {unit}" for action in ("stop", "--no-reload disable") for unit in units} <= set(requests())
     assert system.shell("find /usr/bin /usr/share /usr/lib/systemd -name '*quorate*'") == ""
 
     system.install(artifact(PATTERNS[kind]))
@@ -177,11 +179,12 @@ def test_the_packages_state_their_architecture_and_glibc(arch, debian, artifact,
     assert int(re.search(r"glibc >= 2\.(\d+)", fields)[1]) >= needed
 
 
-def test_systemd_accepts_the_unit_and_rates_it_as_hardened(system, artifact):
+@pytest.mark.parametrize("unit", [UNIT, EDGE_UNIT])
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened(unit, system, artifact):
     system.install(artifact(PATTERNS["deb"]))
-    system.shell(f"systemd-analyze verify --recursive-errors=no {UNIT}")
+    system.shell(f"systemd-analyze verify --recursive-errors=no {unit}")
     # The exposure is at most 2 of 10.
-    system.shell(f"systemd-analyze security --offline=true --threshold=20 {UNIT}")
+    system.shell(f"systemd-analyze security --offline=true --threshold=20 {unit}")
 
 
 def test_failures_that_need_an_operator_are_not_restarted(system, artifact):

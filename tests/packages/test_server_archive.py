@@ -25,6 +25,8 @@ def test_the_archive_has_what_an_installation_needs(unpacked, repository):
     assert (unpacked / "LICENSE").read_text() == (repository / "LICENSE").read_text()
     for name, text in {
         "lib/systemd/system/quorate.service": "\nExecStart=/usr/local/bin/quorate serve ",
+        "lib/systemd/system/quorate-edge.service": "\nExecStart=/usr/local/bin/quorate edge ",
+        "etc/quorate/edge.toml": "#join = ",
         "share/quorate/THIRD-PARTY-NOTICES": "\nopenraft ",
         "share/man/man1/quorate.1": ".TH",
         "share/man/man1/quorate-serve.1": ".TH",
