@@ -68,7 +68,7 @@ def test_only_root_reads_the_audit_log_and_any_user_the_cluster(secured, name):
     assert "role root" in api(secured, "GET", "/v1/audit", user=user, status=403)["message"]
     assert api(secured, "GET", f"/v1/audit?user=root&search={name}", user="root")["total"] > 0
     assert api(secured, "GET", f"/v1/audit?user=roo&search={name}", user="root")["total"] == 0
-    for path in ("/v1/cluster", "/v1/cluster/slots"):
+    for path in ("/v1/cluster", "/v1/cluster/slots", "/v1/cluster/edges"):
         api(secured, "GET", path, user=user)
         api(secured, "GET", path, status=401)
 

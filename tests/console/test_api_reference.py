@@ -114,7 +114,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
 
     until("calls are reported", lambda: any(edge["calls"] for edge in call("getGraph")["edges"]))
     call.each("listTraffic", "getTraffic", "getNeighbours", series="true")
-    call.each("listServiceHealth", "listNotableEdges", "getTop", "getCluster", "getSlots")
+    call.each("listEdgeNodes", "listServiceHealth", "listNotableEdges", "getTop", "getCluster", "getSlots")
 
     call("applyPolicies", "service: '*'\ncall: {attempts: 2}\n")
     assert "revision" not in call("getPolicy")

@@ -5,7 +5,7 @@ import signal
 
 from console_support import FAST, add_user, api, check_accessibility, screenshot
 from playwright.sync_api import expect
-from servers import until
+from servers import QUORATE, until
 
 
 def row(page, table, member):
@@ -23,6 +23,7 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
     expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(1)
     expect(row(page, "Members", own)).to_contain_text("this server")
     screenshot(page, "cluster")
+    check_edge_nodes(servers, second, page)
 
     # A member that hangs does not even refuse connections. The slots that it should receive stay in motion.
     until("it does not lead", lambda: hand_over(third, own))
@@ -63,6 +64,27 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
     expect(page.get_by_role("main").get_by_text(re.compile("stale", re.I))).to_have_count(0)
     for member in members:
         expect(row(page, "Slots by node", member)).to_contain_text("up")
+
+
+def check_edge_nodes(servers, member, page):
+    card = page.get_by_role("region", name="Edge nodes")
+    expect(card).to_have_count(0)
+    flags = ["--join", member.url, "--listen-client", "127.0.0.1:0", "--client-threads", "1"]
+    named = [["<img src=x>", "--zone", "north", "--take-clients"], *([f"host-{one:02}"] for one in range(20))]
+    edges = [servers.spawn(f"edge-{at}", QUORATE, "edge", *flags, "--name", *one) for at, one in enumerate(named)]
+    expect(card).to_contain_text("21 edge nodes with 0 sessions")
+    expect(card.get_by_role("row").nth(1)).to_contain_text(re.compile("<img src=x>takes clients.*north"))
+    check_accessibility(page)
+    screenshot(page, "cluster-edge-nodes")
+    card.get_by_role("button", name="Next").click()
+    expect(card.get_by_role("row")).to_have_text([re.compile("Edge node"), re.compile("host-19")])
+    card.get_by_label("Search the edge nodes").fill("nothing")
+    expect(card).to_contain_text("No edge node matches")
+    card.get_by_label("Search the edge nodes").fill("")
+    expect(card.get_by_role("row")).to_have_count(21)
+    for edge in edges:
+        edge.kill()
+    expect(card).to_have_count(0)
 
 
 def hand_over(member, successor):

@@ -120,6 +120,9 @@ unary! {
         cluster_version(v1::ClusterVersionRequest) -> v1::ClusterVersionResponse;
         cluster_status(v1::ClusterStatusRequest) -> v1::ClusterStatusResponse;
     }
+    v1::edges_client::EdgesClient {
+        list(v1::ListEdgesRequest) -> v1::EdgeList;
+    }
     v1::access_client::AccessClient {
         who_am_i(v1::WhoAmIRequest) -> v1::WhoAmIResponse;
         grant_service(v1::GrantServiceRequest) -> v1::GrantServiceResponse;

@@ -172,10 +172,6 @@ pub struct With<A: Args> {
     pub connection: Connection,
 }
 
-/// No arguments of its own.
-#[derive(Args, Debug)]
-pub struct Nothing {}
-
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
     /// List services, with their instance counts and their problems
@@ -286,9 +282,9 @@ pub enum ClientCommand {
     /// Defragment the servers' stores to release free space to the file system
     #[command(after_help = defrag::EXAMPLES)]
     Defrag(Connection),
-    /// Show each member's role, version, health, lag and storage
+    /// Show each member's role, version, health, lag and storage, and the edge nodes
     #[command(after_help = status::EXAMPLES)]
-    Status(With<Nothing>),
+    Status(With<status::StatusArguments>),
     /// Check the cluster for common faults, and show how to fix them
     #[command(after_help = doctor::EXAMPLES)]
     Doctor(With<doctor::DoctorArguments>),

@@ -1,7 +1,10 @@
 //! `quorate status`: every member of the cluster, through any one of them.
 
+mod edges;
+
+use clap::Args;
 use quorate::ServerStatus;
-use quorate_proto::v1::MemberReport;
+use quorate_proto::v1::{EdgeList, MemberReport};
 use quorate_server_base::failure::{Exit, MAX_MESSAGE};
 use quorate_server_base::printable::printable;
 use quorate_server_base::quota::{QUOTA_ADVICE, is_near_quota};
@@ -9,9 +12,10 @@ use quorate_server_base::readable::size;
 use quorate_server_diagnosis::{ClusterView, MemberView};
 use serde_json::{Value, json};
 
+use self::edges::Edges;
 use super::output::Format;
 use super::survey::{Direct, Survey, file_bytes, survey};
-use super::{Context, Ending, Nothing};
+use super::{Context, Ending};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -23,6 +27,8 @@ Examples:
 The table has a row for each member. LAG counts the committed log entries that a member has not applied, and STORAGE \
 is its use of its quota. JSON has an element for each endpoint, with the members in its field 'cluster'.
 
+If the cluster has edge nodes, a summary and the first 20 follow. JSON has them all, in 'cluster.edges'.
+
 The command needs no quorum, and takes at most twice --request-timeout. It exits with 0 if any endpoint responds, and \
 with 7 otherwise. For an exit code that reflects the cluster's health, use 'quorate doctor'.";
 
@@ -31,14 +37,31 @@ const COLUMNS: [&str; 11] = [
     "health",
 ];
 
-pub(super) async fn run(context: &Context, _: Nothing) -> Ending {
-    let survey = Box::pin(survey(context, Direct::IfNeeded)).await;
+#[derive(Args, Debug)]
+pub struct StatusArguments {
+    /// List all edge nodes, not only the first 20
+    #[arg(long)]
+    all_edges: bool,
+}
+
+pub(super) async fn run(context: &Context, arguments: StatusArguments) -> Ending {
+    let (survey, edges) = tokio::join!(
+        Box::pin(survey(context, Direct::IfNeeded)),
+        Box::pin(Edges::query(context)),
+    );
     survey.require_access()?;
     match context.printer.format() {
-        Format::Table => context.printer.rows(&COLUMNS, rows(&survey))?,
+        Format::Table => {
+            context.printer.rows(&COLUMNS, rows(&survey))?;
+            for cluster in &survey.clusters {
+                if let Some(list) = edges.of(cluster) {
+                    edges::print(&context.printer, list, arguments.all_edges)?;
+                }
+            }
+        }
         Format::Json => {
             let endpoints = survey.endpoints.iter();
-            let endpoints = endpoints.map(|endpoint| endpoint_json(endpoint, &survey));
+            let endpoints = endpoints.map(|endpoint| endpoint_json(endpoint, &survey, &edges));
             context.printer.json(&endpoints.collect())?;
         }
     }
@@ -141,7 +164,7 @@ fn health(cluster: &ClusterView, member: &MemberView) -> String {
 }
 
 /// Scripts rely on one element per endpoint, in order, and on `version` being the emulated etcd version.
-fn endpoint_json(endpoint: &ServerStatus, survey: &Survey) -> Value {
+fn endpoint_json(endpoint: &ServerStatus, survey: &Survey, edges: &Edges) -> Value {
     let info = endpoint.result.as_ref().ok();
     let error = match &endpoint.result {
         Ok(info) => Some(info.errors.join("; ")).filter(|errors| !errors.is_empty()),
@@ -161,11 +184,11 @@ fn endpoint_json(endpoint: &ServerStatus, survey: &Survey) -> Value {
         "error": error,
         "quorate_version": report.map(|report| &report.version),
         "commit": report.and_then(|report| report.commit.as_ref()),
-        "cluster": found.map(|(cluster, _)| cluster_json(cluster)),
+        "cluster": found.map(|(cluster, _)| cluster_json(cluster, edges.of(cluster))),
     })
 }
 
-fn cluster_json(cluster: &ClusterView) -> Value {
+fn cluster_json(cluster: &ClusterView, edges: Option<&EdgeList>) -> Value {
     let members = cluster.members.iter();
     json!({
         "id": format!("{:x}", cluster.id),
@@ -179,6 +202,8 @@ fn cluster_json(cluster: &ClusterView) -> Value {
         })),
         "leader": cluster.leader.map(|id| format!("{id:x}")),
         "members": members.map(|member| member_json(cluster, member)).collect::<Value>(),
+        "edges": edges.map(|list| list.edges.iter().map(edges::fields).collect::<Value>()),
+        "edges_unknown_at": edges.map(|list| &list.unreachable),
     })
 }
 

@@ -1,12 +1,13 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
 //! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `security`, `services`: the findings of `quorate doctor`;
-//! - `report`, `slots`: the documents of `GET /v1/cluster` and `GET /v1/cluster/slots`.
+//! - `report`, `slots`, `edges`: the documents of `GET /v1/cluster` and the routes below it.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
 mod backups;
 mod checks;
+mod edges;
 mod issuers;
 mod report;
 mod security;
@@ -17,6 +18,7 @@ mod tests;
 mod view;
 
 pub use self::checks::{Finding, Severity, diagnose};
+pub use self::edges::ListedEdgeNode;
 pub use self::report::ClusterReport;
 pub use self::services::{check_services, problems_of};
 pub use self::slots::{SlotNode, SlotReport};

@@ -237,11 +237,13 @@ impl Server {
         );
         let monitored = base.clone().into_axum_router().merge(monitoring);
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
+        let edges = Upstream::new(member.clone(), registry.clone(), auth.clone());
         let (service, server) = Service::new(
             member.clone(),
             registry.clone(),
             auth.clone(),
             Arc::clone(&links),
+            Arc::new(edges.clone()),
         );
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let may_serve = futures::future::join(trusted, secured.clone().cancelled_owned());
@@ -263,7 +265,6 @@ impl Server {
         for front_end in &mut front_ends {
             front_end.start(&mut host)?;
         }
-        let edges = Upstream::new(member.clone(), registry.clone(), auth.clone());
         host.tasks.spawn(edges.clone().run());
         host.add_routes(|routes| routes.add_service(edges.server()));
         let client_routes = host.router.with_others(host.http.merge(host.routes));

@@ -1,5 +1,6 @@
 //! `quorate.v1.RegistryAdmin`: what operators decide, into the catalog.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message;
@@ -13,6 +14,7 @@ use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder::Holder;
 use quorate_server_diagnosis::ClusterReport;
+use quorate_server_node::edge::EdgeRelay;
 use quorate_server_node::member::Member;
 use quorate_server_node::quotas::ClusterUse;
 use quorate_store::Catalog;
@@ -31,6 +33,8 @@ const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Admin {
     pub(super) member: Member,
     pub(super) registry: Registry,
+    pub(super) edges: Arc<dyn EdgeRelay>,
+    pub(super) edge_list: Recent<v1::EdgeList>,
     pub(super) report: Recent<ClusterReport>,
     pub(super) census: Recent<Census>,
     pub(super) ranking: Recent<Ranking>,
@@ -38,11 +42,12 @@ pub(super) struct Admin {
 }
 
 impl Admin {
-    pub(super) fn new(member: Member, registry: Registry) -> Self {
+    pub(super) fn new(member: Member, registry: Registry, edges: Arc<dyn EdgeRelay>) -> Self {
         Self {
             member,
             registry,
-
+            edges,
+            edge_list: Recent::new(),
             report: Recent::new(),
             census: Recent::new(),
             ranking: Recent::new(),

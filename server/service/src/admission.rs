@@ -12,7 +12,7 @@ use quorate_registry::Registry;
 use quorate_server_base::service_error;
 use quorate_server_base::service_error::{ServiceError, denied, nothing_done};
 use quorate_server_node::auth::{Auth, Identity};
-use quorate_server_node::edge::Edge;
+use quorate_server_node::edge::{Edge, EdgeRelay};
 use quorate_server_node::member::{MESSAGE_OVERHEAD, Member};
 use quorate_server_node::peers::PeerLinks;
 use quorate_types::Error;
@@ -44,9 +44,10 @@ impl Service {
         registry: Registry,
         auth: Auth,
         links: Arc<PeerLinks>,
+        edges: Arc<dyn EdgeRelay>,
     ) -> (Self, Trusted) {
         let trace_url = member.options().trace_url.clone();
-        let admin = Box::new(Admin::new(member, registry));
+        let admin = Box::new(Admin::new(member, registry, edges));
         Self::on(Site::Member(admin, links), auth, &trace_url)
     }
 

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use super::{Caller, Service};
 
 /// For the other members' reports, and for the read that proves a quorum.
-const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
-const MAX_REPORT_AGE: Duration = Duration::from_secs(1);
+pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
+pub(super) const MAX_REPORT_AGE: Duration = Duration::from_secs(1);
 
 impl Service {
     pub async fn cluster_report(

@@ -14,7 +14,8 @@
 //! - `policies`: traffic policies; `quotas`: those of users and namespaces;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
-//! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
+//! - `diagnosis`: the cluster's state and findings; `edges`: its edge nodes;
+//! - `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
 //! - `site`: a member or an edge node; `throttle`: load shedding;
@@ -37,6 +38,7 @@ mod complete;
 pub mod consul;
 
 mod diagnosis;
+mod edges;
 mod election;
 
 mod identify;
@@ -79,6 +81,7 @@ pub use self::admission::Service;
 pub use self::audit_log::{AuditFilter, AuditPage};
 pub use self::caller::Caller;
 pub use self::complete::ServiceVersion;
+pub use self::edges::{EdgeNodeFilter, EdgeNodePage, list_edges};
 pub use self::inventory::{
     InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
 };

@@ -1,9 +1,10 @@
-// The cluster: its members, the findings of doctor, and the registry's slots.
+// The cluster: its members, the findings of doctor, the registry's slots, and the edge nodes.
 
 import type { Schema } from '../../api';
 import { count, duration } from '../../lib/format';
 import { Loaded, Notice, Page, Stat, Stats, Text } from '../../ui';
 import { StaleContext } from '../../ui/Page';
+import { EdgeNodes } from './EdgeNodes';
 import { Findings } from './Findings';
 import { labelOf, Members } from './members';
 import { QuorumStat } from './QuorumStat';
@@ -35,6 +36,7 @@ export default function Cluster() {
         </Loaded>
         {query.data && <Findings query={query} />}
         <Slots />
+        <EdgeNodes />
       </Page>
     </StaleContext>
   );

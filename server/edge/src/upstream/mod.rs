@@ -10,21 +10,17 @@ mod users;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::join_all;
 use parking_lot::Mutex;
 use quorate_proto::v1::edges_server::{Edges, EdgesServer};
 use quorate_proto::v1::{EdgeList, EdgeMessage, ListEdgesRequest, UpstreamStatus};
-use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
 use quorate_server_api::caller;
 use quorate_server_api::grpc_stream::{Placeholder, respond};
 use quorate_server_base::service_error::denied;
-use quorate_server_base::version;
 use quorate_server_node::auth::Auth;
-use quorate_server_node::edge::EdgeRelay;
 use quorate_server_node::member::Member;
+use quorate_server_service::list_edges;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
@@ -34,7 +30,6 @@ use self::stream::Connection;
 
 /// Of an edge node. The registry's requests are about 1 MiB at most.
 const MAX_MESSAGE_BYTES: usize = 8 << 20;
-const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -96,30 +91,9 @@ impl Edges for Upstream {
     }
 
     async fn list(&self, request: Request<ListEdgesRequest>) -> Result<Response<EdgeList>, Status> {
-        let (caller, request) = caller::split(request);
+        let (caller, _) = caller::split(request);
         let Inner { member, auth, .. } = &*self.0;
         auth.require_user(&caller.credentials).map_err(denied)?;
-        let mut all = EdgeRelay::list(self);
-        let mut others = member.node().status().members;
-        let has_edges = member.options().cluster_version.get() >= version::EDGES;
-        others.retain(|other| has_edges && other.id != member.options().member_id);
-        let calls = others.iter().map(|other| {
-            tokio::time::timeout(
-                LIST_TIMEOUT,
-                member.peers().call(other.id, PeerRequest::Edges(request)),
-            )
-        });
-        let answers = join_all(calls.collect::<Vec<_>>()).await;
-        for (other, answer) in others.into_iter().zip(answers) {
-            match answer {
-                Ok(Ok(PeerAnswer::Edges(list))) => all.edges.extend(list.edges),
-                _ => all.unreachable.push(other.member.name),
-            }
-        }
-        // An edge node that has moved may still be listed by its former upstream.
-        all.edges
-            .sort_by(|a, b| (&a.name, a.id, a.connected_ms).cmp(&(&b.name, b.id, b.connected_ms)));
-        all.edges.dedup_by_key(|edge| edge.id);
-        Ok(Response::new(all))
+        Ok(Response::new(list_edges(member, self).await))
     }
 }

@@ -118,6 +118,7 @@ pub(crate) const METHODS: Methods = Methods {
         "POST /v1/login/sso/finish",
         "GET /v1/me",
         "GET /v1/cluster",
+        "GET /v1/cluster/edges",
         "GET /v1/cluster/slots",
         "GET /v1/top",
         "GET /v1/audit",

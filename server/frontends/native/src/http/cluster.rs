@@ -1,4 +1,4 @@
-//! The state of the whole cluster: its members and findings, its slots, its busiest services, and the audit log.
+//! The state of the whole cluster: its members and findings, its slots and edge nodes, its busiest services, and the audit log.
 
 use axum::Json;
 use axum::extract::State;
@@ -7,7 +7,7 @@ use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, Known, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_diagnosis::{ClusterReport, SlotReport};
-use quorate_server_service::{AuditFilter, AuditPage, Service, Top};
+use quorate_server_service::{AuditFilter, AuditPage, EdgeNodeFilter, EdgeNodePage, Service, Top};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
@@ -18,6 +18,7 @@ pub(super) fn routes() -> Routes<Service> {
     vec![
         routes!(get_cluster),
         routes!(get_slots),
+        routes!(list_edge_nodes),
         routes!(get_top),
         routes!(list_audit_records),
     ]
@@ -41,6 +42,19 @@ struct AuditParameters {
     /// Only the changes of this authenticated user.
     user: String,
     /// The records on a page: 50 by default, and at most 200.
+    #[serde(deserialize_with = "fields::count")]
+    limit: u32,
+    /// The `next` of the previous page.
+    after: String,
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct EdgeParameters {
+    /// Words that must all occur in an edge node's name, zone, version, addresses or upstream, in any case.
+    search: String,
+    /// The edge nodes on a page: 50 by default, and at most 200.
     #[serde(deserialize_with = "fields::count")]
     limit: u32,
     /// The `next` of the previous page.
@@ -73,6 +87,33 @@ async fn get_slots(
     page::read(|| async { Ok(service.slot_report(&caller)?) }).await
 }
 
+/// Lists the edge nodes that are connected to any member, by name.
+///
+/// The server queries the other members and waits up to 1.5 s for them. For a second afterwards, all requests share the
+/// result. Any user may read it, and it needs no quorum.
+#[utoipa::path(get, path = "/v1/cluster/edges", params(EdgeParameters), responses((status = 200, body = EdgeNodePage)))]
+async fn list_edge_nodes(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(parameters): Asked<EdgeParameters>,
+) -> Result<Response, HttpError> {
+    page::check_search(&parameters.search)?;
+    let after = match parameters.after.as_str() {
+        "" => None,
+        after => Some(EdgeNodeFilter::position(after).ok_or_else(invalid_after)?),
+    };
+    let filter = EdgeNodeFilter {
+        search: parameters.search,
+        after,
+        limit: page::size(parameters.limit),
+    };
+    page::read(|| async { Ok(service.edge_nodes(&caller, &filter).await?) }).await
+}
+
+fn invalid_after() -> HttpError {
+    HttpError::invalid("invalid 'after': pass the 'next' of the previous page")
+}
+
 /// Lists the busiest and the failing services of all namespaces.
 ///
 /// It counts the services that the user may discover. The ranking is renewed once per report interval, and needs no
@@ -102,9 +143,9 @@ async fn list_audit_records(
     }
     let after = Some(parameters.after.trim()).filter(|after| !after.is_empty());
     let after = after.map(str::parse::<u64>).transpose();
-    let invalid = |_| HttpError::invalid("invalid 'after': pass the 'next' of the previous page");
+
     let filter = AuditFilter {
-        after: after.map_err(invalid)?,
+        after: after.map_err(|_| invalid_after())?,
         search: parameters.search,
         user: parameters.user,
         limit: page::size(parameters.limit),
