@@ -19,12 +19,7 @@ export function EdgeNodes() {
       title="Edge nodes"
       description={page && <Summary page={page} />}
       actions={
-        <SearchField
-          label="Search the edge nodes"
-          value={search}
-          onChange={setSearch}
-          placeholder="Name, zone or member"
-        />
+        <SearchField label="Search the edge nodes" value={search} onChange={setSearch} placeholder="Name or zone" />
       }
       flush
     >
