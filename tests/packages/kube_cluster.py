@@ -32,7 +32,7 @@ until curl -skfo /dev/null -H 'Authorization: Bearer {TOKEN}' https://127.0.0.1:
 done
 kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 2>controllers.log \\
   --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection \\
-  --controllers deployment,replicaset &
+  --controllers deployment,replicaset,daemonset &
 kubectl proxy --unix-socket api.sock &
 until [ -S api.sock ]; do sleep 0.1; done
 exec "$@"
@@ -156,12 +156,12 @@ class Release:
     def address(self, pod):
         return self.until(lambda: self.pods().get(pod, {}).get("status", {}).get("podIP")) + ":2379"
 
-    def service(self):
-        """The address of each pod that the client Service routes to."""
+    def service(self, name="quorate"):
+        """The address of each pod that a Service routes to; by default, the one for clients."""
         slices = f"/apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices"
         return {
             endpoint["targetRef"]["name"]: f"{endpoint['addresses'][0]}:2379"
-            for found in self.kubernetes.api(f"{slices}?labelSelector=kubernetes.io/service-name=quorate")["items"]
+            for found in self.kubernetes.api(f"{slices}?labelSelector=kubernetes.io/service-name={name}")["items"]
             for endpoint in found["endpoints"] or []
             if endpoint["conditions"]["ready"]
         }

@@ -81,6 +81,7 @@ class Pod:
         self.name = f"{self.metadata['namespace']}.{self.metadata['name']}"
         self.log = (directory / "logs" / self.name).open("a", buffering=1)
         self.network, self.address = f"pod{number}", f"10.0.{128 + number // 250}.{1 + number % 250}"
+        self.node = ZONES[int(self.metadata["labels"].get("apps.kubernetes.io/pod-index", 0)) % len(ZONES)]
         self.deleted = threading.Event()
         self.environment, self.mounts = {}, []
 
@@ -111,11 +112,7 @@ class Pod:
         return self.run_container() if self.prepare(self.container) else None
 
     def connect(self):
-        ordinal = int(self.metadata["labels"].get("apps.kubernetes.io/pod-index", 0))
-        binding = {
-            "metadata": {"name": self.metadata["name"]},
-            "target": {"kind": "Node", "name": ZONES[ordinal % len(ZONES)]},
-        }
+        binding = {"metadata": {"name": self.metadata["name"]}, "target": {"kind": "Node", "name": self.node}}
         api(self.directory, f"{self.path}/binding", "POST", binding)
         # Binding copies the node's topology labels.
         self.metadata = (api(self.directory, self.path) or {"metadata": self.metadata})["metadata"]
@@ -152,10 +149,15 @@ class Pod:
                 if not (found := api(self.directory, f"{self.namespace}/configmaps/{reference['name']}")):
                     return False
                 value = found["data"][reference["key"]]
+            elif reference := source.get("secretKeyRef"):
+                if not (found := api(self.directory, f"{self.namespace}/secrets/{reference['name']}")):
+                    return False
+                value = base64.b64decode(found["data"][reference["key"]]).decode()
             elif label := re.fullmatch(r"metadata.labels\['(.+)'\]", source["fieldRef"]["fieldPath"]):
                 value = self.metadata["labels"].get(label[1], "")
             else:
-                value = self.metadata[source["fieldRef"]["fieldPath"].removeprefix("metadata.")]
+                fields = {"metadata.name": self.metadata["name"], "spec.nodeName": self.node}
+                value = (fields | {"status.podIP": self.address})[source["fieldRef"]["fieldPath"]]
             self.environment[variable["name"]] = value
 
         self.mounts = [self.directory / "etc", "/etc"]

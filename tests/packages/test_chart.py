@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -15,6 +16,14 @@ from kube_cluster import Kubernetes, Release
 pytestmark = pytest.mark.full
 
 VOTERS = ("quorate-0", "quorate-1", "quorate-2")
+#: Prints the response to an A query for db.service.quorate, in hexadecimal.
+DNS_QUERY = r"""
+import socket, sys
+client = socket.socket(type=socket.SOCK_DGRAM)
+client.settimeout(60)
+client.sendto(b"\0\1\0\0\0\1\0\0\0\0\0\0\2db\7service\7quorate\0\0\1\0\1", (sys.argv[1], 8600))
+print(client.recv(512).hex())
+"""
 EVERY_VALUE = {
     "image": {"repository": "example.test/quorate", "tag": 20261226},
     "imagePullSecrets": [{"name": "pull"}],
@@ -33,6 +42,18 @@ EVERY_VALUE = {
     },
     "data": {"replicas": 3, "updateStrategy": "OnDelete"},
     "session": {"replicas": 2},
+    "edge": {
+        "enabled": True,
+        "tokenSecret": "edge",
+        "dns": True,
+        "consul": True,
+        "allowFrom": [{"podSelector": {}}],
+        "config": {"max-sessions": 5000000},
+        "extraVolumes": [{"name": "login", "secret": {"secretName": "login"}}],
+        "extraVolumeMounts": [{"name": "login", "mountPath": "/etc/quorate"}],
+        "nodeSelector": {"disk": "ssd"},
+        "affinity": {"nodeAffinity": {}},
+    },
     "service": {"type": "NodePort", "annotations": {"a": "1"}},
     "sync": {
         "enabled": True,
@@ -129,6 +150,13 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("sync.enabled=true,sync.cluster=a", "needs sync.credentialsSecret"),
         ("sync.enabled=true,sync.cluster=a,sync.allNamespaces=true,sync.namespaces={a}", "set one"),
         ("sync.cluster=a/b", "/sync/cluster"),
+        ("edge.enabled=true", "need edge.tokenSecret"),
+        ("edge.enabled=true,edge.tokenSecret=a,secure.enabled=false", "no effect"),
+        ("edge.enabled=true,edge.tokenSecret=a,edge.hostPorts=true", "edge.kind=DaemonSet"),
+        ("edge.enabled=true,edge.tokenSecret=a,edge.autoscaling.minReplicas=11", "raise maxReplicas"),
+        ("edge.enabled=true,edge.tokenSecret=a,edge.resources=null", "requests.cpu"),
+        ("edge.config.join=a:1", "/edge/config/join"),
+        ("edge.config.listen-dns=a:1", "/edge/config/listen-dns"),
         ("fullnameOverride=" + "x" * 45, "at most 44"),
     ],
 )
@@ -140,7 +168,8 @@ def test_values_that_cannot_work_are_rejected(chart, tool, values, error):
 
 def test_the_api_server_accepts_every_field(kubernetes, chart):
     validate = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--filename=-", "--output=json"]
-    for values in ({}, EVERY_VALUE):
+    agents = {"edge": EVERY_VALUE["edge"] | {"kind": "DaemonSet", "hostPorts": True}}
+    for values in ({}, agents, EVERY_VALUE):
         rendered = kubernetes.check("helm", "template", "a", chart, "--values=-", stdin=json.dumps(values))
         objects = json.loads(kubernetes.check(*validate, stdin=rendered))["items"]
     assert kubernetes.run(*validate, stdin=rendered.replace("minReadySeconds", "minReadySecond")).returncode != 0
@@ -201,6 +230,68 @@ def test_the_sync_registers_the_pods_of_a_service_with_its_service_account(relea
         return [(row["address"], row["status"], row["zone"], row["version"]) for row in rows]
 
     release.until(lambda: registered() == [(release.address("quorate-0"), "up", "a", "v7")])
+
+
+def connected_edges(release, count):
+    """Waits until the edge nodes' Service has this many pods, and the members list exactly those."""
+
+    def listed():
+        pods = release.service("quorate-edge")
+        edges = json.loads(release.quorate("status", "--output=json"))[0]["cluster"]["edges"]
+        assert len(pods) == count and sorted(edge["addresses"][0] for edge in edges) == sorted(pods.values())
+        return edges
+
+    return release.until(listed)
+
+
+def test_edge_nodes_come_and_go_as_a_deployment_and_as_a_daemon_set(release):
+    release.install("voters.replicas=1,secure.enabled=false")
+    members, pods = release.settle(1), release.uids()
+    write_data(release)
+
+    def check(edge):
+        address = edge["addresses"][0]
+        assert release.kubernetes.check(release.kubernetes.server, "get", "key", "--endpoints", address) == "value\n"
+        assert edge["zone"] == "a"
+        return address.removesuffix(":2379")
+
+    release.upgrade("edge.enabled=true")
+    # No autoscaler runs here, so kubectl changes the count as one would.
+    for count in (3, 1):
+        scale = ["scale", "deployment/quorate-edge", f"--replicas={count}"]
+        release.kubernetes.check("kubectl", "--namespace", release.namespace, *scale)
+        for edge in connected_edges(release, count):
+            assert edge["takes_clients"] and edge["name"].startswith("quorate-edge-")
+            check(edge)
+    assert set(release.service()) == set(release.service("quorate-headless")) == {"quorate-0"}
+
+    # The stand-in runs these pods on the node a.
+    placement = r"edge.nodeSelector.topology\.kubernetes\.io/zone=a,edge.tolerations[0].operator=Exists"
+    release.upgrade(f"edge.kind=DaemonSet,edge.consul=true,edge.dns=true,{placement}")
+    (edge,) = release.until(lambda: [one for one in connected_edges(release, 1) if one["name"] == "a"])
+    assert not edge["takes_clients"]
+    host = check(edge)
+    assert "192.0.2.1" in release.kubernetes.check("curl", "-fsS", f"http://{host}:8500/v1/catalog/service/db")
+    assert release.kubernetes.check(sys.executable, "-c", DNS_QUERY, host).strip().endswith("c0000201")
+    assert (release.settle(1), release.uids()) == (members, pods)
+
+
+def test_edge_nodes_join_a_secure_release_as_the_manual_says(release, repository):
+    release.install("voters.replicas=1")
+    release.settle(1)
+    write_data(release)
+    manual = (repository / "docs/operations/kubernetes.md").read_text()
+    (create,) = re.findall(r"-- quorate (token create --role edge[^|\\]*)", manual)
+    secret = ["create", "secret", "generic", "edge", "--from-file=token=/dev/stdin"]
+    token = release.quorate(*shlex.split(create.replace("default", release.namespace)))
+    release.kubernetes.check("kubectl", "--namespace", release.namespace, *secret, stdin=token)
+    release.upgrade("edge.enabled=true,edge.tokenSecret=edge,edge.autoscaling.enabled=false")
+    for edge in connected_edges(release, 2):
+        # Referred clients verify the pod's address, and the others the Service's name.
+        for name in (edge["addresses"][0].removesuffix(":2379"), f"quorate-edge.{release.namespace}.svc"):
+            flags = ["--endpoints", edge["addresses"][0], "--credentials", release.files / "root.pem"]
+            command = [release.kubernetes.server, "instances", "db", *flags, "--tls-server-name", name]
+            assert "192.0.2.1:5432" in release.kubernetes.check(*command)
 
 
 def test_own_ca_and_the_service_monitor(release):

@@ -1,5 +1,5 @@
 # docs/operations/kubernetes.md in Quorate's repository explains these values.
-# Change a replica count only with `helm upgrade`, never with `kubectl scale` or an autoscaler.
+# Change a count of members only with `helm upgrade`, never with `kubectl scale` or an autoscaler.
 
 image:
   # No image is published. Load the one from dist/ into your nodes, or push it to your registry.
@@ -18,7 +18,7 @@ secure:
   # More DNS names or IP addresses under which clients reach the members, such as a load balancer's.
   extraNames: []
 
-# Settings of `quorate serve` for all pods, by the name of the flag. A group's `config` overrides them.
+# Settings of `quorate serve` for all members, by the name of the flag. A group's `config` overrides them.
 config:
   auto-compaction-retention: 1h
 
@@ -68,6 +68,37 @@ session:
   storage: {size: 20Gi, className: ""}
   resources:
     requests: {cpu: 250m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Edge nodes: servers without a volume that are no members, so Kubernetes may add and remove them freely.
+edge:
+  enabled: false
+  # Deployment: a pool to which the members send SDK clients. DaemonSet: a local agent on every node.
+  kind: Deployment
+  # With secure.enabled, a Secret with the output of `quorate token create --role edge` in the key `token`.
+  tokenSecret: ""
+  # Whether to serve DNS on port 8600, and Consul's API on port 8500.
+  dns: false
+  consul: false
+  # For a Deployment. The autoscaler needs a metrics server; without the autoscaler, there are minReplicas pods.
+  autoscaling:
+    enabled: true
+    minReplicas: 2
+    maxReplicas: 10
+    # In percent of resources.requests.cpu.
+    targetCPUUtilization: 70
+  # For a DaemonSet: also open the ports on each node's address. The baseline Pod Security Standard forbids that.
+  hostPorts: false
+  # The `from` of a NetworkPolicy for all their ports. Empty: no policy.
+  allowFrom: []
+  # Settings of `quorate edge`, by the name of the flag. The top-level `config` does not apply.
+  config: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+  resources:
+    requests: {cpu: 250m, memory: 128Mi}
   nodeSelector: {}
   tolerations: []
   affinity: {}

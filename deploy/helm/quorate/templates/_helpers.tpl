@@ -75,12 +75,17 @@ name: ca
 secret: {secretName: {{ include "quorate.caSecret" . | quote }}, defaultMode: 288} # 0440
 {{- end -}}
 
+{{/* The comma-separated DNS names of a Service. Takes (list $ SERVICE). */}}
+{{- define "quorate.dnsNames" -}}
+{{- $short := print (last .) "." (first .).Release.Namespace -}}
+{{ last . }},{{ $short }},{{ $short }}.svc,{{ $short }}.svc.{{ (first .).Values.clusterDomain }}
+{{- end -}}
+
 {{/* The comma-separated names under which clients reach any member. */}}
 {{- define "quorate.serviceNames" -}}
 {{- $names := list -}}
 {{- range $service := list (include "quorate.name" .) (print (include "quorate.name" .) "-headless") -}}
-  {{- $short := print $service "." $.Release.Namespace -}}
-  {{- $names = concat $names (list $service $short (print $short ".svc") (print $short ".svc." $.Values.clusterDomain)) -}}
+  {{- $names = append $names (include "quorate.dnsNames" (list $ $service)) -}}
 {{- end -}}
 {{- concat $names (.Values.secure.extraNames | default list) | join "," -}}
 {{- end -}}

@@ -1,6 +1,6 @@
-{{/* The pods. Both templates take (list $ GROUP). */}}
+{{/* The pods. A template takes (list $ GROUP), unless its comment says otherwise. */}}
 
-{{/* The fields that members, the resize Job and the sync share. */}}
+{{/* The fields that all pods share. */}}
 {{- define "quorate.podSettings" -}}
 {{- $values := (first .).Values -}}
 automountServiceAccountToken: {{ eq (last .) "sync" }}
@@ -18,6 +18,32 @@ nodeSelector: {{ toJson . }}
 {{- end }}
 {{- with (get $values (last .)).tolerations }}
 tolerations: {{ toJson . }}
+{{- end }}
+{{- end -}}
+
+{{- define "quorate.spread" -}}
+{{- $spread := (first .).Values.spread -}}
+topologySpreadConstraints:
+  {{- range $key, $rule := dict "topology.kubernetes.io/zone" $spread.zones "kubernetes.io/hostname" $spread.nodes }}
+  - topologyKey: {{ $key }}
+    maxSkew: 1
+    whenUnsatisfiable: {{ $rule }}
+    labelSelector:
+      matchLabels:
+        {{- include "quorate.groupSelector" $ | nindent 8 }}
+  {{- end }}
+{{- end -}}
+
+{{/* The zone and the other settings, as environment variables. Takes a `config`. */}}
+{{- define "quorate.settings" -}}
+{{- if not (hasKey . "zone") }}
+- name: QUORATE_ZONE
+  valueFrom:
+    fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+{{- end }}
+{{- range $name, $value := . }}
+- name: QUORATE_{{ $name | upper | replace "-" "_" }}
+  value: {{ include "quorate.text" $value | quote }}
 {{- end }}
 {{- end -}}
 
@@ -50,15 +76,7 @@ spec:
   {{- with $own.affinity }}
   affinity: {{ toJson . }}
   {{- end }}
-  topologySpreadConstraints:
-    {{- range $key, $rule := dict "topology.kubernetes.io/zone" $values.spread.zones "kubernetes.io/hostname" $values.spread.nodes }}
-    - topologyKey: {{ $key }}
-      maxSkew: 1
-      whenUnsatisfiable: {{ $rule }}
-      labelSelector:
-        matchLabels:
-          {{- include "quorate.groupSelector" (list $root $group) | nindent 10 }}
-    {{- end }}
+  {{- include "quorate.spread" . | nindent 2 }}
   containers:
     - name: quorate
       image: {{ include "quorate.image" $root | quote }}
@@ -96,15 +114,7 @@ spec:
         - name: QUORATE_CREDENTIALS
           value: /var/lib/quorate/root.pem
         {{- end }}
-        {{- if not (hasKey $config "zone") }}
-        - name: QUORATE_ZONE
-          valueFrom:
-            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-        {{- end }}
-        {{- range $name, $value := $config }}
-        - name: QUORATE_{{ $name | upper | replace "-" "_" }}
-          value: {{ include "quorate.text" $value | quote }}
-        {{- end }}
+        {{- include "quorate.settings" $config | trim | nindent 8 }}
       ports:
         - {name: client, containerPort: 2379}
         - {name: peer, containerPort: 2380}

@@ -18,6 +18,26 @@
 {{- if and .Values.secure.caSecret (not .Values.secure.enabled) }}
   {{- fail "secure.caSecret has no effect without secure.enabled; set both or neither" }}
 {{- end }}
+{{- if (.Values.edge).enabled }}
+  {{- $edge := .Values.edge }}
+  {{- if and .Values.secure.enabled (not $edge.tokenSecret) }}
+    {{- fail "edge nodes need edge.tokenSecret; docs/operations/kubernetes.md shows how to create it" }}
+  {{- end }}
+  {{- if and $edge.tokenSecret (not .Values.secure.enabled) }}
+    {{- fail "edge.tokenSecret has no effect without secure.enabled; set both or neither" }}
+  {{- end }}
+  {{- if eq $edge.kind "Deployment" }}
+    {{- if $edge.hostPorts }}
+      {{- fail "edge.hostPorts needs edge.kind=DaemonSet" }}
+    {{- end }}
+    {{- if and $edge.autoscaling.enabled (gt (int $edge.autoscaling.minReplicas) (int $edge.autoscaling.maxReplicas)) }}
+      {{- fail "edge.autoscaling.minReplicas is above maxReplicas; raise maxReplicas" }}
+    {{- end }}
+    {{- if and $edge.autoscaling.enabled (not (or (($edge.resources).requests).cpu (($edge.resources).limits).cpu)) }}
+      {{- fail "the autoscaler needs edge.resources.requests.cpu" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- if (.Values.sync).enabled }}
   {{- if not .Values.sync.cluster }}
     {{- fail "sync.cluster is empty; set it to a name that no other Kubernetes cluster uses" }}

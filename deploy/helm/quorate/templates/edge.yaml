@@ -1,0 +1,179 @@
+{{- if (.Values.edge).enabled -}}
+{{- $edge := .Values.edge -}}
+{{- $group := list . "edge" -}}
+{{- $name := include "quorate.groupName" $group -}}
+{{- $scheme := include "quorate.scheme" . -}}
+{{- $isPool := eq $edge.kind "Deployment" -}}
+{{- $config := $edge.config | default dict -}}
+{{- if and $isPool (not (get $config "read-only" | toString | eq "true")) -}}
+  {{- $config = mergeOverwrite (dict "take-clients" true) $config -}}
+{{- end -}}
+{{- $ports := list (list "client" 2379 "TCP") -}}
+{{- if $edge.consul -}}
+  {{- $ports = append $ports (list "consul" 8500 "TCP") -}}
+{{- end -}}
+{{- if $edge.dns -}}
+  {{- $ports = concat $ports (list (list "dns" 8600 "UDP") (list "dns-tcp" 8600 "TCP")) -}}
+{{- end -}}
+{{- $metadata := dict "name" $name "namespace" .Release.Namespace "labels" (include "quorate.labels" . | fromYaml) -}}
+{{- $_ := set $metadata.labels "app.kubernetes.io/component" "edge" -}}
+{{- $selector := include "quorate.groupSelector" $group | fromYaml -}}
+# Edge nodes are no members, so a pod that goes needs no clean-up.
+apiVersion: apps/v1
+kind: {{ $edge.kind }}
+metadata: {{ toJson $metadata }}
+spec:
+  {{- if and $isPool (not $edge.autoscaling.enabled) }}
+  replicas: {{ $edge.autoscaling.minReplicas }}
+  {{- end }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  selector:
+    matchLabels: {{ toJson $selector }}
+  {{- if not (or $isPool $edge.hostPorts) }}
+  # A node's clients have no other edge node, so the new pod starts before the old one stops.
+  updateStrategy:
+    rollingUpdate: {maxSurge: 10%, maxUnavailable: 0}
+  {{- end }}
+  template:
+    metadata:
+      labels: {{ merge (dict) $selector (.Values.podLabels | default dict) | toJson }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "quorate.podSettings" $group | nindent 6 }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- with $edge.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
+      {{- if $isPool }}
+      {{- include "quorate.spread" $group | nindent 6 }}
+      {{- end }}
+      containers:
+        - name: edge
+          image: {{ include "quorate.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [edge]
+          env:
+            - name: POD_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            - name: QUORATE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: {{ $isPool | ternary "metadata.name" "spec.nodeName" }}}
+            - name: QUORATE_LISTEN_CLIENT
+              value: "{{ .Values.listenHost }}:2379"
+            - name: QUORATE_ADVERTISE_CLIENT
+              value: "{{ $scheme }}://{{ eq .Values.listenHost "[::]" | ternary "[$(POD_IP)]" "$(POD_IP)" }}:2379"
+            {{- if $edge.consul }}
+            - name: QUORATE_LISTEN_CONSUL
+              value: "{{ .Values.listenHost }}:8500"
+            {{- end }}
+            {{- if $edge.dns }}
+            - name: QUORATE_LISTEN_DNS
+              value: "{{ .Values.listenHost }}:8600"
+            {{- end }}
+            {{- if .Values.secure.enabled }}
+            - name: QUORATE_JOIN
+              valueFrom:
+                secretKeyRef: {name: {{ quote $edge.tokenSecret }}, key: token}
+            {{- if $edge.hostPorts }}
+            - name: HOST_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.hostIP}
+            {{- end }}
+            - name: QUORATE_TLS_SAN
+              value: "{{ include "quorate.dnsNames" (list . $name) }}{{ if $edge.hostPorts }},$(HOST_IP){{ end }}"
+            {{- else }}
+            - name: QUORATE_JOIN
+              value: {{ include "quorate.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:2379
+            {{- end }}
+            {{- include "quorate.settings" $config | trim | nindent 12 }}
+          ports:
+            {{- range $ports }}
+            - name: {{ first . }}
+              containerPort: {{ index . 1 }}
+              protocol: {{ last . }}
+              {{- if $edge.hostPorts }}
+              hostPort: {{ index . 1 }}
+              {{- end }}
+            {{- end }}
+          # An edge node responds once it has reached a member, and a restart does not help it to.
+          startupProbe:
+            httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 1000000
+          readinessProbe:
+            httpGet: {path: /readyz, port: client, scheme: {{ upper $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources: {{ toJson $edge.resources }}
+          securityContext: {{ toJson .Values.securityContext }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          {{- with $edge.extraVolumeMounts }}
+          volumeMounts: {{ toJson . }}
+          {{- end }}
+      {{- with $edge.extraVolumes }}
+      volumes: {{ toJson . }}
+      {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{ toJson $metadata }}
+spec:
+  internalTrafficPolicy: {{ $isPool | ternary "Cluster" "Local" }}
+  selector: {{ toJson $selector }}
+  ports:
+    {{- range $ports }}
+    - {name: {{ first . }}, port: {{ index . 1 }}, protocol: {{ last . }}, targetPort: {{ first . }}}
+    {{- end }}
+{{- if $isPool }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{ toJson $metadata }}
+spec:
+  maxUnavailable: 25%
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{ toJson $selector }}
+{{- if $edge.autoscaling.enabled }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {{ toJson $metadata }}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
+  minReplicas: {{ $edge.autoscaling.minReplicas }}
+  maxReplicas: {{ $edge.autoscaling.maxReplicas }}
+  metrics:
+    - type: Resource
+      resource:
+        name: cpu
+        target: {type: Utilization, averageUtilization: {{ $edge.autoscaling.targetCPUUtilization }}}
+  behavior:
+    # The clients of a pod that goes register again at the others.
+    scaleDown:
+      policies:
+        - {type: Percent, value: 25, periodSeconds: 60}
+{{- end }}
+{{- end }}
+{{- with $edge.allowFrom }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{ toJson $metadata }}
+spec:
+  podSelector:
+    matchLabels: {{ toJson $selector }}
+  policyTypes: [Ingress]
+  ingress:
+    - from: {{ toJson . }}
+{{- end }}
+{{- end }}
