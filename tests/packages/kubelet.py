@@ -149,10 +149,6 @@ class Pod:
                 if not (found := api(self.directory, f"{self.namespace}/configmaps/{reference['name']}")):
                     return False
                 value = found["data"][reference["key"]]
-            elif reference := source.get("secretKeyRef"):
-                if not (found := api(self.directory, f"{self.namespace}/secrets/{reference['name']}")):
-                    return False
-                value = base64.b64decode(found["data"][reference["key"]]).decode()
             elif label := re.fullmatch(r"metadata.labels\['(.+)'\]", source["fieldRef"]["fieldPath"]):
                 value = self.metadata["labels"].get(label[1], "")
             else:

@@ -72,7 +72,7 @@ session:
   tolerations: []
   affinity: {}
 
-# Edge nodes: servers without a volume that are no members, so Kubernetes may add and remove them freely.
+# Edge nodes: servers without a disk that are no members, so Kubernetes may add and remove them freely.
 edge:
   enabled: false
   # Deployment: a pool to which the members send SDK clients. DaemonSet: a local agent on every node.

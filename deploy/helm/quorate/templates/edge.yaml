@@ -15,6 +15,12 @@
 {{- if $edge.dns -}}
   {{- $ports = concat $ports (list (list "dns" 8600 "UDP") (list "dns-tcp" 8600 "TCP")) -}}
 {{- end -}}
+{{- $volumes := $edge.extraVolumes | default list -}}
+{{- $mounts := $edge.extraVolumeMounts | default list -}}
+{{- if .Values.secure.enabled -}}
+  {{- $volumes = append $volumes (dict "name" "token" "secret" (dict "secretName" $edge.tokenSecret "defaultMode" 0440)) -}}
+  {{- $mounts = append $mounts (dict "name" "token" "mountPath" "/run/quorate" "readOnly" true) -}}
+{{- end -}}
 {{- $metadata := dict "name" $name "namespace" .Release.Namespace "labels" (include "quorate.labels" . | fromYaml) -}}
 {{- $_ := set $metadata.labels "app.kubernetes.io/component" "edge" -}}
 {{- $selector := include "quorate.groupSelector" $group | fromYaml -}}
@@ -74,9 +80,9 @@ spec:
               value: "{{ .Values.listenHost }}:8600"
             {{- end }}
             {{- if .Values.secure.enabled }}
-            - name: QUORATE_JOIN
-              valueFrom:
-                secretKeyRef: {name: {{ quote $edge.tokenSecret }}, key: token}
+            # It is read again at each renewal of the certificate.
+            - name: QUORATE_JOIN_TOKEN_FILE
+              value: /run/quorate/token
             {{- if $edge.hostPorts }}
             - name: HOST_IP
               valueFrom:
@@ -116,10 +122,10 @@ spec:
           resources: {{ toJson $edge.resources }}
           securityContext: {{ toJson .Values.securityContext }}
           terminationMessagePolicy: FallbackToLogsOnError
-          {{- with $edge.extraVolumeMounts }}
+          {{- with $mounts }}
           volumeMounts: {{ toJson . }}
           {{- end }}
-      {{- with $edge.extraVolumes }}
+      {{- with $volumes }}
       volumes: {{ toJson . }}
       {{- end }}
 ---
