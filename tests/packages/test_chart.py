@@ -143,7 +143,7 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("config.initial-cluster=a=b:1", "/config/initial-cluster"),
         ("config.secure=false", "/config/secure"),
         ("secure.enabled=false,secure.caSecret=own", "no effect"),
-        ("data.replicas=8,session.replicas=8", "15 or fewer"),
+        ("data.replicas=64,session.replicas=64", "127 or fewer"),
         ("voters.data=false", "no member would hold"),
         ("voters.sessions=false", "no member would serve"),
         ("sync.enabled=true,secure.enabled=false", "sync.cluster is empty"),

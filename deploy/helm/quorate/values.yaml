@@ -46,7 +46,7 @@ voters:
   tolerations: []
   affinity: {}
 
-# Members that only hold registry slots. Together with the session nodes, at most 15.
+# Members that only hold registry slots. Together with the session nodes, at most 127.
 data:
   replicas: 0
   config: {}

@@ -6,8 +6,8 @@
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,42}[a-z0-9])?$" $name) }}
   {{- fail (printf "the name %q must start with a letter and have at most 44 lowercase letters, digits and dashes; set fullnameOverride" $name) }}
 {{- end }}
-{{- if gt (add .Values.data.replicas .Values.session.replicas) 15 }}
-  {{- fail "data.replicas and session.replicas must add up to 15 or fewer: a cluster has at most 16 non-voting members, and a joining voter is one" }}
+{{- if gt (add .Values.data.replicas .Values.session.replicas) 127 }}
+  {{- fail "data.replicas and session.replicas must add up to 127 or fewer: a cluster has at most 128 non-voting members, and a joining voter is one" }}
 {{- end }}
 {{- if not (or $voters.data .Values.data.replicas) }}
   {{- fail "no member would hold registry slots; set voters.data=true, or data.replicas to 1 or more" }}
