@@ -29,7 +29,7 @@ pub use self::files::{
     Usage, identity_from_pem, read_certificates, read_file, read_key, read_roots,
 };
 pub use self::reloading::Reloading;
-pub use self::signature::{signature_schemes, verify_handshake};
+pub use self::signature::{signature_schemes, verify_handshake, verify_signature};
 pub use self::signer::rsa_pair;
 pub use self::stream::Stream;
 pub use self::verifier::{ServerCheck, has_uri_prefix, uri_names};

@@ -84,6 +84,16 @@ impl<T> Reloading<T> {
         value
     }
 
+    /// Replaces a value that has no files.
+    pub fn set(&self, value: T) {
+        self.state.store(Arc::new(State {
+            stamps: Vec::new(),
+            value: Arc::new(value),
+            error: None,
+            tried: Instant::now(),
+        }));
+    }
+
     /// Why the last [`get`](Self::get) returned an outdated value, if it did.
     pub fn error(&self) -> Option<Error> {
         self.state.load().error.clone()

@@ -87,6 +87,21 @@ pub fn verify_handshake(
     certificate: &[u8],
     signature: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
+    let (scheme, signature) = (signature.scheme, signature.signature());
+    verify_signature(version, message, certificate, scheme, signature)
+}
+
+/// As [`verify_handshake`], for a signature that was recorded.
+///
+/// # Errors
+/// The same.
+pub fn verify_signature(
+    version: ProtocolVersion,
+    message: &[u8],
+    certificate: &[u8],
+    scheme: SignatureScheme,
+    signature: &[u8],
+) -> Result<HandshakeSignatureValid, Error> {
     let key = Certificate::parse(certificate)
         .ok_or(CertificateError::BadEncoding)?
         .key;
@@ -98,12 +113,10 @@ pub fn verify_handshake(
         (Algorithm::Ecdsa(hash), PublicKey::Ecdsa(curve, _)) => hash == curve.hash(),
         _ => true,
     };
-    let found = SCHEMES
-        .iter()
-        .find(|(scheme, _)| *scheme == signature.scheme);
+    let found = SCHEMES.iter().find(|(known, _)| *known == scheme);
     let algorithm = found.map(|(_, algorithm)| *algorithm).filter(is_allowed);
     let algorithm = algorithm.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-    key.verify(algorithm, message, signature.signature())?;
+    key.verify(algorithm, message, signature)?;
     Ok(HandshakeSignatureValid::assertion())
 }
 

@@ -3,12 +3,13 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Subcommand, ValueEnum as _};
 use quorate_proto::v1::{
     self, CreateJoinTokenRequest, ListJoinTokensRequest, RevokeJoinTokenRequest,
 };
 use quorate_server_base::address;
-use quorate_server_base::authority::JoinToken;
+use quorate_server_base::authority::{DAY, JoinToken};
 use quorate_server_base::failure::warn;
 use quorate_server_base::readable::duration;
 use quorate_server_config::{PeerUrl, Role};
@@ -24,10 +25,11 @@ Examples:
   (umask 077; quorate token create > join-token)
       On the new machine: quorate serve --name two --join-token-file join-token
   quorate token create --role proxy --ttl 10m
+  quorate token create --role edge
   quorate token revoke 3f9a1c0be472
 
 The cluster must run with --secure. A token admits any number of servers until it expires or is revoked. Every member \
-receives all data and the CA's key, so treat a token like a root credential.";
+receives all data and the CA's key, so treat a member's token like a root credential.";
 
 /// Keeps the token short enough to copy.
 const MAX_ADDRESSES: usize = 5;
@@ -46,7 +48,7 @@ enum TokenCommand {
     Create(CreateArguments),
     /// List the tokens that have not expired
     List,
-    /// Revoke a token. Members that have joined with it stay
+    /// Revoke a token. Members that have joined with it stay; edge nodes stop serving
     Revoke {
         /// ID of the token, as in 'quorate token list'
         id: String,
@@ -55,16 +57,34 @@ enum TokenCommand {
 
 #[derive(Args, Debug)]
 struct CreateArguments {
-    /// How long the token is valid, at most 30d
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = seconds)]
-    ttl: Duration,
-    /// Raft role of the servers that join with it
-    #[arg(long, value_name = "ROLE", value_enum, default_value = "voter")]
-    role: Role,
+    /// How long the token is valid, at most 30d, or 3650d for edge nodes [default: 1h, or 365d for edge nodes]
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    ttl: Option<Duration>,
+    /// Raft role of the servers that join with it, or edge
+    #[arg(long, value_name = "ROLE", value_parser = roles(), default_value = "voter")]
+    role: String,
     /// Comma-separated client addresses at which the new server reaches the cluster [default: the members' advertised
     /// ones]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     address: Vec<PeerUrl>,
+}
+
+impl CreateArguments {
+    fn ttl(&self) -> Duration {
+        self.ttl.unwrap_or(match self.role == JoinToken::EDGE {
+            // Edge nodes need it at every start and renewal.
+            true => DAY * 365,
+            false => DAY / 24,
+        })
+    }
+}
+
+fn roles() -> PossibleValuesParser {
+    let members = Role::value_variants()
+        .iter()
+        .filter_map(Role::to_possible_value);
+    let edge = PossibleValue::new(JoinToken::EDGE).help("An edge node, which is no member");
+    PossibleValuesParser::new(members.chain([edge]))
 }
 
 pub(super) async fn run(arguments: TokenArguments) -> Ending {
@@ -73,12 +93,9 @@ pub(super) async fn run(arguments: TokenArguments) -> Ending {
     let (server, _) = reach(connection).await?;
     let tokens = match arguments.command {
         TokenCommand::Create(create) => {
-            let role = create.role.to_possible_value();
             let request = CreateJoinTokenRequest {
-                ttl_seconds: create.ttl.as_secs(),
-                role: role
-                    .map(|role| role.get_name().to_owned())
-                    .unwrap_or_default(),
+                ttl_seconds: create.ttl().as_secs(),
+                role: create.role.clone(),
             };
             let created = answer(call(connection, server.create_join_token(request)).await)?;
             return print_token(created, &create, connection);
@@ -136,9 +153,14 @@ fn print_token(
     }
     if std::io::stderr().is_terminal() {
         warn(format_args!(
-            "token {} is valid for {}; put it in a file, and run 'quorate serve --join-token-file FILE'",
+            "token {} is valid for {}; put it in a file, and run 'quorate {} --join-token-file FILE'",
             token.id,
-            duration(arguments.ttl)
+            duration(arguments.ttl()),
+            if token.role == JoinToken::EDGE {
+                "edge"
+            } else {
+                "serve"
+            }
         ));
         if token.addresses.iter().all(|one| address::is_local(one)) {
             warn(

@@ -45,12 +45,13 @@ use quorate_server_base::receivers::Receivers;
 pub use quorate_types::input::text::decode;
 pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
-pub use tls::{CipherSuite, PortTls, TlsSettings, TlsVersion};
+pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
 pub use values::{LogFormat, LogLevel, Origin, canonical};
 pub use variables::misspelt_variables;
 
 use self::limits::CountLimits;
-use self::secure::{JoinTarget, SecureSettings};
+use self::secure::JoinTarget;
+pub use self::secure::SecureSettings;
 
 const REQUEST_SIZES: RangeInclusive<usize> = 4 << 10..=64 << 20;
 const WATCH_PROGRESS_INTERVALS: RangeInclusive<Duration> =

@@ -11,7 +11,7 @@ use quorate_server_base::authority::{CA_LIFETIME, DAY, JoinToken, MEMBER_URI_PRE
 use quorate_server_base::{authority, version};
 use quorate_types::input;
 
-use super::{Config, Duty, PeerUrl, PortTls, Role, ServeArguments, Transport, file};
+use super::{Config, Duty, Issued, PeerUrl, PortTls, Role, ServeArguments, Transport, file};
 
 const DEFAULT_LIFETIME: Duration = DAY.saturating_mul(90);
 /// A certificate's times are whole seconds.
@@ -139,6 +139,13 @@ impl SecureSettings {
         self.lifetime.unwrap_or(DEFAULT_LIFETIME)
     }
 
+    /// Of an edge node's certificate. The error is one sentence.
+    pub fn edge_lifetime(&self) -> Result<Duration, String> {
+        let lifetime = Some(self.lifetime.unwrap_or(DAY));
+        let lifetime = lifetime.filter(|lifetime| *lifetime <= authority::MAX_EDGE_LIFETIME);
+        lifetime.ok_or_else(|| "an edge node's 'cert-lifetime' must be from 3s to 7d".to_owned())
+    }
+
     /// Whether a setting is given that only a secure member uses.
     pub fn shapes_certificate(&self) -> bool {
         self.lifetime.is_some() || !self.extra_hosts.is_empty()
@@ -209,10 +216,35 @@ impl Config {
             port.key = Some(files.member.clone());
             port.ca = Some(files.ca.clone());
         }
+        self.tls.peer.uri_prefix = Some(MEMBER_URI_PREFIX.to_owned());
+        self.require_tls("a secure member")
+    }
+
+    /// Turns on TLS on an edge node's addresses. The caller fills in `tls.client.issued` once it has enrolled.
+    ///
+    /// # Errors
+    /// One sentence, if another setting contradicts that.
+    pub fn make_secure_edge(&mut self) -> Result<(), String> {
+        let client = &mut self.tls.client;
+        if client.has_certificate()
+            || client.key.is_some()
+            || client.ca.is_some()
+            || client.allow_plaintext
+        {
+            return Err(
+                "an edge node with a join token gets its certificate from the cluster and accepts only TLS; remove \
+                 'cert-file', 'key-file', 'trusted-ca-file' and 'allow-plaintext'"
+                    .to_owned(),
+            );
+        }
+        client.issued = Some(Issued::default());
+        self.require_tls("an edge node with a join token")
+    }
+
+    fn require_tls(&mut self, server: &str) -> Result<(), String> {
         self.tls.client.cert_optional = true;
         self.tls.client.cert_auth = true;
         self.tls.client.closes_at_expiry = true;
-        self.tls.peer.uri_prefix = Some(MEMBER_URI_PREFIX.to_owned());
         self.secure.enabled = true;
         self.settle_schemes();
         let listed = self.listen_client.iter().chain(&self.listen_peer);
@@ -226,7 +258,7 @@ impl Config {
             .chain(advertised.cloned());
         match plaintext.next() {
             Some(url) => Err(format!(
-                "a secure member accepts only TLS, but has the address {url}; use https://"
+                "{server} accepts only TLS, but has the address {url}; use https://"
             )),
             None => Ok(()),
         }
@@ -237,6 +269,13 @@ impl Config {
     /// # Errors
     /// One sentence, if `--role` or `--roles` contradicts it. Nothing is changed then.
     pub fn adopt_role(&mut self, name: &str) -> Result<(), String> {
+        if name == JoinToken::EDGE {
+            return Err(
+                "the join token is for edge nodes; run 'quorate edge', or create a member's token with 'quorate token \
+                 create'"
+                    .to_owned(),
+            );
+        }
         let role = Role::from_str(name, false)
             .map_err(|_| "the join token is for a role that this release lacks; use a newer one")?;
         let duties_differ = self.duties.is_some() && self.has_duty(Duty::Voter) != role.may_vote();

@@ -27,6 +27,7 @@ pub fn router(
     local: Router,
     is_local: Vec<IsLocal>,
 ) -> Router {
+    let certificates = Arc::new(node.certificates.clone());
     let mut outer = local.only(Routes::default());
     let gate = Arc::new(Gate {
         local,
@@ -37,9 +38,10 @@ pub fn router(
     outer.set_transcoder(
         |_| true,
         move |request| {
-            let gate = Arc::clone(&gate);
+            let (gate, certificates) = (Arc::clone(&gate), Arc::clone(&certificates));
             Box::pin(async move {
-                let (head, body) = request.into_parts();
+                let (mut head, body) = request.into_parts();
+                certificates.prove(&mut head.headers).await;
                 let is_served = gate.serves(&head).await;
                 let request: Request<RequestBody> = Request::from_parts(head, body);
                 match is_served {

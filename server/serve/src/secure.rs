@@ -183,15 +183,17 @@ fn redeem(
     Ok(enrolled)
 }
 
-/// The names and addresses at which clients may reach this member.
-fn hosts(config: &Config, addresses: &Addresses) -> Vec<String> {
+/// The names and addresses at which clients may reach this server.
+pub(super) fn hosts(config: &Config, addresses: &Addresses) -> Vec<String> {
     let listed = config
         .listen_client
         .iter()
         .map(|address| address.as_str().to_owned());
     let bound = addresses.clients.iter().map(ToString::to_string);
     let urls = advertised::client_urls(config, addresses).into_iter();
-    let urls = urls.chain(advertised::peer_urls(config, addresses));
+    // An edge node has no peer port.
+    let peers = (!config.listen_peer.is_empty()).then(|| advertised::peer_urls(config, addresses));
+    let urls = urls.chain(peers.unwrap_or_default());
     let urls = urls.chain(listed).chain(bound);
     let hosts = urls
         .filter(|url| !address::is_wildcard(url) && !address::is_unix(url))

@@ -1,5 +1,7 @@
 //! `quorate.v1.Certificates`: join tokens, client certificates, and replacing the CA.
 
+mod edges;
+
 use std::time::Duration;
 
 use clap::ValueEnum as _;
@@ -52,15 +54,13 @@ impl Service {
         request: v1::EnrollRequest,
     ) -> Result<v1::EnrollResponse, ServiceError> {
         let member = self.admit_anyone(caller)?;
+        if request.role == JoinToken::EDGE {
+            return Box::pin(edges::enroll(member, caller, request)).await;
+        }
         // A member that is cut off must not honour a token that was revoked meanwhile.
         member.require_quorum().await?;
         let catalog = member.catalog();
-        let token = records::redeem_token(&catalog, &request.token_id, &request.secret, now());
-        let token = token.map_err(from_error)?;
-        if token.role != request.role {
-            let why = format!("the join token is only for the role {}", token.role);
-            return Err(from_error(invalid(why)));
-        }
+        let token = redeem(&catalog, &request).map_err(from_error)?;
         let key = requested_key(&request.csr).map_err(from_error)?;
         let authority = authority(&catalog).map_err(from_error)?;
         let name = printable(&request.name, 128);
@@ -86,6 +86,7 @@ impl Service {
             certificate,
             trusted: authority.trusted(),
             peer_urls: started.flat_map(|known| known.peer_urls).collect(),
+            authority_revision: 0,
         })
     }
 
@@ -95,9 +96,17 @@ impl Service {
         request: v1::CreateJoinTokenRequest,
     ) -> Result<v1::CreateJoinTokenResponse, ServiceError> {
         let admin = self.admit_ca_admin(caller).await?;
-        let ttl = lifetime(request.ttl_seconds, MAX_TOKEN_TTL).map_err(from_error)?;
-        if Role::from_str(&request.role, false).is_err() {
-            let why = "the role must be voter, learner, proxy or read-only-proxy";
+        let is_for_edges = request.role == JoinToken::EDGE;
+        let max_ttl = if is_for_edges {
+            CA_LIFETIME
+        } else {
+            MAX_TOKEN_TTL
+        };
+        let ttl = lifetime(request.ttl_seconds, max_ttl).map_err(from_error)?;
+        if is_for_edges {
+            Box::pin(self.prepare_for_edges(admin.member, caller)).await?;
+        } else if Role::from_str(&request.role, false).is_err() {
+            let why = "the role must be voter, learner, proxy, read-only-proxy or edge";
             return Err(from_error(invalid(why)));
         }
         let secret = random::<{ JoinToken::SECRET_BYTES }>().map_err(from_error)?;
@@ -108,7 +117,10 @@ impl Service {
             expires: (now() + ttl).as_secs() as i64,
             signature: Some(admin.signature()),
         };
-        let action = format!("create join token {} for a {}", token.id, token.role);
+        let action = match is_for_edges {
+            true => format!("create join token {} for edge nodes", token.id),
+            false => format!("create join token {} for a {}", token.id, token.role),
+        };
         let add = |catalog: &Catalog| Ok((records::add_token(catalog, &token, now())?, ()));
         admin.amend(action, add).await?;
         let options = admin.member.options();
@@ -143,8 +155,10 @@ impl Service {
     ) -> Result<v1::JoinToken, ServiceError> {
         let admin = self.admit_ca_admin(caller).await?;
         let action = format!("revoke join token {}", request.id);
-        let remove = |catalog: &Catalog| records::remove_token(catalog, &request.id);
-        admin.amend(action, remove).await.map(without_hash)
+        let remove = |catalog: &Catalog| records::remove_token(catalog, &request.id, now());
+        let token = admin.amend(action, remove).await?;
+        self.auth().revoke(Revocations::of(&admin.member.catalog()));
+        Ok(without_hash(token))
     }
 
     pub async fn issue_certificate(
@@ -417,6 +431,18 @@ fn authority(catalog: &Catalog) -> Result<Authority, Error> {
                    certificates and join tokens";
         Error::new(ErrorCode::FailedPrecondition, why)
     })
+}
+
+/// The request's token, if that is valid and for the requested role.
+fn redeem(catalog: &Catalog, request: &v1::EnrollRequest) -> Result<v1::JoinToken, Error> {
+    let token = records::redeem_token(catalog, &request.token_id, &request.secret, now())?;
+    if token.role != request.role {
+        return Err(invalid(format!(
+            "the join token is only for the role {}",
+            token.role
+        )));
+    }
+    Ok(token)
 }
 
 /// The service, if the subject is one, and the name of its user.

@@ -8,7 +8,12 @@ use quorate_server_serve::edge;
 use crate::front_ends;
 
 const ABOUT: &str = "Run an edge node: a server without a disk that holds sessions and forwards the rest to a cluster";
-const JOIN: &str = "Comma-separated client addresses of members; one is enough";
+const JOIN: &str = "Comma-separated client addresses of members, of which one is enough; or a token from 'quorate token create --role edge'";
+const TOKEN_FILE: &str =
+    "File with a token from 'quorate token create --role edge'. It is read again at each renewal";
+const TLS_SAN: &str = "With a join token: comma-separated further DNS names and IP addresses for this edge node's certificate";
+const LIFETIME: &str =
+    "With a join token: lifetime of this edge node's certificate, from 3s to 7d [default: 24h]";
 const NAME: &str =
     "Name of this edge node, as shown by 'quorate status' [default: the host's name]";
 const HELP: &str = "\
@@ -17,6 +22,8 @@ Examples:
       Be this host's local agent, with clients on 127.0.0.1:2379
   quorate edge --join 10.0.0.1:2379 --listen-client 10.0.0.9:2379 --take-clients
       Take sessions off the members
+  quorate edge --join-token-file edge-token
+      Join a cluster that runs with --secure
 
 It waits until a member responds. Signals and exit codes are those of 'quorate serve'.";
 
@@ -28,6 +35,9 @@ pub(super) fn flags() -> Vec<Arg> {
 pub(super) fn command(serve: Command) -> Command {
     let shared = serve.mut_args(|flag| match flag.get_long().unwrap_or_default() {
         "join" => flag.help(JOIN).long_help(None),
+        "join-token-file" => flag.help(TOKEN_FILE).long_help(None),
+        "tls-san" => flag.help(TLS_SAN).long_help(None),
+        "cert-lifetime" => flag.help(LIFETIME).long_help(None),
         "name" => flag.help(NAME).long_help(None),
         name if edge::SHARED_FLAGS.split(' ').any(|shared| shared == name) => flag,
         _ => flag.hide(true).env(None),

@@ -129,9 +129,9 @@ impl BrowserPolicy {
             return Ok(());
         }
         let why = if headers.contains_key(header::ORIGIN) && self.origins.allows_any() {
-            let is_ambient =
-                credentials::cookie(headers).is_some() || Scope::certificate().is_some();
-            if !is_ambient || caller::from_headers(headers).credentials.has_token() {
+            let sender = caller::from_headers(headers).credentials;
+            let is_ambient = credentials::cookie(headers).is_some() || sender.has_certificate();
+            if !is_ambient || sender.has_token() {
                 return Ok(());
             }
             "with --cors '*', a page of another origin cannot use a cookie or a client certificate; send a token, or \

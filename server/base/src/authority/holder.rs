@@ -4,9 +4,10 @@
 //! |---|---|---|---|---|
 //! | member | `/member/ID` | none, so it is no user | its own | server and client |
 //! | service | `/ns/NAMESPACE/service/NAME` | its user | one under `service.quorate.internal` | server and client |
+//! | edge node | `/edge/TOKEN_ID` | `quorate-edge` | its own | server and client |
 //! | user | `/user/NAME` | the user | none | client |
 //!
-//! A request never supplies any of these fields, so no holder can pass for one of another kind.
+//! A request supplies none of these fields but an edge node's host names, so no holder can pass for one of another kind.
 
 use std::net::IpAddr;
 
@@ -21,6 +22,8 @@ use super::{hex, sha256};
 
 /// The peer port accepts only certificates whose SPIFFE ID starts with this.
 pub const MEMBER_URI_PREFIX: &str = "spiffe://quorate/member/";
+/// The ID of an edge node's join token follows.
+pub const EDGE_URI_PREFIX: &str = "spiffe://quorate/edge/";
 /// In every member's certificate, for clients that connect through an address that the member does not know.
 const MEMBER_HOST: &str = "member.quorate.internal";
 
@@ -30,6 +33,11 @@ pub enum Holder {
     Member(Vec<String>),
     Service(ServiceKey, User),
     User(User),
+    Edge {
+        user: User,
+        token_id: String,
+        hosts: Vec<String>,
+    },
 }
 
 /// The user that a certificate authenticates.
@@ -52,7 +60,7 @@ impl Holder {
     pub(crate) fn user(&self) -> Option<&User> {
         match self {
             Self::Member(_) => None,
-            Self::Service(_, user) | Self::User(user) => Some(user),
+            Self::Service(_, user) | Self::User(user) | Self::Edge { user, .. } => Some(user),
         }
     }
 
@@ -61,6 +69,7 @@ impl Holder {
         match self {
             Self::Member(_) => format!("{MEMBER_URI_PREFIX}{}", hex(serial)),
             Self::Service(key, _) => spiffe_id(key),
+            Self::Edge { token_id, .. } => format!("{EDGE_URI_PREFIX}{token_id}"),
             Self::User(user) => format!("spiffe://quorate/user/{}", spiffe_segment(&user.name)),
         }
     }
@@ -78,6 +87,10 @@ impl Holder {
                 vec![format!("{name}.{namespace}.service.quorate.internal")]
             }
             Self::User(_) => Vec::new(),
+            Self::Edge { hosts, .. } => {
+                let hosts = hosts.iter().map(String::as_str).chain(["localhost"]);
+                hosts.filter_map(canonical_host).collect()
+            }
         };
         hosts.sort_unstable();
         hosts.dedup();
@@ -115,7 +128,8 @@ pub fn is_host_name(host: &str) -> bool {
     canonical_host(host).is_some()
 }
 
-fn canonical_host(host: &str) -> Option<String> {
+/// The spelling that a certificate has; `None` if it can hold no such name.
+pub fn canonical_host(host: &str) -> Option<String> {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return Some(ip.to_canonical().to_string());
     }

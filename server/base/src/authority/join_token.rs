@@ -29,6 +29,8 @@ pub struct JoinToken {
 
 impl JoinToken {
     pub const SECRET_BYTES: usize = 16;
+    /// The role of a token for edge nodes.
+    pub const EDGE: &str = "edge";
 
     /// Whether text is meant as a token, even a damaged one, and so must never be shown. An address has a colon.
     pub fn resembles(text: &str) -> bool {

@@ -25,7 +25,9 @@ use ring::digest::{SHA256, digest};
 use ring::rand::SystemRandom;
 
 pub use self::ca::Authority;
-pub use self::holder::{Holder, MEMBER_URI_PREFIX, User, is_host_name};
+pub use self::holder::{
+    EDGE_URI_PREFIX, Holder, MEMBER_URI_PREFIX, User, canonical_host, is_host_name,
+};
 pub use self::join_token::JoinToken;
 
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -33,6 +35,9 @@ pub const DAY: Duration = Duration::from_secs(24 * 3600);
 pub const CA_LIFETIME: Duration = DAY.saturating_mul(3650);
 /// The lifetime of a root credential.
 pub const ROOT_LIFETIME: Duration = DAY.saturating_mul(365);
+
+/// The longest lifetime of an edge node's certificate.
+pub const MAX_EDGE_LIFETIME: Duration = DAY.saturating_mul(7);
 
 /// The wall clock, as the time since the Unix epoch.
 pub fn now() -> Duration {

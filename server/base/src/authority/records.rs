@@ -6,20 +6,21 @@
 //! | `authority/switched`, `authority/dropped` | the time of the last switch, and of the one whose old CA is dropped |
 //! | `cluster/token/ID` | a join token's hash; a saved snapshot omits it |
 //! | `certificate/SERIAL`, `revoked/SERIAL` | a client certificate, until it expires |
+//! | `revoked/TOKEN_ID` | all certificates that edge nodes got with a join token, until that would have expired |
 //! | `revoked/root` | the time up to which all of root's certificates are revoked |
 
 use std::collections::HashSet;
 use std::time::Duration;
 
 use prost::Message;
-use quorate_auth::ROOT;
+use quorate_auth::{EDGE_ROLE, ROOT};
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{IssuedCertificate, JoinToken, RotationStep};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use subtle::ConstantTimeEq as _;
 
-use super::{Authority, hex, serial, sha256};
+use super::{Authority, EDGE_URI_PREFIX, hex, serial, sha256};
 
 const AUTHORITY: &str = "authority/state";
 const SWITCHED: &str = "authority/switched";
@@ -48,14 +49,15 @@ pub fn trust_changed(before: &Catalog, now: &Catalog) -> bool {
     names.any(|name| name == AUTHORITY || name.starts_with(REVOKED))
 }
 
-/// Also removes the join tokens: one that outlived its CA would lead to the key of the next.
+/// Also removes the members' join tokens: one that outlived its CA would lead to the key of the next.
 pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     let revision = authority(catalog).map_or(0, |old| old.revision()) + 1;
     let document = Document {
         name: AUTHORITY.to_owned(),
         content: new.at_revision(revision).encode(),
     };
-    let tokens = catalog.under(TOKENS).map(|(name, _)| name.to_owned());
+    let tokens = decoded::<JoinToken>(catalog, TOKENS).filter(|(_, token)| !is_for_edges(token));
+    let tokens = tokens.map(|(name, _)| name.to_owned());
     amendment(catalog, vec![document], tokens.collect())
 }
 
@@ -103,13 +105,40 @@ pub fn add_token(catalog: &Catalog, token: &JoinToken, now: Duration) -> Result<
     Ok(amendment(catalog, vec![new], expired))
 }
 
-pub fn remove_token(catalog: &Catalog, id: &str) -> Result<(Amendment, JoinToken), Error> {
+/// Also revokes the certificates that edge nodes got with it.
+pub fn remove_token(
+    catalog: &Catalog,
+    id: &str,
+    now: Duration,
+) -> Result<(Amendment, JoinToken), Error> {
     let token = token(catalog, id).ok_or_else(|| {
         let why = "no join token has this ID; 'quorate token list' shows them";
         Error::new(ErrorCode::NotFound, why)
     })?;
-    let delete = vec![format!("{TOKENS}{id}")];
-    Ok((amendment(catalog, Vec::new(), delete), token))
+    let mut change = amendment(catalog, Vec::new(), Vec::new());
+    if is_for_edges(&token) {
+        let record = IssuedCertificate {
+            serial: token_serial(id),
+            user: EDGE_ROLE.to_owned(),
+            uri: format!("{EDGE_URI_PREFIX}{id}"),
+            expires: token.expires,
+            revoked: true,
+            signature: token.signature.clone(),
+        };
+        change = put_certificates(catalog, &[record], now)?;
+    }
+    change.delete.push(format!("{TOKENS}{id}"));
+    Ok((change, token))
+}
+
+pub fn is_for_edges(token: &JoinToken) -> bool {
+    token.role == super::JoinToken::EDGE
+}
+
+/// The serial number under which a join token's certificates are revoked together. Those of certificates are longer.
+pub fn token_serial(id: &str) -> Vec<u8> {
+    let number = u64::from_str_radix(id, 16).unwrap_or_default();
+    serial::trim(&number.to_be_bytes()).to_vec()
 }
 
 /// The token with this ID and secret, if it is still valid.

@@ -51,6 +51,25 @@ pub struct PortTls {
     pub dial_cert: Option<PathBuf>,
     pub dial_key: Option<PathBuf>,
     pub allow_plaintext: bool,
+    /// Edge nodes only: replaces `cert`, `key` and `ca`.
+    pub issued: Option<Issued>,
+    /// Edge nodes only: a connection keeps what its client has signed, to show it to a member.
+    pub keeps_proofs: bool,
+}
+
+/// Credentials that exist only in memory.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Issued {
+    /// The key and the certificate, as PEM text.
+    pub identity: String,
+    /// The CA certificates, in DER.
+    pub trusted: Vec<Vec<u8>>,
+}
+
+impl std::fmt::Debug for Issued {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Issued(..)")
+    }
 }
 
 impl TlsSettings {
@@ -102,7 +121,7 @@ impl TlsSettings {
 
 impl PortTls {
     pub fn has_certificate(&self) -> bool {
-        self.cert.is_some() || self.auto
+        self.cert.is_some() || self.auto || self.issued.is_some()
     }
 }
 

@@ -21,6 +21,8 @@ use super::link::Link;
 const HEAD_START: Duration = Duration::from_millis(250);
 /// The members whose addresses one round tries.
 const MAX_CANDIDATES: usize = 8;
+/// In a hello, which must stay below the largest message.
+const MAX_TICKET_BYTES: usize = 6 << 20;
 
 pub(super) struct Dialer {
     pub(super) link: Arc<Link>,
@@ -96,10 +98,21 @@ impl Dialer {
 
     async fn open(&self, url: &str, known: &Known) -> Result<Opened, Status> {
         let cluster_id = known.status.cluster_id;
+        let (tickets, mut bytes) = (self.link.tickets(), 0);
+        let fitting = tickets.iter().take_while(|ticket| {
+            bytes += ticket.len();
+            bytes <= MAX_TICKET_BYTES
+        });
         let hello = EdgeHello {
             secret: self.secret.to_vec(),
             catalog_version: known.catalog_version,
-            tickets: self.link.tickets.lock().values().cloned().collect(),
+            // The oldest first, as they were added.
+            tickets: fitting
+                .collect::<Vec<_>>()
+                .into_iter()
+                .rev()
+                .cloned()
+                .collect(),
             node: Some(self.node.clone()),
             cluster_id,
         };
@@ -108,6 +121,18 @@ impl Dialer {
         if cluster_id != 0 && opened.0.status.cluster_id != cluster_id {
             return Err(Status::aborted(
                 "it belongs to another cluster than the one that this edge node has joined",
+            ));
+        }
+        // The former upstream may have identified a client meanwhile, whose user this member would not know.
+        let sent: HashSet<_> = tickets.iter().collect();
+        if !self
+            .link
+            .tickets()
+            .iter()
+            .all(|ticket| sent.contains(ticket))
+        {
+            return Err(Status::unavailable(
+                "a new client has arrived during the move",
             ));
         }
         Ok(opened)

@@ -21,18 +21,44 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A password may wait for its turn.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The newest count, at the edge node and at its upstream.
+pub(crate) const MAX_TICKETS_PER_USER: usize = 16;
+
 pub(crate) struct Link {
     /// `None` while no member is reached.
     pub(crate) current: watch::Sender<Option<Arc<Connection>>>,
     /// How connections to members use TLS.
     pub(crate) tls: watch::Receiver<Outgoing>,
-    /// By user: the newest.
-    pub(super) tickets: Mutex<HashMap<String, String>>,
+    /// By user, the oldest first.
+    pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
 }
 
 impl Link {
     pub(crate) fn connection(&self) -> Option<Arc<Connection>> {
         self.current.borrow().clone()
+    }
+
+    /// Each user's newest first.
+    pub(super) fn tickets(&self) -> Vec<String> {
+        let all = self.tickets.lock();
+        let of_age = |age| {
+            all.values()
+                .filter_map(move |known| known.iter().nth_back(age))
+        };
+        (0..MAX_TICKETS_PER_USER)
+            .flat_map(of_age)
+            .cloned()
+            .collect()
+    }
+
+    fn keep_ticket(&self, client: &ClientIdentity) {
+        let mut all = self.tickets.lock();
+        let known = all.entry(client.user.clone()).or_default();
+        known.retain(|old| *old != client.ticket);
+        if known.len() >= MAX_TICKETS_PER_USER {
+            known.remove(0);
+        }
+        known.push(client.ticket.clone());
     }
 
     /// Waits briefly if there is none.
@@ -55,10 +81,15 @@ impl Verifier for Link {
             let connection = self.await_connection().await?;
             match connection.outbox.call(request, IDENTIFY_TIMEOUT).await {
                 Some(edge_response::Body::Identity(client)) => {
-                    self.tickets
-                        .lock()
-                        .insert(client.user.clone(), client.ticket.clone());
-                    Ok(Some(client))
+                    self.keep_ticket(&client);
+                    // The next upstream may have got the tickets without this one.
+                    match self
+                        .connection()
+                        .is_some_and(|now| Arc::ptr_eq(&now, &connection))
+                    {
+                        true => Ok(Some(client)),
+                        false => Err(cut_off()),
+                    }
                 }
                 Some(edge_response::Body::IsDenied(_)) => Ok(None),
                 Some(edge_response::Body::Failure(why)) => {

@@ -3,6 +3,7 @@
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
 //! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it.
 
+pub(crate) mod certificates;
 mod connection;
 mod dialer;
 mod follow;
@@ -62,6 +63,7 @@ pub struct EdgeNode {
     pub registry: Registry,
     pub auth: Auth,
     pub(crate) link: Arc<Link>,
+    pub(crate) certificates: certificates::ClientCertificates,
     pub(crate) is_read_only: bool,
     tasks: JoinSet<Result<Infallible, Failure>>,
 }
@@ -115,6 +117,7 @@ impl EdgeNode {
         let mut tasks = JoinSet::new();
         tasks.spawn(Box::pin(follow::follow(dialer, replica, opened)));
         let mut node = Self {
+            certificates: certificates::ClientCertificates::new(auth.clone(), &secret),
             id,
             edge,
             registry,
@@ -159,6 +162,12 @@ impl EdgeNode {
             Some(Err(error)) => failed(error),
             None => std::future::pending().await,
         }
+    }
+
+    /// Returns the connection to its upstream, if it has one at the moment.
+    pub fn channel(&self) -> impl Fn() -> Option<tonic::transport::Channel> + Send + Sync + use<> {
+        let link = Arc::clone(&self.link);
+        move || Some(link.connection()?.channel.clone())
     }
 
     /// Tells whether it has an upstream at the moment.

@@ -68,7 +68,13 @@ impl Upstream {
 
     /// The background task, which runs until it is dropped.
     pub async fn run(self) {
-        tokio::join!(self.publish_status(), self.expire_replicators());
+        let port = self.0.member.options().tls.client.clone();
+        let certificates = self.0.auth.verify_certificates_as(port);
+        tokio::join!(
+            self.publish_status(),
+            self.expire_replicators(),
+            certificates
+        );
     }
 
     pub fn server(&self) -> EdgesServer<Self> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_proto::v1::{SessionNode, UpstreamMember, UpstreamStatus};
+use quorate_server_base::authority::records;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Inner, Upstream};
@@ -54,6 +55,8 @@ impl Upstream {
             is_upgraded: member.is_upgraded(),
             max_request_bytes: options.max_request_bytes as u64,
             max_response_bytes: options.max_answer_bytes as u64,
+            authority_revision: records::authority(&member.catalog())
+                .map_or(0, |cas| cas.revision()),
             ..UpstreamStatus::default()
         };
         if *status.borrow() != now {

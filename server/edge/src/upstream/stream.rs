@@ -92,7 +92,7 @@ impl Upstream {
         if admit().is_err() {
             member.catch_up().await;
         }
-        let users = admit().map_err(rejection)?;
+        let mut users = admit().map_err(rejection)?;
         if member.options().cluster_version.get() < version::EDGES {
             member.require_version(version::EDGES, "edge nodes").await?;
         }
@@ -114,6 +114,7 @@ impl Upstream {
         {
             return Err(Status::unavailable("this member is behind the others"));
         }
+        users.attach(&hello.secret);
         for identity in hello
             .tickets
             .iter()
@@ -309,7 +310,10 @@ fn rejection(error: AuthError) -> Status {
         AuthError::UserEmpty => {
             format!("authentication is enabled; give --join-user a user with the role {EDGE_ROLE}")
         }
-        AuthError::PermissionDenied => format!(
+        AuthError::CertificateRevoked => {
+    "the edge node's certificate or join token was revoked; create a new token with 'quorate token create --role edge'".to_owned()
+}
+AuthError::PermissionDenied => format!(
             "the edge node's user lacks the role {EDGE_ROLE}; grant it with 'quorate user grant-role'"
         ),
         _ => denied(error).message().to_owned(),

@@ -1,29 +1,38 @@
 //! The rights of an edge node: those of its own user, and of the users that it has proven to have as clients.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use parking_lot::RwLock;
 use quorate_auth::{AuthError, EDGE_ROLE, ROOT, ServiceRight};
 use quorate_registry::EdgeRights;
-use quorate_server_node::auth::{Auth, Identity};
+use quorate_server_node::auth::{AttachedEdge, Auth, Identity};
 use quorate_types::ServiceKey;
+
+use crate::node::link::MAX_TICKETS_PER_USER;
 
 pub(super) struct Users {
     auth: Auth,
     own: Identity,
-    /// By name. Only existing users are added, and [`check`](Self::check) removes the others.
-    proven: RwLock<HashMap<String, Identity>>,
+    /// By name, the oldest first: one certificate or session may end before another. Only valid ones are added, and
+    /// [`check`](Self::check) removes the others.
+    proven: RwLock<HashMap<String, Vec<Identity>>>,
+    attached: Option<AttachedEdge>,
 }
 
 impl Users {
     pub(super) fn new(auth: Auth, own: Identity) -> Self {
-        let users = Self {
+        Self {
             auth,
             own,
             proven: RwLock::default(),
-        };
-        users.add(users.own.clone());
-        users
+            attached: None,
+        }
+    }
+
+    /// Lets the edge node with this secret forward requests as the users whose certificates it has proven.
+    pub(super) fn attach(&mut self, secret: &[u8]) {
+        self.attached = Some(self.auth.attach_edge(secret));
     }
 
     pub(super) fn own_name(&self) -> &str {
@@ -34,31 +43,24 @@ impl Users {
     }
 
     pub(super) fn add(&self, identity: Identity) {
-        let Some(name) = identity.name().map(str::to_owned) else {
+        let Some(name) = identity.name().filter(|_| self.is_valid(&identity)) else {
             return;
         };
         let mut proven = self.proven.write();
-        // Of a person's sessions, the one that ends last.
-        if let (
-            Some(Identity::Session {
-                expires_at_ms: known,
-                ..
-            }),
-            Identity::Session { expires_at_ms, .. },
-        ) = (proven.get(&name), &identity)
-            && known > expires_at_ms
-            && self.is_valid(&proven[&name])
-        {
-            return;
+        let known = proven.entry(name.to_owned()).or_default();
+        known.retain(|old| !outlasts(&identity, old));
+        if known.len() >= MAX_TICKETS_PER_USER {
+            known.remove(0);
         }
-        proven.insert(name, identity);
+        known.push(identity);
     }
 
     /// Fails unless the edge node may still be one. Call it after each change of rights.
     pub(super) fn check(&self) -> Result<(), AuthError> {
-        self.proven
-            .write()
-            .retain(|_, identity| self.is_valid(identity));
+        self.proven.write().retain(|_, known| {
+            known.retain(|identity| self.is_valid(identity));
+            !known.is_empty()
+        });
         self.auth.recheck(&self.own, |_| true)?;
         let state = self.auth.state();
         let user = self.own.name().and_then(|name| state.user(name));
@@ -82,12 +84,37 @@ impl Users {
             });
             checked.is_ok()
         };
+        // All of a user's valid identities have the same rights.
+        let any_has_right = |known: &Vec<Identity>| {
+            known
+                .iter()
+                .find(|one| self.is_valid(one))
+                .is_some_and(has_right)
+        };
         let proven = self.proven.read();
         !self.is_enforced()
+            || (user.is_none_or(|name| self.own.name() == Some(name)) && has_right(&self.own))
             || match user {
-                Some(name) => proven.get(name).is_some_and(has_right),
-                None => proven.values().any(has_right),
+                Some(name) => proven.get(name).is_some_and(any_has_right),
+                None => proven.values().any(any_has_right),
             }
+    }
+}
+
+/// Whether a valid identity makes another of the same user redundant.
+fn outlasts(new: &Identity, old: &Identity) -> bool {
+    match (new, old) {
+        (Identity::Certificate(new), Identity::Certificate(old)) => Arc::ptr_eq(new, old),
+        (
+            Identity::Session {
+                expires_at_ms: new, ..
+            },
+            Identity::Session {
+                expires_at_ms: old, ..
+            },
+        ) => new >= old,
+        (Identity::Token { .. }, Identity::Token { .. }) => true,
+        _ => false,
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! The edge node asks a member whom a token or a password proves, and remembers the result. The member also gives it a
 //! ticket, with which it shows other members that this user is among its clients. A ticket is no token: it only lets the
-//! edge node replicate what the user may register and discover.
+//! edge node replicate what the user may register and discover. Only that of a certificate also stands for its user in a
+//! forwarded request, since the client has nothing else to send.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -16,16 +17,19 @@ use quorate_auth::{Actor, AuthError};
 use quorate_proto::v1::client_credentials::Kind;
 use quorate_proto::v1::{ClientIdentity, ClientPassword};
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::service_error::{ServiceError, denied};
+use quorate_server_base::service_error::{ServiceError, denied, from_code};
 use quorate_server_config::AuthOptions;
 use quorate_store::AuthFeed;
+use quorate_types::ErrorCode;
 use ring::hmac;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::certificate_proofs::Proofs;
+use super::certificate_tickets::{CertificateTickets, PREFIX};
 use super::passwords::Passwords;
 use super::session_ends::SessionEnds;
 use super::token_cache::Verified;
-use super::tokens::{MAX_TOKEN_BYTES, Tokens};
+use super::tokens::{MAX_TOKEN_BYTES, Tokens, delegated_entry};
 use super::{Auth, Credentials, Identity, Inner, LoginSource, new_token_key};
 
 /// How long an edge node waits for its copy to have a user that a member has just identified.
@@ -45,7 +49,8 @@ pub trait Verifier: Send + Sync {
 }
 
 pub(super) struct Delegate {
-    verifier: Arc<dyn Verifier>,
+    pub(super) verifier: Arc<dyn Verifier>,
+    pub(super) proofs: Proofs,
     /// Random. The cache has only keyed hashes of passwords.
     key: hmac::Key,
 }
@@ -71,6 +76,7 @@ impl Auth {
             service_accounts: None,
             delegate: Some(Delegate {
                 verifier,
+                proofs: Proofs::new(),
                 key: hmac::Key::new(hmac::HMAC_SHA256, &key),
             }),
         })))
@@ -79,16 +85,23 @@ impl Auth {
     /// On an edge node, has a member verify a token that is new here. The checks then reject a wrong one as usual.
     ///
     /// # Errors
-    /// No member has responded.
+    /// No member has responded, or the cache has no room for a valid token.
     pub async fn resolve(&self, credentials: &Credentials) -> Result<(), ServiceError> {
         let token = credentials
             .token()
             .filter(|token| token.len() <= MAX_TOKEN_BYTES);
         if let Some((delegate, token)) = self.0.delegate.as_ref().zip(token)
             && self.state().is_enabled()
-            && self.remembered(token).is_none()
+            && let entry = delegated_entry(token)
+            && self.remembered(&entry).is_none()
         {
-            Box::pin(self.learn(delegate, token, Kind::Token(token.to_vec()))).await?;
+            let learned =
+                Box::pin(self.learn(delegate, &entry, Kind::Token(token.to_vec()))).await?;
+            if learned.is_some() && self.remembered(&entry).is_none() {
+                let why =
+                    "this edge node has no room for more tokens; try again, or use another server";
+                return Err(from_code(ErrorCode::Unavailable, why));
+            }
         }
         Ok(())
     }
@@ -200,7 +213,21 @@ impl Auth {
                     None => (identity, PASSWORD_IDLE_MS, PASSWORD_IDLE_MS),
                 }
             }
-            Kind::Certificate(_) => return Err(denied(AuthError::AuthFailed)),
+            Kind::Certificate(proof) => {
+                // Its user need not exist yet, as in a handshake.
+                let checked = self.with_state(|state| {
+                    let ticket =
+                        CertificateTickets::issue(state, &proof).ok_or(AuthError::AuthFailed)?;
+                    let identity = self.0.tokens.tickets.redeem(state, &ticket)?;
+                    let client = ClientIdentity {
+                        user: identity.name().unwrap_or_default().to_owned(),
+                        ticket,
+                        ..ClientIdentity::default()
+                    };
+                    Ok((identity, client))
+                });
+                return checked.map_err(denied);
+            }
         };
         self.recheck(&identity, |_| true).map_err(denied)?;
         let (
@@ -240,6 +267,9 @@ impl Auth {
 
     /// The sender that a ticket stands for, unless it is invalid.
     pub fn redeem(&self, ticket: &str) -> Option<Identity> {
+        if ticket.starts_with(PREFIX) {
+            return self.0.tokens.tickets.redeem(&self.state(), ticket).ok();
+        }
         let (claims, mac) = ticket.rsplit_once('.')?;
         let (name, end) = claims.split_once('.')?;
         let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
@@ -252,11 +282,15 @@ impl Auth {
                 generation,
                 revision: None,
             },
-            expires_at_ms => Identity::Session {
-                user,
-                generation,
-                expires_at_ms,
-            },
+            expires_at_ms => {
+                // As for the person's token, this member must have single sign-on.
+                self.0.tokens.session_ends.as_ref()?.add(expires_at_ms);
+                Identity::Session {
+                    user,
+                    generation,
+                    expires_at_ms,
+                }
+            }
         })
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use http::HeaderValue;
 use quorate_auth::{Actor, AuthError, AuthState};
 
+use super::certificate_tickets::PREFIX;
 use super::tokens::Tokens;
 use crate::tls::UserCertificate;
 
@@ -36,7 +37,11 @@ impl Identity {
     pub fn recorded(user: String, generation: u64, serial: Vec<u8>) -> Self {
         match generation {
             _ if user.is_empty() => Self::Anonymous,
-            0 => Self::Certificate(Arc::new(UserCertificate { user, serial })),
+            0 => Self::Certificate(Arc::new(UserCertificate {
+                user,
+                serial,
+                ..UserCertificate::default()
+            })),
             _ => Self::Token {
                 user: user.into(),
                 generation,
@@ -87,12 +92,18 @@ pub struct Credentials {
     token: Option<HeaderValue>,
     /// The sender unless there is a token: a certificate's user, or whoever opened the stream.
     known: Identity,
+    /// Stands for the certificate of an edge node's client.
+    ticket: Option<HeaderValue>,
+    is_forwarded: bool,
 }
 
 impl Credentials {
     /// A token, bare or after `Bearer`. It takes precedence over a certificate, even if it is invalid.
     pub fn set_token(&mut self, token: HeaderValue) {
-        self.token = Some(token).filter(|token| !token.is_empty());
+        match token.as_bytes().starts_with(PREFIX.as_bytes()) {
+            true => self.ticket = Some(token),
+            false => self.token = Some(token).filter(|token| !token.is_empty()),
+        }
     }
 
     /// Without `Bearer`.
@@ -102,7 +113,17 @@ impl Credentials {
 
     /// Drops the connection's certificate, which is a proxy's and not the sender's.
     pub fn forget_certificate(&mut self) {
-        self.known = Identity::Anonymous;
+        (self.known, self.is_forwarded) = (Identity::Anonymous, true);
+    }
+
+    /// Whether the request says that it comes through an edge node.
+    pub fn is_forwarded(&self) -> bool {
+        self.is_forwarded
+    }
+
+    /// Whether the sender has presented a user's certificate, here or to an edge node.
+    pub fn has_certificate(&self) -> bool {
+        self.ticket.is_some() || matches!(self.known, Identity::Certificate(_))
     }
 
     pub fn has_token(&self) -> bool {
@@ -115,8 +136,12 @@ impl Credentials {
         state: &AuthState,
         tokens: &Tokens,
     ) -> Result<Identity, AuthError> {
-        match &self.token {
-            Some(token) if state.is_enabled() => tokens.verify(state, bare(token.as_bytes())),
+        match (&self.token, &self.ticket) {
+            (Some(token), _) if state.is_enabled() => tokens.verify(state, bare(token.as_bytes())),
+            // An edge node has the certificate itself.
+            (_, Some(ticket)) if state.is_enabled() && !tokens.is_delegated => {
+                tokens.tickets.identify(state, ticket.as_bytes())
+            }
             _ => Ok(self.known.clone()),
         }
     }
@@ -128,7 +153,10 @@ impl From<Identity> for Credentials {
         if let Identity::Token { revision, .. } = &mut known {
             *revision = None;
         }
-        Self { token: None, known }
+        Self {
+            known,
+            ..Self::default()
+        }
     }
 }
 

@@ -8,8 +8,11 @@
 //! - `passwords`: bcrypt on a small pool;
 //! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`, `saved_keys`: its keys;
 //! - `delegation`: how members check the credentials of edge nodes' clients;
+//! - `certificate_proofs`, `certificate_tickets`: the same for certificates, on an edge node and on a member;
 //! - `session_ends`: ends the streams of a person whose session has expired.
 
+mod certificate_proofs;
+mod certificate_tickets;
 mod delegation;
 mod identity;
 mod issuer;
@@ -42,6 +45,7 @@ use quorate_store::AuthFeed;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::certificate_tickets::{AttachedEdge, ticket_key};
 pub use self::delegation::Verifier;
 pub use self::identity::{Credentials, Identity};
 use self::issuer::Issuer;
@@ -436,8 +440,18 @@ impl Auth {
         if let Identity::Certificate(certificate) = identity
             && let Some(revocations) = &*self.0.revocations.load()
             && state.user(&certificate.user).is_none_or(|user| {
-                revocations.contains(&certificate.user, user.created(), &certificate.serial)
+                let mut serials =
+                    std::iter::once(&certificate.serial).chain(&certificate.token_serial);
+                serials
+                    .any(|serial| revocations.contains(&certificate.user, user.created(), serial))
             })
+        {
+            return Err(AuthError::CertificateRevoked);
+        }
+        if let Identity::Certificate(certificate) = identity
+            && let Some(verdict) = certificate.verdict.get()
+            && verdict.is_rejected.load(Ordering::Relaxed)
+            && state.is_enabled()
         {
             return Err(AuthError::CertificateRevoked);
         }

@@ -15,7 +15,7 @@ use super::Identity;
 
 const MAX_TOKENS: usize = 50_000;
 /// Longer tokens are not kept. Together they take at most 100 MiB; simple ones about 15 MiB.
-const MAX_TOKEN_BYTES: usize = 2 << 10;
+pub(super) const MAX_TOKEN_BYTES: usize = 2 << 10;
 /// How often expired tokens are removed while new ones arrive.
 const SWEEP_INTERVAL_MS: u64 = 30_000;
 /// A smaller extension is not written, so that threads do not contend for a busy token.

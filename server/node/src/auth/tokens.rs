@@ -7,6 +7,7 @@
 //! A user with an external credential always gets a simple token, which use does not extend: only a new login shows
 //! that the issuer still vouches for it.
 
+use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
@@ -17,8 +18,9 @@ use ring::digest::{SHA256, digest};
 use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
+use super::certificate_tickets::CertificateTickets;
 use super::session_ends::SessionEnds;
-use super::token_cache::{TokenCache, Verified};
+use super::token_cache::{self, TokenCache, Verified};
 use super::{Identity, Jwt};
 
 /// A longer token is invalid.
@@ -30,6 +32,7 @@ pub(super) struct Tokens {
     /// Replaces simple tokens.
     jwt: Option<Jwt>,
     pub(super) cache: TokenCache,
+    pub(super) tickets: CertificateTickets,
     /// On an edge node, whose state has no secrets: only the cache proves a token.
     pub(super) is_delegated: bool,
     /// `None` without single sign-on. No person's token is accepted then.
@@ -43,6 +46,7 @@ impl Tokens {
             simple_ttl,
             jwt,
             cache: TokenCache::default(),
+            tickets: CertificateTickets::default(),
             is_delegated: false,
             session_ends: None,
         }
@@ -90,7 +94,11 @@ impl Tokens {
     pub(super) fn verify(&self, state: &AuthState, token: &[u8]) -> Result<Identity, AuthError> {
         let key = state.token_key().ok_or(AuthError::NotEnabled)?;
         let now = unix_ms();
-        if let Some(identity) = self.cache.get(token, key, now) {
+        let entry = match self.is_delegated {
+            true => delegated_entry(token),
+            false => token.into(),
+        };
+        if let Some(identity) = self.cache.get(&entry, key, now) {
             return Ok(identity);
         }
         let text = str::from_utf8(token).ok();
@@ -160,6 +168,15 @@ impl Tokens {
     pub(super) fn signed(&self, claims: &str, user: &User) -> Vec<u8> {
         let (cluster, hash) = (self.cluster_id, user.password_hash());
         format!("{cluster} {} {hash} {claims}", user.generation()).into_bytes()
+    }
+}
+
+/// What an edge node caches a token as. It cannot verify one at each use, so one that is too long is hashed.
+pub(super) fn delegated_entry(token: &[u8]) -> Cow<'_, [u8]> {
+    match token.len() <= token_cache::MAX_TOKEN_BYTES {
+        true => token.into(),
+        // No token starts with this byte.
+        false => [&[1], digest(&SHA256, token).as_ref()].concat().into(),
     }
 }
 

@@ -6,9 +6,10 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use quorate_proto::v1::CertificateProof;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::{Revocable, Revocations};
-use quorate_server_config::PortTls;
+use quorate_server_config::{Issued, PortTls};
 use quorate_tls::{Reloading, Roots};
 use quorate_types::Error;
 use rustls::pki_types::CertificateDer;
@@ -64,10 +65,47 @@ impl Acceptor {
             side,
             settings: Arc::new(settings.clone()),
             identity,
-            authorities: settings.ca.as_deref().map(Authorities::load).transpose()?,
+            authorities: match settings.issued.clone() {
+                Some(issued) => Some(Reloading::new(&[], move || Ok(Authorities::of(&issued)))?),
+                None => settings.ca.as_deref().map(Authorities::load).transpose()?,
+            },
             revocations: settings.crl.as_deref().map(Revocations::load).transpose()?,
             failures: Failures::default(),
             protocol,
+        })
+    }
+
+    /// Replaces an edge node's credentials, for new connections.
+    ///
+    /// # Errors
+    /// The certificate is unusable.
+    pub fn renew(&self, issued: &Issued) -> Result<(), Error> {
+        self.identity.set(issued_identity(issued)?);
+        if let Some(authorities) = &self.authorities {
+            authorities.set(Authorities::of(issued));
+        }
+        Ok(())
+    }
+
+    /// The DNS names and IP addresses in this server's certificate.
+    pub fn hosts(&self) -> Vec<String> {
+        let leaf = Certificate::parse(&self.identity.get().cert[0]);
+        let hosts = leaf.map(|leaf| {
+            let addresses = leaf.addresses.iter().map(ToString::to_string);
+            addresses.chain(leaf.dns_names).collect()
+        });
+        hosts.unwrap_or_default()
+    }
+
+    /// `None` without CAs.
+    pub(super) fn verifier(&self) -> Option<Verifier> {
+        Some(Verifier {
+            roots: Arc::clone(&self.authorities.as_ref()?.get().roots),
+            side: self.side,
+            settings: Arc::clone(&self.settings),
+            revocations: self.revocations.clone(),
+            rejection: OnceLock::new(),
+            signed: OnceLock::new(),
         })
     }
 
@@ -88,15 +126,7 @@ impl Acceptor {
         from: IpAddr,
         allows_plaintext: bool,
     ) -> Option<Handshake<S>> {
-        let verifier = self.authorities.as_ref().map(|authorities| {
-            Arc::new(Verifier {
-                roots: Arc::clone(&authorities.get().roots),
-                side: self.side,
-                settings: Arc::clone(&self.settings),
-                revocations: self.revocations.clone(),
-                rejection: OnceLock::new(),
-            })
-        });
+        let verifier = self.verifier().map(Arc::new);
         let config = self.config(verifier.clone());
         let config = config.inspect_err(|error| self.rejected(from, &error.to_string()));
         let accepting = TlsAcceptor::from(Arc::new(config.ok()?)).accept(socket);
@@ -120,7 +150,12 @@ impl Acceptor {
             .and_then(|der| Certificate::parse(der));
         let not_after = leaf.as_ref().map(|leaf| leaf.not_after);
         let not_after = not_after.filter(|_| self.settings.closes_at_expiry);
-        let session = self.session(leaf, from);
+        let signed = verifier.and_then(|verifier| verifier.signed.get().cloned());
+        let certificate = self.user(chain(&stream), signed).map(Arc::new);
+        let session = async {
+            self.check_source(leaf, from).await?;
+            Ok::<_, String>(Session { certificate })
+        };
         let session = if allows_plaintext {
             // The dialler's handshake has succeeded, so it would not try plaintext, and might lose the quorum.
             let late = |_| {
@@ -163,9 +198,9 @@ impl Acceptor {
         Ok(config)
     }
 
-    async fn session(&self, leaf: Option<Certificate>, from: IpAddr) -> Result<Session, String> {
+    async fn check_source(&self, leaf: Option<Certificate>, from: IpAddr) -> Result<(), String> {
         let Some(leaf) = leaf else {
-            return Ok(Session::default());
+            return Ok(());
         };
         let settings = &self.settings;
         let checks_source =
@@ -177,15 +212,24 @@ impl Acceptor {
                 leaf.hosts()
             ));
         }
-        let is_user =
-            self.side == Side::Client && settings.cert_auth && !leaf.common_name.is_empty();
-        Ok(Session {
-            certificate: is_user.then(|| {
-                Arc::new(UserCertificate {
-                    user: leaf.common_name,
-                    serial: leaf.id.serial,
-                })
+        Ok(())
+    }
+
+    /// The user of a verified chain.
+    pub(super) fn user(
+        &self,
+        chain: &[CertificateDer<'_>],
+        signed: Option<CertificateProof>,
+    ) -> Option<UserCertificate> {
+        let leaf = chain
+            .first()
+            .filter(|_| self.side == Side::Client && self.settings.cert_auth)?;
+        Some(UserCertificate {
+            proof: signed.map(|signed| CertificateProof {
+                chain: chain.iter().map(|der| der.to_vec()).collect(),
+                ..signed
             }),
+            ..UserCertificate::of(leaf)?
         })
     }
 
@@ -223,7 +267,21 @@ fn chain<S>(stream: &TlsStream<S>) -> &[CertificateDer<'static>] {
     stream.get_ref().1.peer_certificates().unwrap_or_default()
 }
 
+pub(super) fn issued_identity(issued: &Issued) -> Result<CertifiedKey, Error> {
+    let pem = issued.identity.as_bytes();
+    quorate_tls::identity_from_pem(pem, pem)
+}
+
 impl Authorities {
+    fn of(issued: &Issued) -> Self {
+        let certificates: Vec<CertificateDer<'static>> =
+            issued.trusted.iter().cloned().map(Into::into).collect();
+        Self {
+            roots: Arc::new(Roots::new(certificates.clone())),
+            certificates,
+        }
+    }
+
     fn load(path: &Path) -> Result<Reloading<Self>, Error> {
         let owned = path.to_owned();
         Reloading::new(&[path], move || {

@@ -2,12 +2,14 @@
 //!
 //! - `setup`: from the settings to the loaded files, with the checks and warnings of the start;
 //! - `acceptor`, `verifier`, `source`: a handshake, and who is admitted; `failures`: the log of those who are not;
+//! - `proof`: how an edge node shows a member that a client has a certificate;
 //! - `revocation`: CRLs; `protocol`: versions and cipher suites; `self_signed`: auto-TLS;
 //! - `certificate`: the fields of a certificate; `status`: expiry and reload errors, for metrics and `doctor`.
 
 mod acceptor;
 
 mod failures;
+mod proof;
 mod protocol;
 
 mod self_signed;
@@ -17,12 +19,15 @@ mod source;
 mod status;
 mod verifier;
 
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_proto::v1::ListenerStatus;
+use quorate_proto::v1::{CertificateProof, ListenerStatus};
+use quorate_server_base::authority::{EDGE_URI_PREFIX, records};
 use quorate_server_base::dial::Outgoing;
 use quorate_tls::Connector;
+use tokio::sync::watch;
 
 pub use self::acceptor::{Acceptor, Handshake};
 
@@ -51,12 +56,51 @@ pub struct Session {
 }
 
 /// A verified client certificate that stands for a user.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct UserCertificate {
     /// The common name; never empty.
     pub(crate) user: String,
     /// Big-endian, without leading zeros.
     pub(crate) serial: Vec<u8>,
+    /// Of an edge node's own certificate: the serial number under which its join token is revoked.
+    pub(crate) token_serial: Option<Vec<u8>>,
+    /// Only on an edge node.
+    pub(crate) proof: Option<CertificateProof>,
+    /// Only if its holder is a client of an edge node.
+    pub(crate) verdict: OnceLock<Arc<Verdict>>,
+}
+
+/// A member's latest judgement of a certificate that was presented to an edge node.
+#[derive(Default)]
+pub(crate) struct Verdict {
+    pub(crate) is_rejected: AtomicBool,
+    /// Only on an edge node. `None` until the first try to get one has ended, and empty if that has failed.
+    pub(crate) ticket: watch::Sender<Option<Arc<str>>>,
+}
+
+/// Leaves the ticket out.
+impl std::fmt::Debug for Verdict {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Verdict(..)")
+    }
+}
+
+impl UserCertificate {
+    /// `None` if it names no user.
+    fn of(der: &[u8]) -> Option<Self> {
+        let leaf =
+            quorate_tls::Certificate::parse(der).filter(|leaf| !leaf.common_name.is_empty())?;
+        let uris = quorate_tls::uri_names(der);
+        let token = uris
+            .iter()
+            .find_map(|uri| uri.strip_prefix(EDGE_URI_PREFIX));
+        Some(Self {
+            user: leaf.common_name.clone(),
+            serial: leaf.serial.to_vec(),
+            token_serial: token.map(records::token_serial),
+            ..Self::default()
+        })
+    }
 }
 
 /// Which of the two sets of flags a port has.

@@ -11,8 +11,9 @@ use quorate_server_base::address;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::dial::{Outgoing, Policy};
 use quorate_server_config::{Config, ListenAddress, PeerUrl, PortTls, Transport};
-use quorate_tls::{ClientOptions, Connector, ServerCheck as _, Usage};
+use quorate_tls::{ClientOptions, Connector, Reloading, ServerCheck as _, Usage};
 
+use super::acceptor::issued_identity;
 use super::protocol::Protocol;
 use super::verifier::{ListedMembers, names_members};
 use super::{Acceptor, Side, Tls, self_signed};
@@ -129,6 +130,10 @@ impl Tls {
             Side::Peer => &config.tls.peer,
         };
         check_port(side, settings)?;
+        if let Some(issued) = settings.issued.clone() {
+            let identity = Reloading::new(&[], move || issued_identity(&issued))?;
+            return Ok(Arc::new(Acceptor::new(side, settings, identity, protocol)?));
+        }
         let identity = match (&settings.cert, &settings.key) {
             (Some(cert), Some(key)) => {
                 if settings.auto {
@@ -204,7 +209,9 @@ fn restriction(side: Side, settings: &PortTls) -> Option<String> {
 
 fn check_port(side: Side, settings: &PortTls) -> anyhow::Result<()> {
     let (name, prefix) = (side.name(), side.flag_prefix());
-    if let (Some(flag), None) = (restriction(side, settings), &settings.ca) {
+    if let (Some(flag), None) = (restriction(side, settings), &settings.ca)
+        && settings.issued.is_none()
+    {
         bail!("{flag} needs the CAs that issue the certificates; set --{prefix}trusted-ca-file");
     }
     ensure!(

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use quorate_proto::v1::CertificateProof;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::Revocations;
 use quorate_server_config::PortTls;
@@ -25,9 +26,30 @@ pub(super) struct Verifier {
     pub(super) revocations: Option<Arc<Revocations>>,
     /// Why the certificate was rejected, for the log. The other side gets only an alert.
     pub(super) rejection: OnceLock<String>,
+    /// What the client has signed, without its chain; only under `keeps_proofs`.
+    pub(super) signed: OnceLock<CertificateProof>,
 }
 
 impl Verifier {
+    fn verify_signed(
+        &self,
+        version: ProtocolVersion,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if self.settings.keeps_proofs {
+            self.signed.get_or_init(|| CertificateProof {
+                chain: Vec::new(),
+                is_tls13: version == ProtocolVersion::TLSv1_3,
+                scheme: u16::from(signature.scheme).into(),
+                message: message.to_vec(),
+                signature: signature.signature().to_vec(),
+            });
+        }
+        verify_handshake(version, message, certificate, signature)
+    }
+
     /// What is wrong with the names of a verified certificate, as a predicate, and the fix.
     fn objection(
         &self,
@@ -136,7 +158,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(ProtocolVersion::TLSv1_2, message, certificate, signature)
+        self.verify_signed(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -145,7 +167,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(ProtocolVersion::TLSv1_3, message, certificate, signature)
+        self.verify_signed(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

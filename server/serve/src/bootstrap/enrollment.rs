@@ -1,4 +1,4 @@
-//! Redeems a join token for a member's first certificate.
+//! Redeems a join token for a member's first certificate, or for an edge node's.
 //!
 //! The server fetches the CA over a connection that it cannot verify yet, and compares it with the token's pin. It
 //! sends the secret only on a second connection, whose certificate is a member's of that CA.
@@ -13,20 +13,35 @@ use quorate_server_base::dial::dial;
 use quorate_tls::{ClientOptions, Connector};
 use secrecy::ExposeSecret as _;
 use tokio::time::{Instant, timeout};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// How long members that are down, or have no quorum, are waited for.
 const PATIENCE: Duration = Duration::from_secs(10);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+pub(crate) const FOREIGN: &str =
+    "does not have the token's CA, so it is of another cluster or the CA was replaced";
+
 /// Why one address gave no certificate.
-enum Failed {
+pub(crate) enum Failed {
     /// A verified member has rejected the request.
     Rejected(String),
     /// The server is not of the token's cluster.
     Foreign,
     Unavailable(String),
+}
+
+pub(crate) fn request(token: &JoinToken, name: &str, csr: Vec<u8>) -> EnrollRequest {
+    EnrollRequest {
+        token_id: token.id.clone(),
+        secret: token.secret.expose_secret().to_vec(),
+        role: token.role.clone(),
+        csr,
+        name: name.to_owned(),
+        ..EnrollRequest::default()
+    }
 }
 
 /// Tries the token's addresses in turn.
@@ -38,13 +53,7 @@ pub(crate) async fn enroll(
     name: &str,
     csr: Vec<u8>,
 ) -> Result<EnrollResponse, String> {
-    let request = EnrollRequest {
-        token_id: token.id.clone(),
-        secret: token.secret.expose_secret().to_vec(),
-        role: token.role.clone(),
-        csr,
-        name: name.to_owned(),
-    };
+    let request = request(token, name, csr);
     let deadline = Instant::now() + PATIENCE;
     tracing::info!(addresses = ?token.addresses, "redeeming the join token");
     loop {
@@ -55,9 +64,7 @@ pub(crate) async fn enroll(
             match attempt.await.unwrap_or(Err(late)) {
                 Ok(response) => return Ok(response),
                 Err(Failed::Rejected(why)) => return Err(why),
-                Err(Failed::Foreign) => reasons.push(format!(
-                    "{address} does not have the token's CA, so it is of another cluster or the CA was replaced"
-                )),
+                Err(Failed::Foreign) => reasons.push(format!("{address} {FOREIGN}")),
                 Err(Failed::Unavailable(why)) => {
                     may_change = true;
                     reasons.push(format!("{address}: {why}"));
@@ -75,24 +82,18 @@ pub(crate) async fn enroll(
     }
 }
 
-async fn attempt(
+/// Enrolls at one address, if the server there has the token's CA.
+pub(crate) async fn attempt(
     address: &str,
     token: &JoinToken,
     request: EnrollRequest,
 ) -> Result<EnrollResponse, Failed> {
-    let unavailable = |status: Status| Failed::Unavailable(status.message().to_owned());
-    let connect = async |tls: &Connector| {
-        let channel = dial(address, Some(tls), |endpoint| endpoint).await;
-        channel
-            .map(CertificatesClient::new)
-            .map_err(Failed::Unavailable)
-    };
     let unverified = Connector::new(&ClientOptions {
         insecure_skip_verify: true,
         ..ClientOptions::default()
     });
     let unverified = unverified.map_err(|error| Failed::Rejected(error.to_string()))?;
-    let mut stranger = connect(&unverified).await?;
+    let mut stranger = CertificatesClient::new(connect(address, &unverified).await?);
     let bundle = match stranger.trust_bundle(TrustBundleRequest {}).await {
         Ok(bundle) => bundle.into_inner(),
         Err(status)
@@ -110,8 +111,25 @@ async fn attempt(
     let ca = certificate::pem([ca.ok_or(Failed::Foreign)?]);
     let pinned = unverified.with_ca_pem(ca.as_bytes());
     let pinned = pinned.map_err(|_| Failed::Foreign)?;
-    let mut member = connect(&pinned.with_server_uri_prefix(MEMBER_URI_PREFIX)).await?;
-    match member.enroll(request).await {
+    let member = connect(address, &pinned.with_server_uri_prefix(MEMBER_URI_PREFIX)).await?;
+    send(member, request).await
+}
+
+pub(crate) async fn connect(address: &str, tls: &Connector) -> Result<Channel, Failed> {
+    let channel = dial(address, Some(tls), |endpoint| endpoint).await;
+    channel.map_err(Failed::Unavailable)
+}
+
+fn unavailable(status: Status) -> Failed {
+    Failed::Unavailable(status.message().to_owned())
+}
+
+/// The other side must have been verified as a member.
+pub(crate) async fn send(
+    member: Channel,
+    request: EnrollRequest,
+) -> Result<EnrollResponse, Failed> {
+    match CertificatesClient::new(member).enroll(request).await {
         Ok(response) => Ok(response.into_inner()),
         Err(status) if matches!(status.code(), Code::Unauthenticated | Code::InvalidArgument) => {
             Err(Failed::Rejected(status.message().to_owned()))

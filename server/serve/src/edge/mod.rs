@@ -1,5 +1,6 @@
 //! An edge node from its start to its end. It has the listeners and the front ends of a member, and no disk.
 
+mod enrollment;
 mod monitoring;
 mod settings;
 
@@ -24,10 +25,11 @@ use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
+use self::enrollment::Enrollment;
 use self::settings::EdgeArguments;
 pub use self::settings::{SHARED_FLAGS, flags};
 use crate::listener::client_threads::ClientThreads;
-use crate::listener::{Listeners, descriptors};
+use crate::listener::{Addresses, Listeners, descriptors};
 use crate::monitoring::grpc_health;
 use crate::options::{client_limits, session_options};
 use crate::ready_file::{Ready, ReadyFile};
@@ -41,14 +43,16 @@ use crate::{CHORES_WITHIN, advertised, label_requests, service_manager};
 /// When it cannot start, or cannot go on.
 pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result<(), Failure> {
     let arguments: EdgeArguments = config.front_ends.parse()?;
+    arguments.check(&config)?;
     settings::restrict(&mut config)?;
     label_requests(&front_ends);
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;
     }
+    let mut enrollment = Enrollment::prepare(&mut config)?;
     config.settle_schemes();
-    let listeners = Listeners::bind(&mut config)?.secure(&config)?;
-    let options = options(&config, &arguments, &listeners)?;
+    let bound = Listeners::bind(&mut config)?;
+    let mut options = options(&config, &arguments, &bound.addresses)?;
     let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -56,10 +60,22 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let runtime = runtime.map_err(no_resources)?;
     let ended = runtime.block_on(Box::pin(async {
         let mut signals = StopSignals::catch().map_err(no_resources)?;
+        if let Some(enrollment) = &mut enrollment {
+            (options.seeds, options.tls) = (enrollment.seeds(), enrollment.tls.subscribe());
+            let issued = tokio::select! {
+                issued = enrollment.first(&config, &bound.addresses) => issued?,
+                _ = signals.next() => return Ok(()),
+            };
+            config.tls.client.issued = Some(issued);
+        }
+        let listeners = bound.secure(&config)?;
         let node = tokio::select! {
             node = EdgeNode::join(options, CancellationToken::new()) => node?,
             _ = signals.next() => return Ok(()),
         };
+        if let Some(enrollment) = enrollment {
+            tokio::spawn(enrollment.keep(&node, listeners.tls.client.clone()));
+        }
         serve(&config, node, listeners, front_ends, &ready_file, signals).await
     }));
     runtime.shutdown_timeout(CHORES_WITHIN);
@@ -69,12 +85,9 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
 fn options(
     config: &Config,
     arguments: &EdgeArguments,
-    listeners: &Listeners,
+    addresses: &Addresses,
 ) -> Result<Options, Failure> {
-    let mut registry = session_options(
-        config,
-        &advertised::client_urls(config, &listeners.addresses),
-    );
+    let mut registry = session_options(config, &advertised::client_urls(config, addresses));
     let [is_read_only, takes_referrals] =
         [arguments.read_only, arguments.take_clients].map(Option::unwrap_or_default);
     if takes_referrals && (is_read_only || registry.node.addresses.is_empty()) {

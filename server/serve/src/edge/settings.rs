@@ -11,7 +11,8 @@ use quorate_tls::{ClientOptions, Connector};
 use quorate_types::input;
 
 /// The flags of `quorate serve` that an edge node has too, beside those of the front ends.
-pub const SHARED_FLAGS: &str = "config name zone join listen-client listen-metrics-urls advertise-client cors \
+pub const SHARED_FLAGS: &str = "config name zone join join-token-file tls-san cert-lifetime \
+    listen-client listen-metrics-urls advertise-client cors \
     host-whitelist ready-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
     client-cert-allowed-hostname client-crl-file allow-plaintext tls-min-version tls-max-version cipher-suites \
     push-interval eviction-budget eviction-refill drain-timeout max-connections max-streams-per-connection max-namespaces \
@@ -106,6 +107,23 @@ impl EdgeArguments {
         }))
     }
 
+    /// Rejects other credentials beside a join token.
+    pub(super) fn check(&self, config: &Config) -> Result<(), Failure> {
+        let files = [
+            &self.join_ca_file,
+            &self.join_cert_file,
+            &self.join_key_file,
+        ];
+        if config.secure.has_token()
+            && (self.join_user.is_some() || files.iter().any(|file| file.is_some()))
+        {
+            return Err(usage(
+                "a join token replaces 'join-user', 'join-ca-file', 'join-cert-file' and 'join-key-file'; remove them",
+            ));
+        }
+        Ok(())
+    }
+
     pub(super) fn tls(&self) -> Result<Outgoing, Failure> {
         let options = ClientOptions {
             ca: self.join_ca_file.clone(),
@@ -126,12 +144,13 @@ impl EdgeArguments {
 
 /// Turns off what only a member has. A file or the environment may be shared with one.
 pub(super) fn restrict(config: &mut Config) -> Result<(), Failure> {
-    if config.join.is_empty() {
+    if config.join.is_empty() && !config.secure.has_token() {
         return Err(usage(
-            "an edge node needs --join with the client address of a member, such as 10.0.0.1:2379",
+            "an edge node needs --join with the client address of a member, such as 10.0.0.1:2379, or with a join token",
         ));
     }
     config.listen_peer.clear();
+    config.tls.client.keeps_proofs = config.tls.client.cert_auth || config.secure.has_token();
     config.tls.peer = Default::default();
     // These are forwarded.
     (
@@ -148,6 +167,6 @@ pub(super) fn restrict(config: &mut Config) -> Result<(), Failure> {
     Ok(())
 }
 
-fn usage(why: impl std::fmt::Display) -> Failure {
+pub(super) fn usage(why: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Usage, why)
 }

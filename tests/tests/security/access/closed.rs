@@ -28,6 +28,8 @@ pub(super) enum Rule {
     Root,
     /// The holder of a join token, which none of the callers is.
     JoinToken,
+    /// An edge node, which none of the callers is.
+    Edge,
     /// Not served on the client port.
     Members,
 }
@@ -48,7 +50,7 @@ impl Rule {
     pub(super) fn expected(self, caller: &str) -> Option<Outcome> {
         Some(match (self, caller) {
             (Self::Members, _) => Outcome::NotServed,
-            (Self::JoinToken, _) => Outcome::Unauthenticated,
+            (Self::JoinToken | Self::Edge, _) => Outcome::Unauthenticated,
             // Some open operations reject a bad token, as in etcd.
             (Self::Anyone, "forged") => return None,
             (Self::Anyone, _) => Outcome::Admitted,
@@ -151,6 +153,8 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
     rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry MirrorCatalog");
     rule!(Root, "quorate.v1.Standby", "MirrorRange", etcd::RangeRequest { key: "t" });
+    rule!(Edge, "quorate.v1.Edges", "Attach");
+    rule!(User, "quorate.v1.Edges", "List");
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");

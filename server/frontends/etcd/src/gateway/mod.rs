@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, Method, Request, Response, Uri};
 use quorate_gateway::Route;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::request_body::RequestBody;
-use quorate_server_api::{BrowserPolicy, Router, Scope, grpc_size, grpc_stream, grpc_timeout};
+use quorate_server_api::{BrowserPolicy, Router, caller, grpc_size, grpc_stream, grpc_timeout};
 use quorate_server_base::service_error::too_late;
 use quorate_server_service::Service;
 use tokio::time::Instant;
@@ -63,7 +63,8 @@ impl Gateway {
             return rejection;
         }
         // etcd's gateway cannot pass a certificate's user on, and rejects the request rather than run it as another.
-        if Scope::certificate().is_some() && self.service.is_auth_enabled() {
+        let sender = caller::from_headers(request.headers()).credentials;
+        if sender.has_certificate() && self.service.is_auth_enabled() {
             return errors::certificate_has_a_user();
         }
         let (parts, body) = request.into_parts();

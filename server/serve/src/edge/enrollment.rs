@@ -1,0 +1,323 @@
+//! The certificate of an edge node in a secure cluster. It gets one with its join token, and keeps it only in memory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_proto::v1::{EnrollRequest, EnrollResponse, UpstreamStatus};
+use quorate_server_base::address;
+use quorate_server_base::authority::certificate::{self, Fields};
+use quorate_server_base::authority::records::Revocations;
+use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, now};
+use quorate_server_base::dial::{Outgoing, Policy};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_config::{Config, Issued, SecureSettings};
+use quorate_server_edge::node::EdgeNode;
+use quorate_server_node::tls::Acceptor;
+use quorate_tls::Connector;
+use quorate_types::Error;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
+
+use super::settings::usage;
+use crate::bootstrap::enrollment::{self, ATTEMPT_TIMEOUT, FOREIGN, Failed};
+use crate::listener::Addresses;
+
+const MIN_RETRY: Duration = Duration::from_millis(200);
+const MAX_RETRY: Duration = Duration::from_secs(5);
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// Expiry is by the wall clock, which can step, so it is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Without an upstream it renews this often: the members may no longer accept its certificate.
+const DISCONNECTED_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct Enrollment {
+    settings: SecureSettings,
+    token: JoinToken,
+    name: String,
+    hosts: Vec<String>,
+    lifetime: Duration,
+    /// For the connections to members.
+    pub(super) tls: watch::Sender<Outgoing>,
+    current: Option<Current>,
+}
+
+struct Current {
+    /// Verifies members, and presents no certificate.
+    anonymous: Connector,
+    authority_revision: u64,
+    /// Unix times.
+    issued: Duration,
+    expires: Duration,
+}
+
+impl Current {
+    /// After half of its lifetime, or if the clock has gone back.
+    fn is_due(&self) -> bool {
+        let half = self.expires.saturating_sub(self.issued) / 2;
+        !(self.issued..self.issued + half).contains(&now())
+    }
+}
+
+impl Enrollment {
+    /// `None` without a join token. Otherwise it turns on TLS.
+    pub(super) fn prepare(config: &mut Config) -> Result<Option<Self>, Failure> {
+        let Some(token) = config.secure.token() else {
+            if config.secure.shapes_certificate() {
+                return Err(usage(
+                    "'tls-san' and 'cert-lifetime' apply only to an edge node with a join token",
+                ));
+            }
+            return Ok(None);
+        };
+        let token = token.map_err(usage)?;
+        if token.role != JoinToken::EDGE {
+            return Err(usage(
+                "the join token is for members; create one with 'quorate token create --role edge'",
+            ));
+        }
+        config.make_secure_edge().map_err(usage)?;
+        Ok(Some(Self {
+            settings: config.secure.clone(),
+            token,
+            name: config.name.clone(),
+            hosts: Vec::new(),
+            lifetime: config.secure.edge_lifetime().map_err(usage)?,
+            tls: watch::Sender::default(),
+            current: None,
+        }))
+    }
+
+    /// The URLs of the members in the token.
+    pub(super) fn seeds(&self) -> Vec<String> {
+        self.token
+            .addresses
+            .iter()
+            .map(|one| address::with_tls(one))
+            .collect()
+    }
+
+    /// Gets the first certificate. It waits for as long as no member responds.
+    pub(super) async fn first(
+        &mut self,
+        config: &Config,
+        addresses: &Addresses,
+    ) -> Result<Issued, Failure> {
+        self.hosts = Vec::from_iter(BTreeSet::from_iter(crate::secure::hosts(config, addresses)));
+        let mut retry = Retry::new();
+        loop {
+            match self.enroll(None, self.token.addresses.clone()).await {
+                Ok(issued) => return Ok(issued),
+                Err(Failed::Unavailable(why)) => {
+                    retry
+                        .after("no member has issued a certificate", &why)
+                        .await
+                }
+                Err(failed) => {
+                    return Err(Failure::new(
+                        Exit::Failed,
+                        format!("cannot join: {}", reason(failed)),
+                    ));
+                }
+            }
+        }
+    }
+
+    /// The task that renews the certificate, until it is dropped.
+    pub(super) fn keep(
+        mut self,
+        node: &EdgeNode,
+        port: Option<Arc<Acceptor>>,
+    ) -> impl Future<Output = ()> + use<> {
+        // Turns on the checks of a cluster that has its own CA.
+        node.auth.revoke(Revocations::default());
+        let (status, channel) = (node.edge.status.clone(), node.channel());
+        async move {
+            let (mut retry, mut connected_at) = (Retry::new(), Instant::now());
+            while let Some(current) = &self.current {
+                let (upstream, revision) = (channel(), status.borrow().authority_revision);
+                if upstream.is_some() {
+                    connected_at = Instant::now();
+                }
+                if !current.is_due()
+                    && revision <= current.authority_revision
+                    && connected_at.elapsed() < DISCONNECTED_INTERVAL
+                {
+                    sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+                if now() > current.expires {
+                    // Members then reject the edge node instead of its handshake, and it stops serving.
+                    self.tls.send_replace(outgoing(current.anonymous.clone()));
+                }
+                // The operator may have replaced the token's file.
+                let token = self.settings.token().and_then(Result::ok);
+                if let Some(token) = token.filter(|new| {
+                    new.cluster_id == self.token.cluster_id && new.role == JoinToken::EDGE
+                }) {
+                    self.token = token;
+                }
+                let addresses = self.addresses(&status.borrow());
+                let renewed = self.enroll(upstream, addresses).await.and_then(|issued| {
+                    port.iter()
+                        .try_for_each(|port| port.renew(&issued))
+                        .map_err(unusable)
+                });
+                match renewed {
+                    Ok(()) => {
+                        (retry, connected_at) = (Retry::new(), Instant::now());
+                        sleep(POLL_INTERVAL).await;
+                    }
+                    Err(failed) => {
+                        retry
+                            .after("cannot renew this edge node's certificate", &reason(failed))
+                            .await
+                    }
+                }
+            }
+        }
+    }
+
+    fn addresses(&self, status: &UpstreamStatus) -> Vec<String> {
+        let urls = status.members.iter().flat_map(|one| &one.client_urls);
+        let usable =
+            urls.filter(|url| address::defect(url, false).is_none() && !address::is_unix(url));
+        let all = usable
+            .map(|url| address::bare(url).to_owned())
+            .chain(self.token.addresses.clone());
+        Vec::from_iter(BTreeSet::from_iter(all))
+    }
+
+    /// Tries the upstream, and then these addresses.
+    async fn enroll(
+        &mut self,
+        upstream: Option<Channel>,
+        addresses: Vec<String>,
+    ) -> Result<Issued, Failed> {
+        let key = certificate::new_key().map_err(unusable)?;
+        let request = EnrollRequest {
+            hosts: self.hosts.clone(),
+            ttl_seconds: self.lifetime.as_secs(),
+            ..enrollment::request(
+                &self.token,
+                &self.name,
+                certificate::signing_request(&key).map_err(unusable)?,
+            )
+        };
+        let response = Box::pin(self.request(upstream, addresses, request)).await?;
+        let issued = Issued {
+            identity: key.serialize_pem() + &certificate::pem([&response.certificate]),
+            trusted: response.trusted,
+        };
+        let anonymous =
+            Connector::default().with_ca_pem(certificate::pem(&issued.trusted).as_bytes());
+        let anonymous = anonymous
+            .map_err(unusable)?
+            .with_server_uri_prefix(MEMBER_URI_PREFIX);
+        let pem = issued.identity.as_bytes();
+        let connector = anonymous
+            .clone()
+            .with_identity_pem(pem, pem)
+            .map_err(unusable)?;
+        let expires = Fields::of(&response.certificate).map_err(unusable)?.expires;
+        self.tls.send_replace(outgoing(connector));
+        self.current = Some(Current {
+            anonymous,
+            authority_revision: response.authority_revision,
+            issued: now(),
+            expires: Duration::from_secs(expires.unsigned_abs()),
+        });
+        tracing::info!(hosts = ?self.hosts, token = self.token.id, "got a new certificate for this edge node");
+        Ok(issued)
+    }
+
+    async fn request(
+        &self,
+        upstream: Option<Channel>,
+        addresses: Vec<String>,
+        request: EnrollRequest,
+    ) -> Result<EnrollResponse, Failed> {
+        if let Some(channel) = upstream
+            && let Ok(done @ (Ok(_) | Err(Failed::Rejected(_)))) =
+                timeout(ATTEMPT_TIMEOUT, enrollment::send(channel, request.clone())).await
+        {
+            return done;
+        }
+        let (mut reasons, mut may_change) = (Vec::new(), false);
+        for address in addresses {
+            let attempt = timeout(ATTEMPT_TIMEOUT, self.attempt(&address, request.clone())).await;
+            match attempt.unwrap_or_else(|_| Err(Failed::Unavailable("no response".to_owned()))) {
+                Err(Failed::Foreign) => reasons.push(format!("{address} {FOREIGN}")),
+                Err(Failed::Unavailable(why)) => {
+                    may_change = true;
+                    reasons.push(format!("{address}: {why}"));
+                }
+                done => return done,
+            }
+        }
+        let reasons = reasons.join("; ");
+        Err(match may_change {
+            true => Failed::Unavailable(reasons),
+            false => Failed::Rejected(format!(
+                "{reasons}; create a new token with 'quorate token create --role edge'"
+            )),
+        })
+    }
+
+    /// Verifies the member by the CAs that came with the last certificate, or else by the token's pin.
+    async fn attempt(
+        &self,
+        address: &str,
+        request: EnrollRequest,
+    ) -> Result<EnrollResponse, Failed> {
+        if let Some(current) = &self.current
+            && let Ok(member) = enrollment::connect(address, &current.anonymous).await
+        {
+            return enrollment::send(member, request).await;
+        }
+        enrollment::attempt(address, &self.token, request).await
+    }
+}
+
+struct Retry {
+    pause: Duration,
+    warn_at: Instant,
+}
+
+impl Retry {
+    fn new() -> Self {
+        Self {
+            pause: MIN_RETRY,
+            warn_at: Instant::now(),
+        }
+    }
+
+    async fn after(&mut self, what: &str, why: &str) {
+        if Instant::now() >= self.warn_at {
+            tracing::warn!("{what}; still trying: {why}");
+            self.warn_at = Instant::now() + WARNING_INTERVAL;
+        }
+        sleep(self.pause).await;
+        self.pause = MAX_RETRY.min(2 * self.pause);
+    }
+}
+
+fn outgoing(connector: Connector) -> Outgoing {
+    Outgoing {
+        connector,
+        policy: Policy::Always,
+        ..Outgoing::default()
+    }
+}
+
+fn unusable(error: Error) -> Failed {
+    Failed::Rejected(error.to_string())
+}
+
+fn reason(failed: Failed) -> String {
+    match failed {
+        Failed::Rejected(why) | Failed::Unavailable(why) => why,
+        Failed::Foreign => format!("the member {FOREIGN}"),
+    }
+}
