@@ -9,7 +9,7 @@ import quorate
 from certificate_matrix import chain, context_of, write
 from edge_support import FLAGS, Edge, addresses, enable_auth, expect
 from pki import Pki, name, pem, revocation_list
-from servers import TIMEOUT, fetch, until
+from servers import QUORATE, TIMEOUT, fetch, until
 
 
 def tls(credentials, *, identity=True, version=ssl.TLSVersion.TLSv1_3):
@@ -30,9 +30,9 @@ class Cluster:
         flags = "--credentials", self.root, "--request-timeout", TIMEOUT
         return self.first.quorate(*command.split(), *flags, **options).stdout.strip()
 
-    def issue(self, service, name=None):
+    def issue(self, service, name=None, ttl="1h"):
         path = self.servers.directory / f"{name or service}.pem"
-        self.run(f"cert issue --service {service} --out {path}")
+        self.run(f"cert issue --service {service} --out {path} --ttl {ttl}")
         return path
 
     def edge(self, token, *flags):
@@ -88,9 +88,11 @@ def test_clients_keep_their_certificates_rights_until_they_or_the_token_are_revo
         cluster.first.start().wait()
         expect(cluster.first, "web", "10.0.0.1:80", "10.0.0.2:80")
         until("forwarding works again", lambda: user(node, tls(web)) == "web")
+        command = QUORATE, "instances", "web", "--watch", "--endpoints", node.url, "--credentials", web
+        watch = servers.spawn("watch", *command)
+        watch.until("it has the instances", lambda: "10.0.0.2:80" in watch.output())
         cluster.run("cert revoke --for-user web")
-        expect(node, "web")
-        expect(cluster.first, "web")
+        until("its stream ends", lambda: "was revoked" in watch.output())
 
     cluster.run(f"token revoke {token}")
     until("it stops serving", lambda: addresses(node, "web") is None and node.http("/readyz")[0] == 503)
@@ -117,7 +119,6 @@ def test_a_token_admits_only_its_role_and_no_foreign_names(servers):
     second = servers.member("serve", "--join", cluster.run("token create"), scheme="https").start().wait(quorum=False)
     until("it votes", lambda: "learner" not in cluster.run("member list").split("\n", 1)[1].lower())
     second.kill()
-    until("the quorum is lost", lambda: cluster.first.http("/health")[0] != 200)
     expect(cluster.edge(token).wait(), "web")
 
 

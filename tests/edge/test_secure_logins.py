@@ -89,19 +89,22 @@ def test_an_edge_nodes_certificate_and_tickets_give_it_no_more(servers, tmp_path
         assert user(cluster.first, anonymous, token=text) == 401
 
     # A certificate is proven only by what its holder has signed as a client.
+    def prove(side, holder, signer=None):
+        text = re.search(r"-----BEGIN CERT.*?END CERTIFICATE-----", holder.read_text(), re.DOTALL)[0]
+        (signed := tmp_path / "signed").write_bytes(b" " * 64 + b"TLS 1.3, %s CertificateVerify\0" % side + bytes(32))
+        run("openssl", "dgst", "-sha256", "-sign", signer or holder, "-out", tmp_path / "signature", signed)
+        proof = field(1, ssl.PEM_cert_to_DER_cert(text)) + b"\x10\x01\x18\x83\x08" + field(4, signed.read_bytes())
+        identity = identify(field(3, proof + field(5, (tmp_path / "signature").read_bytes())))
+        return identity and fields(identity)[6].decode()
+
     web = cluster.issue("web")
-    leaf = ssl.PEM_cert_to_DER_cert(re.search(r"-----BEGIN CERT.*?END CERTIFICATE-----", web.read_text(), re.DOTALL)[0])
-
-    def prove(side, signer):
-        (tmp_path / "signed").write_bytes(message := b" " * 64 + b"TLS 1.3, %s CertificateVerify\0" % side + bytes(32))
-        run("openssl", "dgst", "-sha256", "-sign", signer, "-out", tmp_path / "signature", tmp_path / "signed")
-        signature = field(5, (tmp_path / "signature").read_bytes())
-        return identify(field(3, field(1, leaf) + b"\x10\x01\x18\x83\x08" + field(4, message) + signature))
-
-    assert prove(b"server", web) is None and prove(b"client", key) is None
-    ticket = fields(prove(b"client", web))[6].decode()
+    assert prove(b"server", web) is None and prove(b"client", web, key) is None
+    ticket = prove(b"client", web)
     assert user(cluster.first, anonymous, token=f"{ticket}.{edge_key}") == "web"
     assert user(cluster.first, anonymous, token=ticket) == user(cluster.first, anonymous, token=f"{ticket}.x") == 401
+    # A stalled machine may let it expire before its proof.
+    brief = until("it is proven", lambda: prove(b"client", cluster.issue("web", "brief", "1s")))
+    until("it has expired", lambda: user(cluster.first, anonymous, token=f"{brief}.{edge_key}") == 401)
     cluster.run(f"token revoke {of_edges}")
     with pytest.raises(grpc.RpcError, match="was revoked"):
         list(responses)
