@@ -89,9 +89,11 @@ def test_files_in_any_encoding_and_a_watch_whose_certificate_is_revoked(servers,
     server = servers.start("serve", *flags, context=context)
     flags = ["--tls-ca", ca_file, "--tls-cert", own, "--tls-key", key]
     server.quorate("put", "k", "v", *flags)
+    server.quorate("persistent", "add", "web", "10.0.0.1:80", *flags)
     commands = [["watch", "k", "--revision", "1"], ["instances", "web", "--watch"]]
     watches = [servers.spawn(one[0], QUORATE, *one, *flags, "--endpoints", server.url) for one in commands]
     watches[0].until("it has the key", lambda: "PUT" in watches[0].output())
+    watches[1].until("it has the instance", lambda: "10.0.0.1" in watches[1].output())
     revoke(leaf)
     for watch in watches:
         watch.until("it reports the rejection", lambda watch=watch: "quorate: TLS handshake failed" in watch.output())
