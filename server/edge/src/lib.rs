@@ -15,6 +15,9 @@ use quorate_proto::v1::{RegistryAnswer, RegistryRequest};
 use quorate_registry::Replicator;
 use quorate_server_base::authority::sha256;
 
+/// The pairs of a service and a caller whose subscriptions one edge node reports. They fit into one message.
+const MAX_SUBSCRIBERS: usize = 10_000;
+
 /// The id of the edge node that has this secret.
 fn id_of(secret: &[u8]) -> u64 {
     let hash = sha256(secret);

@@ -14,6 +14,8 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Messages that wait for the connection.
 const CAPACITY: usize = 256;
+/// A queue with no more messages counts as idle.
+const IDLE_LENGTH: usize = 16;
 /// As between members.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -38,6 +40,14 @@ impl Outbox {
     /// Waits for room. The reading half notices a stream that has ended.
     pub(crate) async fn send(&self, body: Body) {
         drop(self.messages.send(EdgeMessage { body: Some(body) }).await);
+    }
+
+    /// Waits until few messages are queued, so that statistics never fill the queue ahead of the registry's requests.
+    pub(crate) async fn send_when_idle(&self, body: Body) {
+        while self.messages.capacity() < CAPACITY - IDLE_LENGTH && !self.messages.is_closed() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        self.send(body).await;
     }
 
     pub(crate) async fn respond(&self, number: u64, body: Option<edge_response::Body>) {

@@ -1,8 +1,14 @@
 //! What the service and the members' peer port need to know of edge nodes. The rest is in `quorate-server-edge`.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
-use quorate_proto::v1::{EdgeList, RegistryAnswer, RegistryDetour, UpstreamStatus};
+use quorate_proto::v1::{
+    EdgeList, FleetEjections, FleetQuotas, RegistryAnswer, RegistryDetour, TrafficSubscribers,
+    UpstreamStatus, edge_request, edge_response,
+};
 use quorate_store::Catalog;
+use quorate_types::ServiceKey;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -29,4 +35,39 @@ pub trait EdgeRelay: Send + Sync {
 
     /// Those that are connected to this member.
     fn list(&self) -> EdgeList;
+}
+
+/// The edge nodes that are connected to a member, as its governance needs them. No method waits for an edge node.
+pub trait ConnectedEdges: Send + Sync {
+    fn count(&self) -> usize;
+
+    /// Their clients' subscriptions, as last reported.
+    fn subscribers(&self) -> Vec<TrafficSubscribers>;
+
+    /// Sends a service's ejections to those that may see them, in the place of unsent ones.
+    fn send_ejections(&self, service: &ServiceKey, list: &FleetEjections);
+
+    /// Sends a session its shares, in the place of unsent ones. False if the session is known to have ended.
+    fn send_shares(
+        &self,
+        edge: u64,
+        session: u64,
+        service: &ServiceKey,
+        shares: FleetQuotas,
+    ) -> bool;
+
+    /// Sends each a request, which is built for its id.
+    fn call_all(
+        &self,
+        request: &dyn Fn(u64) -> edge_request::Body,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Vec<EdgeReply>>;
+}
+
+/// One edge node's part of [`ConnectedEdges::call_all`].
+pub struct EdgeReply {
+    pub id: u64,
+    pub name: String,
+    /// `None` without a valid response in time.
+    pub response: Option<edge_response::Body>,
 }

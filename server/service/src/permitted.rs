@@ -25,10 +25,10 @@ use quorate_server_catalog::holder::Owner;
 use quorate_server_catalog::{catalog, gateways};
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_server_node::member::Member;
+use quorate_server_node::member::traffic::Client;
 use quorate_server_node::peers::PeerLinks;
 use quorate_server_node::tasks::persistent_instances::InstanceOwner;
 use quorate_store::Catalog;
-use quorate_traffic::Source;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -233,14 +233,20 @@ impl Permitted {
         caller: Option<&ServiceKey>,
         report: v1::TrafficReport,
     ) {
-        self.site.traffic().report_calls(
-            Source::new(self.name().unwrap_or_default(), client_id, 0)
-                .of_root(Requester::is_root(self)),
+        let client = Client {
+            user: self.name().unwrap_or_default(),
+            is_root: Requester::is_root(self),
+            id: client_id,
+            session: 0,
+            edge: None,
             caller,
-            report,
-            |service| self.require(service, Discover).is_ok(),
-            |service| self.require(service, Register).is_ok(),
-        );
+            calls: &|service| self.require(service, Discover).is_ok(),
+            enforces: &|_| false,
+            may_register: &|service| self.require(service, Register).is_ok(),
+        };
+        self.site
+            .traffic()
+            .take(&client, v1::edge_client_report::Body::Traffic(report));
     }
 }
 

@@ -4,10 +4,10 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use quorate_proto::v1::edge_message::Body;
-use quorate_proto::v1::{
-    EdgeLoad, EdgeMessage, EdgeRequest, UpstreamStatus, edge_request, edge_response,
-};
+use quorate_proto::v1::{EdgeLoad, EdgeMessage, UpstreamStatus, edge_request, edge_response};
 use quorate_registry::Registry;
 use quorate_server_base::dial::readable;
 use quorate_server_base::failure::{Exit, Failure};
@@ -17,6 +17,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::connection::{Connection, Opened};
 use super::dialer::{Dialer, Known};
+use super::governance::Governance;
 use super::replica::Replica;
 
 const MIN_RETRY: Duration = Duration::from_millis(100);
@@ -27,6 +28,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 /// On average, between two tries to return to the preferred member.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(300);
+/// The upstream's requests about governance that are handled at a time. Further ones fail.
+const MAX_IN_FLIGHT: usize = 256;
 const LOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// An unchanged load is sent this often, as a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -83,6 +86,7 @@ pub(super) async fn connect(
 pub(super) async fn follow(
     dialer: Dialer,
     mut replica: Replica,
+    governance: Governance,
     mut opened: Opened,
 ) -> Result<Infallible, Failure> {
     loop {
@@ -93,7 +97,8 @@ pub(super) async fn follow(
         let (registry, status) = (replica.registry.clone(), replica.status.subscribe());
         let catalog_version = replica.catalog_version;
         let end = tokio::select! {
-            end = receive(&connection, messages, &mut replica) => Err(end),
+            end = receive(&connection, messages, &mut replica, &governance) => Err(end),
+            never = governance.report(&connection) => match never {},
             never = report_load(&connection, &registry) => match never {},
             better = find_better(&dialer, status, catalog_version) => Ok(better),
         };
@@ -127,15 +132,36 @@ async fn receive(
     connection: &Connection,
     mut messages: Streaming<EdgeMessage>,
     replica: &mut Replica,
+    governance: &Governance,
 ) -> Status {
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        let body = match messages.message().await {
+        let message = tokio::select! {
+            Some(()) = in_flight.next() => continue,
+            message = messages.message() => message,
+        };
+        let body = match message {
             Ok(Some(message)) => message.body,
             Ok(None) => return Status::unavailable("the member has closed the stream"),
             Err(status) => return readable(status),
         };
         match body {
-            Some(Body::Request(request)) => respond(connection, *request, &replica.registry).await,
+            Some(Body::Request(request)) => match request.body {
+                Some(edge_request::Body::Registry(detour)) => {
+                    let answer = replica
+                        .registry
+                        .answer(detour.from, detour.request.unwrap_or_default());
+                    let response = Some(edge_response::Body::Registry(answer));
+                    connection.outbox.respond(request.number, response).await;
+                }
+                body if in_flight.len() < MAX_IN_FLIGHT => {
+                    in_flight.push(governance.respond(connection, request.number, body))
+                }
+                // The upstream's call times out.
+                _ => {}
+            },
+            Some(Body::Ejections(list)) => governance.eject(list),
+            Some(Body::Shares(shares)) => governance.share(shares),
             Some(Body::Response(response)) => connection.outbox.complete(*response),
             Some(Body::Status(status)) => replica.update(status),
             Some(Body::Catalog(page)) => {
@@ -148,17 +174,6 @@ async fn receive(
             _ => {}
         }
     }
-}
-
-async fn respond(connection: &Connection, request: EdgeRequest, registry: &Registry) {
-    let response = match request.body {
-        Some(edge_request::Body::Registry(detour)) => {
-            let answer = registry.answer(detour.from, detour.request.unwrap_or_default());
-            Some(edge_response::Body::Registry(answer))
-        }
-        _ => None,
-    };
-    connection.outbox.respond(request.number, response).await;
 }
 
 async fn report_load(connection: &Connection, registry: &Registry) -> Infallible {

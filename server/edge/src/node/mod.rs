@@ -1,11 +1,13 @@
 //! An edge node's side.
 //!
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
-//! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it.
+//! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it;
+//! - `governance`: its clients' reports, and the decisions for them.
 
 mod connection;
 mod dialer;
 mod follow;
+mod governance;
 pub(crate) mod link;
 mod replica;
 
@@ -16,7 +18,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::v1::{self, UpstreamStatus};
-use quorate_raft::NoPeers;
 use quorate_registry::{Registry, RegistryOptions, SystemClock};
 use quorate_server_base::authority::random;
 use quorate_server_base::dial::Outgoing;
@@ -24,7 +25,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_node::auth::Auth;
 use quorate_server_node::edge::Edge;
 use quorate_server_node::member::traffic::Traffic;
-use quorate_server_node::quotas::Quotas;
+use quorate_server_node::quotas::{self, Quotas};
 use quorate_server_node::tasks::{
     persistent_instances, policy_delivery, registry_expiry, registry_rights,
 };
@@ -35,6 +36,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::connection::Login;
 use self::dialer::{Dialer, Known};
+use self::governance::{Governance, Reports};
 use self::link::Link;
 use self::replica::Replica;
 
@@ -105,15 +107,23 @@ impl EdgeNode {
             pending: BTreeMap::new(),
             members: HashMap::new(),
         };
+        let governance = Governance {
+            registry: registry.clone(),
+            quotas: Quotas::default(),
+            reports: Arc::<Reports>::default(),
+        };
+        let reports = Arc::clone(&governance.reports);
         let edge = Edge {
             catalog: replica.catalog.subscribe(),
             status: replica.status.subscribe(),
-            traffic: Traffic::new(id, interval, &registry, Arc::new(NoPeers)),
-            quotas: Quotas::default(),
+            traffic: Traffic::of_edge(id, interval, &registry, move |report| reports.push(report)),
+            quotas: governance.quotas.clone(),
             stopping,
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(Box::pin(follow::follow(dialer, replica, opened)));
+        tasks.spawn(Box::pin(follow::follow(
+            dialer, replica, governance, opened,
+        )));
         let mut node = Self {
             id,
             edge,
@@ -141,7 +151,8 @@ impl EdgeNode {
     fn start_tasks(&mut self) {
         let (catalog, registry) = (&self.edge.catalog, &self.registry);
         persistent_instances::define(catalog.clone(), registry);
-        let all = futures::future::join3(
+        let all = futures::future::join4(
+            quotas::edges::keep(&self.edge, registry.clone()),
             policy_delivery::follow(catalog.clone(), registry.clone()),
             registry_expiry::sweep(registry.clone()),
             registry_rights::enforce(self.auth.clone(), registry.clone()),
@@ -161,10 +172,13 @@ impl EdgeNode {
         }
     }
 
-    /// Tells whether it has an upstream at the moment.
-    pub fn is_connected(&self) -> impl Fn() -> bool + Clone + Send + Sync + use<> {
+    /// Returns the id and the URL of its upstream, while it has one.
+    pub fn upstream(&self) -> impl Fn() -> Option<(u64, String)> + Send + Sync + use<> {
         let link = Arc::clone(&self.link);
-        move || link.connection().is_some()
+        move || {
+            link.connection()
+                .map(|one| (one.status.member_id, one.url.clone()))
+        }
     }
 
     pub fn status(&self) -> UpstreamStatus {

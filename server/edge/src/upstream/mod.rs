@@ -1,8 +1,10 @@
 //! A member's side: it is the upstream of the edge nodes that connect to it, and a data node for those of all members.
 //!
 //! - `stream`: serves one edge node; `users`: the rights that it has through its clients;
-//! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster.
+//! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster;
+//! - `governance`: their clients' reports, and the decisions for them.
 
+mod governance;
 mod relay;
 mod status;
 mod stream;
@@ -55,7 +57,7 @@ struct Inner {
 impl Upstream {
     /// Call it on the background runtime.
     pub fn new(member: Member, registry: Registry, auth: Auth) -> Self {
-        Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             member,
             registry,
             auth,
@@ -63,7 +65,12 @@ impl Upstream {
             replicators: Replicators::default(),
             status: watch::Sender::default(),
             background: Handle::current(),
-        }))
+        });
+        inner
+            .member
+            .traffic()
+            .set_edges(Arc::<Inner>::downgrade(&inner));
+        Self(inner)
     }
 
     /// The background task, which runs until it is dropped.

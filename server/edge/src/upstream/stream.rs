@@ -25,6 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Status, Streaming};
 
+use super::governance::Governed;
 use super::users::Users;
 use super::{Inner, Upstream};
 use crate::outbox::Outbox;
@@ -43,6 +44,7 @@ pub(super) struct Connection {
     pub(super) load: Mutex<EdgeLoad>,
     pub(super) users: Users,
     pub(super) outbox: Outbox,
+    pub(super) governed: Governed,
     pub(super) forwarding_key: String,
     caller: Caller,
     since: Instant,
@@ -128,6 +130,7 @@ impl Upstream {
             load: Mutex::default(),
             users,
             outbox,
+            governed: Governed::default(),
             forwarding_key: random_text()?,
             caller,
             since: Instant::now(),
@@ -158,6 +161,7 @@ impl Listed {
             () = stopping.cancelled() => server_stopped().into(),
             never = self.send_status() => match never {},
             () = self.send_catalog(catalog_version) => server_stopped().into(),
+            never = edge.send_decisions(upstream.0.member.traffic()) => match never {},
             end = self.receive(messages) => end,
         };
         tracing::debug!(
@@ -233,6 +237,8 @@ impl Listed {
                 Some(Body::Request(request)) => edge.outbox.respond(request.number, None).await,
                 Some(Body::Response(response)) => edge.outbox.complete(*response),
                 Some(Body::Load(load)) => *edge.load.lock() = load,
+                Some(Body::Report(report)) => edge.take_report(self.0.0.member.traffic(), report),
+                Some(Body::Subscribers(all)) => edge.take_subscribers(all.subscribers),
                 _ => {}
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use parking_lot::RwLock;
-use quorate_auth::{AuthError, EDGE_ROLE, ROOT, ServiceRight};
+use quorate_auth::{AuthError, EDGE_ROLE, ROOT, Rights, ServiceRight};
 use quorate_registry::EdgeRights;
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_types::ServiceKey;
@@ -76,12 +76,14 @@ impl Users {
 
     /// Whether this user has a right, or without a name any user.
     fn allow(&self, user: Option<&str>, service: &ServiceKey, right: ServiceRight) -> bool {
-        let has_right = |identity: &Identity| {
-            let checked = self.auth.recheck(identity, |rights| {
-                rights.allows(service.namespace(), service.name(), right)
-            });
-            checked.is_ok()
-        };
+        self.holds(user, |rights| {
+            rights.allows(service.namespace(), service.name(), right)
+        })
+    }
+
+    /// Whether this user's rights pass a check, or without a name any user's.
+    pub(super) fn holds(&self, user: Option<&str>, check: impl Fn(&Rights<'_>) -> bool) -> bool {
+        let has_right = |identity: &Identity| self.auth.recheck(identity, &check).is_ok();
         let proven = self.proven.read();
         !self.is_enforced()
             || match user {

@@ -31,12 +31,21 @@ const MAX_CLIENTS: usize = 500_000;
 /// many of its own, since any reader can enlarge the rest.
 pub(crate) const MAX_BYTES: usize = 4 << 20;
 
+/// Where a client gets its shares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    /// The edge node that has the session, unless this node has it.
+    pub edge: Option<u64>,
+    /// The session's id there.
+    pub id: u64,
+}
+
 /// The client that sends a report or a demand.
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
     /// The same on every node.
     pub(crate) client: u64,
-    pub(crate) session: u64,
+    pub(crate) session: Session,
     user: Option<Holder>,
 }
 
@@ -48,9 +57,19 @@ impl Source {
         let user = (!user.is_empty()).then(|| Holder::user(user));
         Self {
             client,
-            session,
+            session: Session {
+                edge: None,
+                id: session,
+            },
             user,
         }
+    }
+
+    /// States that the client is connected to an edge node.
+    #[must_use]
+    pub fn at_edge(mut self, edge: u64) -> Self {
+        self.session.edge = Some(edge);
+        self
     }
 
     /// States whether the user has the root role.
@@ -286,7 +305,7 @@ impl Collector {
     pub fn distribute(
         &self,
         shares: &[TrafficLimit],
-        mut send: impl FnMut(&ServiceKey, u64, FleetQuotas) -> bool,
+        mut send: impl FnMut(&ServiceKey, Session, FleetQuotas) -> bool,
     ) {
         let mut quotas: HashMap<(ServiceKey, u64), FleetQuotas> = HashMap::new();
         for limit in shares {

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use quorate_proto::v1::TrafficLimit;
 use quorate_types::ServiceKey;
 
-use crate::collector::Source;
+use crate::collector::{Session, Source};
 use crate::name::traffic_name;
 
 /// How long a process's demand counts without being repeated, in milliseconds.
@@ -44,7 +44,7 @@ pub(crate) struct Demands {
 
 struct Process {
     holder: Holder,
-    session: u64,
+    session: Session,
     /// When it last added a limit.
     since: u64,
     seen: u64,
@@ -76,12 +76,12 @@ impl Demands {
         self.by_client.insert(source.client, process);
     }
 
-    pub(crate) fn session(&self, client: u64) -> Option<u64> {
+    pub(crate) fn session(&self, client: u64) -> Option<Session> {
         self.by_client.get(&client).map(|process| process.session)
     }
 
     /// Forgets a process, unless it has opened another session.
-    pub(crate) fn forget(&mut self, client: u64, session: u64) {
+    pub(crate) fn forget(&mut self, client: u64, session: Session) {
         if self.session(client) == Some(session) {
             self.remove(client);
         }

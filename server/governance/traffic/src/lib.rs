@@ -42,7 +42,7 @@ mod timing;
 mod totals;
 pub mod view;
 
-pub use collector::{Collector, NodeState, Source};
+pub use collector::{Collector, NodeState, Session, Source};
 pub use counts::Counts;
 pub use demands::Demand;
 pub use gather::Gather;

@@ -100,6 +100,19 @@ impl Report {
     }
 }
 
+/// For an edge node's upstream, which checks it again.
+impl From<Report> for TrafficReport {
+    fn from(report: Report) -> Self {
+        let services = report.services.into_iter().map(|(_, traffic, _)| traffic);
+        // A service without a name makes the next check count the report as cut too.
+        let cut = report.is_cut.then(ServiceTraffic::default);
+        Self {
+            number: report.number,
+            services: services.chain(cut).collect(),
+        }
+    }
+}
+
 /// What a report may still hold. Repeating a series therefore gains nothing.
 struct Budget {
     series: usize,

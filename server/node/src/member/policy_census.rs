@@ -1,27 +1,60 @@
-//! Counts, on all members, the clients that have a policy in force.
+//! Counts, on all members and edge nodes, the clients that have a policy in force.
 
 use std::time::Duration;
 
-use futures::future::join_all;
-use quorate_proto::v1::{self, Refusal, RefusalReason};
+use futures::future::{OptionFuture, join_all};
+use quorate_proto::v1::{self, Refusal, RefusalReason, edge_request, edge_response};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::{MAX_LAGGARDS, Registry};
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::from_error;
+use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::policies;
 
 use super::Member;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Leaves a member the time to respond without the edge node.
+const EDGE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// This member's part. It may look at every session, so it does not run on the thread that sends heartbeats.
-pub(crate) async fn answer(registry: Registry, request: v1::PolicyCensusRequest) -> PeerAnswer {
-    let counted = away(move || {
+/// This node's clients. It may look at every session, so it does not run on the thread that sends heartbeats.
+///
+/// # Errors
+/// The request names no valid scope.
+pub async fn count(
+    registry: Registry,
+    request: v1::PolicyCensusRequest,
+) -> Result<v1::PolicyStatusResponse, ServiceError> {
+    away(move || {
         let scope = policies::scope_of(request.service.as_ref()).map_err(from_error)?;
         Ok(registry.policy_census(&scope, request.revision))
+    })
+    .await
+}
+
+/// This member's part, with that of its edge nodes.
+pub(crate) async fn answer(
+    member: &Member,
+    registry: Registry,
+    request: v1::PolicyCensusRequest,
+) -> PeerAnswer {
+    let calls = member.traffic().edges().map(|edges| {
+        edges.call_all(
+            &|_| edge_request::Body::Census(request.clone()),
+            EDGE_TIMEOUT,
+        )
     });
-    match counted.await {
-        Ok(census) => PeerAnswer::PolicyCensus(census),
+    let (own, replies) = tokio::join!(count(registry, request), OptionFuture::from(calls));
+    match own {
+        Ok(mut census) => {
+            for reply in replies.unwrap_or_default() {
+                let part = match reply.response {
+                    Some(edge_response::Body::Census(part)) => Some(part),
+                    _ => None,
+                };
+                add_part(&mut census, format!("edge node {}", reply.name), part);
+            }
+            PeerAnswer::PolicyCensus(census)
+        }
         Err(status) => PeerAnswer::Refused(Refusal {
             reason: RefusalReason::Invalid.into(),
             message: status.message().to_owned(),
@@ -38,7 +71,7 @@ pub async fn collect(
     let members = member.node().status().members.into_iter();
     let parts = join_all(members.map(|known| async move {
         let part = if known.id == member.options().member_id {
-            Some(answer(registry.clone(), request.clone()).await)
+            Some(Box::pin(answer(member, registry.clone(), request.clone())).await)
         } else {
             let call = member
                 .peers()
@@ -53,25 +86,42 @@ pub async fn collect(
     }));
     let mut total = v1::PolicyStatusResponse::default();
     for (name, part) in parts.await {
-        let Some(PeerAnswer::PolicyCensus(part)) = part else {
-            total.unreachable.push(name);
-            continue;
+        let part = match part {
+            Some(PeerAnswer::PolicyCensus(part)) => Some(part),
+            _ => None,
         };
-        add(&mut total.callers, part.callers);
-        add(&mut total.providers, part.providers);
-        for mut laggard in part.laggards {
-            laggard.member.clone_from(&name);
-            total.laggards.push(laggard);
-        }
-        for mut one in part.partial {
-            one.client.get_or_insert_default().member.clone_from(&name);
-            total.partial.push(one);
-        }
+        add_part(&mut total, name, part);
     }
+    total
+}
+
+/// Adds a node's part, or its name if it has not responded.
+fn add_part(
+    total: &mut v1::PolicyStatusResponse,
+    name: String,
+    part: Option<v1::PolicyStatusResponse>,
+) {
+    let Some(mut part) = part else {
+        return total.unreachable.push(name);
+    };
+    add(&mut total.callers, part.callers);
+    add(&mut total.providers, part.providers);
+    let partial = part
+        .partial
+        .iter_mut()
+        .map(|one| one.client.get_or_insert_default());
+    for client in partial
+        .chain(&mut part.laggards)
+        .filter(|client| client.member.is_empty())
+    {
+        client.member.clone_from(&name);
+    }
+    total.unreachable.extend(part.unreachable);
+    total.laggards.extend(part.laggards);
+    total.partial.extend(part.partial);
     total.laggards.sort_by_key(|laggard| laggard.unsupported);
     total.laggards.truncate(MAX_LAGGARDS);
     total.partial.truncate(MAX_LAGGARDS);
-    total
 }
 
 fn add(sum: &mut Option<v1::PolicyCount>, part: Option<v1::PolicyCount>) {

@@ -345,7 +345,12 @@ impl PeerDoor {
             Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
             Some(Body::Report(_)) => self.member.answer_report().await,
             Some(Body::PolicyCensus(request)) => {
-                crate::member::policy_census::answer(self.registry.clone(), request).await
+                Box::pin(crate::member::policy_census::answer(
+                    &self.member,
+                    self.registry.clone(),
+                    request,
+                ))
+                .await
             }
             Some(Body::QuotaReport(request)) => {
                 Box::pin(crate::quotas::answer(

@@ -176,7 +176,10 @@ impl InstanceQuotas for Quotas {
 }
 
 pub(super) fn live_instances(kept: KeptInstances<'_>, account: &Account) -> u64 {
-    report::instances(kept, &account.subject) + account.counts.elsewhere[Instances].load(Relaxed)
+    let counts = &account.counts;
+    report::instances(kept, &account.subject)
+        + counts.at_edges.load(Relaxed)
+        + counts.elsewhere[Instances].load(Relaxed)
 }
 
 impl Member {

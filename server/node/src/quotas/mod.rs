@@ -2,10 +2,11 @@
 //!
 //! - `table`: an account for each quota; `admit`: the checks; `rate`: the token bucket and the meter of requests;
 //! - `earlier`: the instances that may return beyond a quota;
-//! - `report`: the use at this member, and its exchange with the others.
+//! - `report`: the use at this member, and its exchange with the others; `edges`: the same with edge nodes.
 
 mod admit;
 mod earlier;
+pub mod edges;
 mod rate;
 mod report;
 mod table;
@@ -20,6 +21,7 @@ use quorate_registry::Registry;
 use quorate_server_base::quota_terms::Resource;
 use quorate_server_catalog::quotas;
 use quorate_store::{Catalog, Store};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::rate::Meter;
@@ -61,8 +63,12 @@ impl Default for Origin {
 impl Quotas {
     /// Puts the store's current quotas in force. It may read every user and role.
     pub fn refresh(&self, store: &Store) {
+        self.refresh_from(&store.catalog());
+    }
+
+    fn refresh_from(&self, catalog: &watch::Receiver<Catalog>) {
         let mut known = self.0.catalog.lock();
-        let now = store.catalog().borrow().clone();
+        let now = catalog.borrow().clone();
         if quotas::have_changed(&known, &now) {
             let has_caught_up = self.0.has_caught_up.load(Ordering::Relaxed);
             let table = Arc::new(Table::new(&now, &self.0.table.load(), has_caught_up));
@@ -84,39 +90,55 @@ const fn bit(resource: Resource) -> u8 {
     1 << resource as u8
 }
 
-/// Puts the quotas in force before it returns. The future keeps them and their use current, until it is dropped.
-pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + use<> {
-    let mut changes = member.store().catalog();
-    member.quotas().refresh(member.store());
-    registry.set_quotas(member.quotas().clone());
-    let registry = registry.clone();
+/// What members and edge nodes both do. It puts the quotas in force before it returns, and the future keeps them current.
+fn follow(
+    quotas: Quotas,
+    mut changes: watch::Receiver<Catalog>,
+    registry: Registry,
+) -> impl Future<Output = ()> {
+    quotas.refresh_from(&changes);
+    registry.set_quotas(quotas.clone());
     async move {
-        let refresh = || {
-            let member = member.clone();
-            tokio::task::spawn_blocking(move || member.quotas().refresh(member.store()))
-        };
         let following = async {
             while changes.changed().await.is_ok() {
-                drop(refresh().await);
+                let (quotas, catalog) = (quotas.clone(), changes.clone());
+                drop(tokio::task::spawn_blocking(move || quotas.refresh_from(&catalog)).await);
             }
         };
+        tokio::join!(
+            following,
+            report::note_peaks(&quotas, &registry),
+            quotas.0.meter.run()
+        );
+    }
+}
+
+/// Puts the quotas in force before it returns. The future keeps them and their use current, until it is dropped.
+pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + use<> {
+    let registry = registry.clone();
+    let following = follow(
+        member.quotas().clone(),
+        member.store().catalog(),
+        registry.clone(),
+    );
+    async move {
         let catching_up = Box::pin(async {
             while member.read_barrier().await.is_err() {
                 tokio::time::sleep(CATCH_UP_PAUSE).await;
             }
-            drop(refresh().await);
+            let own = member.clone();
+            drop(tokio::task::spawn_blocking(move || own.quotas().refresh(own.store())).await);
             member
                 .quotas()
                 .0
                 .has_caught_up
                 .store(true, Ordering::Relaxed);
         });
-        let exchanging = Box::pin(report::exchange_regularly(&member, &registry));
         tokio::join!(
             following,
             catching_up,
-            exchanging,
-            member.quotas().0.meter.run()
+            Box::pin(report::exchange_regularly(&member)),
+            Box::pin(edges::exchange_regularly(&member, &registry)),
         );
     }
 }

@@ -1,5 +1,5 @@
 //! The use of quotas. Every member's store has the leases and the bytes. Instances, watches and requests are counted at
-//! the member that serves their client, and members ask each other for them.
+//! the node that serves their client. Members ask each other for them, and respond for their edge nodes too.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,15 +20,16 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::admit::live_instances;
 use super::table::Account;
+use super::{Quotas, edges};
 use crate::member::Member;
 
 /// How long clients have at least to resume their watches and instances, after a member has started or the watches have ended.
 const RESUME_PERIOD: Duration = Duration::from_secs(60);
-const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 /// Between exchanges that rejected watches ask for.
 const MIN_EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
 /// A member that takes longer counts as having no clients.
-const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member may first have to measure a second's requests.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -42,7 +43,22 @@ pub struct ClusterUse {
 }
 
 impl ClusterUse {
-    fn add(&mut self, report: v1::QuotaReport) {
+    pub(super) fn into_report(self) -> v1::QuotaReport {
+        let entries = self
+            .subjects
+            .into_iter()
+            .map(|(subject, [used, rejections])| v1::QuotaUse {
+                subject: subject.to_wire(),
+                quota: None,
+                used: Some(used),
+                rejections: Some(rejections),
+            });
+        v1::QuotaReport {
+            entries: entries.collect(),
+        }
+    }
+
+    pub(super) fn add(&mut self, report: v1::QuotaReport) {
         for entry in report.entries {
             let Ok(subject) = Subject::of(entry.subject.as_ref()) else {
                 continue;
@@ -113,14 +129,15 @@ pub fn stored_use(
     }
 }
 
-/// The part of a subject's use that is counted at this member, and its rejections here.
+/// The part of a subject's use that is counted at this node, and its rejections here. Only a member has watches.
 fn local_use(
-    member: &Member,
+    quotas: &Quotas,
+    member: Option<&Member>,
     registry: &Registry,
     subject: &Subject,
     users: &[String],
 ) -> v1::QuotaUse {
-    let shared = &member.quotas().0;
+    let shared = &quotas.0;
     let (requests, table) = (shared.meter.last(), shared.table.load());
     let anonymous = match subject {
         Subject::Namespace(name) => requests.namespaces.get(name),
@@ -135,7 +152,7 @@ fn local_use(
         quota: None,
         used: Some(v1::QuotaAmounts {
             instances: Some(instances(registry.kept_instances(), subject)),
-            watches: Some(watches(member, users)),
+            watches: member.map(|member| watches(member, users)),
             requests_per_second: Some(of_users.chain(anonymous).sum()),
             ..Default::default()
         }),
@@ -150,8 +167,17 @@ pub fn current(
 ) -> Vec<(Subject, [Option<v1::QuotaAmounts>; 3])> {
     let table = member.quotas().0.table.load();
     let all = table.accounts.iter().map(|(subject, account)| {
-        let local = local_use(member, registry, subject, &account.users);
+        let local = local_use(
+            member.quotas(),
+            Some(member),
+            registry,
+            subject,
+            &account.users,
+        );
         let used = Resource::amounts(|resource| {
+            if resource == Instances {
+                return Some(live_instances(registry.kept_instances(), account));
+            }
             let stored = stored_use(member.store(), &account.users, &account.keys, resource);
             Some(
                 stored.or(resource.of(local.used))?
@@ -166,36 +192,60 @@ pub fn current(
     all.collect()
 }
 
-/// This member's report. It may look at every user, so it is not built on the thread that sends heartbeats.
+/// This member's report, with the use at its edge nodes: for a listing the current one, else their last instances.
 pub(crate) async fn answer(
     member: Member,
     registry: Registry,
     request: v1::QuotaReportRequest,
 ) -> PeerAnswer {
+    let own = of_node(
+        member.quotas().clone(),
+        Some(member.clone()),
+        registry,
+        request,
+    );
+    if member.traffic().edges().is_none() {
+        return PeerAnswer::QuotaReport(own.await);
+    }
+    let (own, mut total) = tokio::join!(own, edges::current_use(&member, request));
+    total.add(own);
+    PeerAnswer::QuotaReport(total.into_report())
+}
+
+/// The use at this node. It may look at every user, so it is not built on the thread that sends heartbeats.
+pub(super) async fn of_node(
+    quotas: Quotas,
+    member: Option<Member>,
+    registry: Registry,
+    request: v1::QuotaReportRequest,
+) -> v1::QuotaReport {
     if request.all {
-        member.quotas().0.meter.warm_up().await;
+        quotas.0.meter.warm_up().await;
     }
     let report = away(move || {
+        let entry = |subject: &Subject, users: &[String]| {
+            local_use(&quotas, member.as_ref(), &registry, subject, users)
+        };
         let mut entries = if request.all {
-            let catalog = member.catalog();
+            let catalog = member
+                .as_ref()
+                .map_or_else(|| quotas.0.catalog.lock().clone(), Member::catalog);
             let coverage = Coverage::new(&catalog);
-            let (mut subjects, requests) = (coverage.subjects(), member.quotas().0.meter.last());
+            let (mut subjects, requests) = (coverage.subjects(), quotas.0.meter.last());
             let namespaces = registry.kept_instances().namespaces().into_iter();
             subjects.extend(
                 namespaces
                     .chain(requests.namespaces.keys().cloned())
                     .map(Subject::Namespace),
             );
-            Vec::from_iter(
-                subjects
-                    .iter()
-                    .map(|one| local_use(&member, &registry, one, coverage.users(one))),
-            )
+            Vec::from_iter(subjects.iter().map(|one| entry(one, coverage.users(one))))
         } else {
-            let table = member.quotas().0.table.load();
-            let accounts = table.accounts.values();
+            let table = quotas.0.table.load();
             Vec::from_iter(
-                accounts.map(|one| local_use(&member, &registry, &one.subject, &one.users)),
+                table
+                    .accounts
+                    .values()
+                    .map(|one| entry(&one.subject, &one.users)),
             )
         };
         entries.retain(|entry| {
@@ -205,7 +255,7 @@ pub(crate) async fn answer(
         });
         Ok(v1::QuotaReport { entries })
     });
-    PeerAnswer::QuotaReport(report.await.unwrap_or_default())
+    report.await.unwrap_or_default()
 }
 
 async fn ask_others(
@@ -269,10 +319,11 @@ pub(super) async fn exchange(member: &Member, since: Instant) {
     }
 }
 
-pub(super) async fn exchange_regularly(member: &Member, registry: &Registry) {
+/// Keeps the numbers of instances and watches that may be resumed beyond a quota.
+pub(super) async fn note_peaks(quotas: &Quotas, registry: &Registry) {
     let mut period = Instant::now();
     loop {
-        let table = member.quotas().0.table.load_full();
+        let table = quotas.0.table.load_full();
         for account in table.accounts.values() {
             let used = live_instances(registry.kept_instances(), account);
             account.counts.earlier_instances.observe(used);
@@ -285,8 +336,14 @@ pub(super) async fn exchange_regularly(member: &Member, registry: &Registry) {
                 account.counts.earlier_instances.end_period();
             }
         }
+        sleep(EXCHANGE_INTERVAL).await;
+    }
+}
+
+pub(super) async fn exchange_regularly(member: &Member) {
+    loop {
         let next = sleep(EXCHANGE_INTERVAL);
-        if !table.accounts.is_empty() {
+        if !member.quotas().0.table.load().accounts.is_empty() {
             exchange(member, Instant::now()).await;
         }
         next.await;

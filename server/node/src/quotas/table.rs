@@ -42,8 +42,10 @@ pub(super) struct Counts {
     pub(super) rejections: PerResource,
     /// Leases and bytes that this member has proposed, and that its store may not show yet.
     pub(super) in_flight: PerResource,
-    /// Instances and watches at the other members, by their last reports.
+    /// Instances and watches at the other members and their edge nodes, by their last reports.
     pub(super) elsewhere: PerResource,
+    /// Instances at this member's edge nodes, by their last reports.
+    pub(super) at_edges: AtomicU64,
     /// The most watches in the cluster in the current period, and in the one before.
     pub(super) peak_watches: [AtomicU64; 2],
     pub(super) earlier_instances: EarlierInstances,

@@ -47,7 +47,7 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
         let batches = traffic.blocking(move |traffic| {
             traffic.announce(begins_interval);
             let (nodes, has_sessions) = traffic.update_slots();
-            let subscribers = begins_interval.then(|| subscribers(&local));
+            let subscribers = begins_interval.then(|| all_subscribers(traffic, &local));
             let state = NodeState {
                 has_sessions,
                 subscribers: subscribers.unwrap_or_default(),
@@ -97,7 +97,28 @@ async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues
     }
 }
 
-fn subscribers(registry: &Registry) -> Vec<TrafficSubscribers> {
+/// Those of this node and of its edge nodes, with one entry for each service and caller.
+fn all_subscribers(traffic: &Traffic, registry: &Registry) -> Vec<TrafficSubscribers> {
+    let Some(edges) = traffic.edges() else {
+        return subscribers(registry);
+    };
+    let mut sums = HashMap::<_, u32>::new();
+    for one in subscribers(registry).into_iter().chain(edges.subscribers()) {
+        let sum = sums.entry((one.service, one.caller)).or_default();
+        *sum = sum.saturating_add(one.sessions);
+    }
+    let all = sums
+        .into_iter()
+        .map(|((service, caller), sessions)| TrafficSubscribers {
+            service,
+            caller,
+            sessions,
+        });
+    all.collect()
+}
+
+/// Those of this node. It looks at every subscription.
+pub fn subscribers(registry: &Registry) -> Vec<TrafficSubscribers> {
     let all = registry.subscribers().into_iter();
     let all = all.map(|one| TrafficSubscribers {
         service: Some(traffic_name(&one.service)),
@@ -124,9 +145,16 @@ async fn send(
         }
         let registry = registry.clone();
         let applying = traffic.blocking(move |traffic| {
-            let collector = traffic.collector();
+            let (collector, edges) = (traffic.collector(), traffic.edges());
             collector.distribute(&decisions.shares, |service, session, quotas| {
-                registry.send_quota(service, session, Event::Quotas(quotas))
+                match (session.edge, &edges) {
+                    (None, _) => registry.send_quota(service, session.id, Event::Quotas(quotas)),
+                    (Some(edge), Some(edges)) => {
+                        edges.send_shares(edge, session.id, service, quotas)
+                    }
+                    // The process keeps its share while its edge node moves to another member.
+                    (Some(_), None) => true,
+                }
             });
         });
         applying.await;

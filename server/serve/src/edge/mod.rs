@@ -28,7 +28,7 @@ use self::settings::EdgeArguments;
 pub use self::settings::{SHARED_FLAGS, flags};
 use crate::listener::client_threads::ClientThreads;
 use crate::listener::{Listeners, descriptors};
-use crate::monitoring::grpc_health;
+use crate::monitoring::{grpc_health, metrics};
 use crate::options::{client_limits, session_options};
 use crate::ready_file::{Ready, ReadyFile};
 use crate::server::RECONNECT_WITHIN;
@@ -121,11 +121,6 @@ async fn serve(
 ) -> Result<(), Failure> {
     let (stopping, addresses) = (node.edge.stopping.clone(), listeners.addresses.clone());
     let health = HealthReporter::new();
-    health
-        .set_service_status(v1::registry_server::SERVICE_NAME, ServingStatus::Serving)
-        .await;
-    let monitored = Routes::new(grpc_health::service(&health, &stopping)).into_axum_router();
-    let monitored = monitored.merge(monitoring::router(&node));
     let origins = Origins::new(config.cors.iter().map(Origin::header));
     let urls = advertised::client_urls(config, &addresses);
     let browsers = Arc::new(BrowserPolicy::new(origins, &config.host_whitelist, &urls));
@@ -133,10 +128,25 @@ async fn serve(
         config.max_connections,
         config.client_threads,
     ));
+    let common = metrics::Node {
+        id: node.id,
+        registry: node.registry.clone(),
+        tls: Arc::clone(&listeners.tls),
+        connections: Arc::clone(&connections),
+        front_ends: front_ends.iter().filter_map(|one| one.metrics()).collect(),
+    };
+    let monitored = Routes::new(grpc_health::service(&health, &stopping)).into_axum_router();
+    let monitored = monitored.merge(monitoring::router(&node, &config.name, common));
     let (service, server) =
         Service::of_edge(node.edge.clone(), node.registry.clone(), node.auth.clone());
     let mut tasks = JoinSet::new();
     tasks.spawn(Arc::clone(&listeners.tls).refresh());
+    let draining = CancellationToken::new();
+    tasks.spawn(monitoring::report_health(
+        health.clone(),
+        node.auth.clone(),
+        draining.clone(),
+    ));
     let mut host = Host {
         config,
         router: Router::before(
@@ -206,11 +216,10 @@ async fn serve(
     }
     service_manager::notify(service_manager::STOPPING);
     tokio::spawn(signals.exit_at_next());
-    for service in ["", v1::registry_server::SERVICE_NAME] {
-        health
-            .set_service_status(service, ServingStatus::NotServing)
-            .await;
-    }
+    draining.cancel();
+    health
+        .set_service_status("", ServingStatus::NotServing)
+        .await;
     front_ends.iter_mut().for_each(|one| one.stop());
     accepting.stop().await;
     node.registry

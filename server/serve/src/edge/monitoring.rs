@@ -1,9 +1,22 @@
 //! An edge node's health endpoints and metrics.
 
+use std::fmt;
+use std::sync::Arc;
+
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use quorate_server_api::caller::Calling;
+use quorate_server_api::sheet::Sheet;
 use quorate_server_edge::node::EdgeNode;
+use quorate_server_node::auth::Auth;
+use quorate_server_service::User;
+use tokio_util::sync::CancellationToken;
+use tonic_health::server::HealthReporter;
+
+use crate::monitoring::{grpc_health, metrics};
 
 pub(super) fn is_local(_: &http::Method, path: &str) -> bool {
     matches!(path, "/metrics" | "/livez" | "/readyz" | "/readyz/registry")
@@ -11,19 +24,87 @@ pub(super) fn is_local(_: &http::Method, path: &str) -> bool {
 }
 
 /// An edge node that is cut off stays ready: it serves what it has, and the others may be cut off too.
-pub(super) fn router(node: &EdgeNode) -> Router {
+fn is_ready(auth: &Auth) -> bool {
+    auth.current_state().is_ok()
+}
+
+/// Keeps the gRPC status of the registry equal to `/readyz`, until the node drains.
+pub(super) async fn report_health(
+    reporter: HealthReporter,
+    auth: Auth,
+    draining: CancellationToken,
+) {
+    grpc_health::report(reporter, draining.clone(), || {
+        !draining.is_cancelled() && is_ready(&auth)
+    })
+    .await;
+}
+
+pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Router {
     let auth = node.auth.clone();
     let ready = move || {
-        std::future::ready(match auth.current_state() {
-            Ok(_) => (StatusCode::OK, "ok\n"),
-            Err(_) => (
+        std::future::ready(match is_ready(&auth) {
+            true => (StatusCode::OK, "ok\n"),
+            false => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "the members reject this edge node's credentials\n",
             ),
         })
     };
+    let identity = [
+        ("name", name.to_owned()),
+        ("edge_id", format!("{:x}", node.id)),
+        ("cluster_id", format!("{:x}", node.status().cluster_id)),
+    ];
+    let (auth, upstream) = (node.auth.clone(), Arc::new(node.upstream()));
+    let scrape = move |Calling(caller): Calling| {
+        std::future::ready(metrics::respond(Scrape {
+            common: common.clone(),
+            user: User::of(&auth, &caller).ok(),
+            identity: identity.clone(),
+            upstream: upstream(),
+        }))
+    };
     Router::new()
+        .route("/metrics", get(scrape))
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(ready.clone()))
         .route("/readyz/registry", get(ready))
+}
+
+/// One request for the metrics.
+struct Scrape {
+    common: metrics::Node,
+    user: Option<User>,
+    identity: [(&'static str, String); 3],
+    upstream: Option<(u64, String)>,
+}
+
+impl Collector for Scrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut to = Sheet(encoder);
+        self.common.write(self.user.as_ref(), &mut to)?;
+        to.gauges(
+            "quorate_edge_info",
+            "Always 1; the labels identify this edge node",
+            [(self.identity.clone(), 1)],
+        )?;
+        to.gauge(
+            "quorate_edge_connected",
+            "1 while this edge node is connected to a member",
+            i64::from(self.upstream.is_some()),
+        )?;
+        let upstream = self.upstream.iter();
+        to.gauges(
+            "quorate_edge_upstream_info",
+            "Always 1; the labels identify the member that this edge node is connected to",
+            upstream.map(|(id, url)| ([("member_id", format!("{id:x}")), ("url", url.clone())], 1)),
+        )
+    }
+}
+
+impl fmt::Debug for Scrape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Scrape").finish_non_exhaustive()
+    }
 }

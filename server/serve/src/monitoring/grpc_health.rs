@@ -21,11 +21,24 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Keeps the status of the service `quorate.v1.Registry` equal to `/readyz/registry`.
 pub(crate) async fn report_registry(reporter: HealthReporter, member: Member, registry: Registry) {
+    let is_ready = || {
+        registry_checks(&member, &registry)
+            .iter()
+            .all(|(_, outcome)| outcome.is_ok())
+    };
+    report(reporter, member.draining().clone(), is_ready).await;
+}
+
+/// Keeps the status of the service `quorate.v1.Registry` current, for the last time when the node begins to drain.
+pub(crate) async fn report(
+    reporter: HealthReporter,
+    draining: CancellationToken,
+    is_ready: impl Fn() -> bool,
+) {
     let mut reported = None;
     loop {
-        let is_last = member.draining().is_cancelled();
-        let checks = registry_checks(&member, &registry);
-        let status = if checks.iter().all(|(_, outcome)| outcome.is_ok()) {
+        let is_last = draining.is_cancelled();
+        let status = if is_ready() {
             ServingStatus::Serving
         } else {
             ServingStatus::NotServing
@@ -37,7 +50,7 @@ pub(crate) async fn report_registry(reporter: HealthReporter, member: Member, re
         if is_last {
             return;
         }
-        let _ = tokio::time::timeout(INTERVAL, member.draining().cancelled()).await;
+        let _ = tokio::time::timeout(INTERVAL, draining.cancelled()).await;
     }
 }
 

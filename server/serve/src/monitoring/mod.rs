@@ -4,7 +4,7 @@ pub(crate) mod grpc_health;
 mod health;
 mod info;
 mod methods;
-mod metrics;
+pub(crate) mod metrics;
 pub(crate) mod peer_port;
 
 use std::sync::Arc;
@@ -30,11 +30,10 @@ struct Watched {
     registry: Registry,
     auth: Auth,
     links: Arc<PeerLinks>,
-    connections: Arc<ConnectionLimit>,
+    node: metrics::Node,
     /// False for data nodes, session nodes and proxies, which are ready without a vote.
     may_vote: bool,
     has_grpc_histograms: bool,
-    front_ends: Arc<[WriteMetrics]>,
     health_checks: Arc<health::Outcomes>,
 }
 
@@ -63,8 +62,13 @@ pub(crate) fn router(
             registry: registry.clone(),
             auth: auth.clone(),
             links,
-            connections,
-            front_ends,
+            node: metrics::Node {
+                id: member.options().member_id,
+                registry: registry.clone(),
+                tls: Arc::clone(&member.options().tls),
+                connections,
+                front_ends,
+            },
             health_checks: Arc::default(),
             may_vote: config.role.may_vote(),
             has_grpc_histograms: config.etcd.extensive_metrics || !config.from_etcd,

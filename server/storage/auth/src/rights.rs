@@ -90,6 +90,14 @@ impl<'a> Rights<'a> {
         self.includes(scope.into(), right)
     }
 
+    /// Whether the sender has this right on any service of a namespace.
+    #[must_use]
+    pub fn allows_some(&self, namespace: &str, right: ServiceRight) -> bool {
+        let granted = self.roles().flat_map(Role::services);
+        let mut scopes = granted.filter(|own| right.is_in(own)).filter_map(Scope::of);
+        self.is_root() || scopes.any(|scope| scope.includes(Scope { namespace, ..scope }))
+    }
+
     fn includes(&self, wanted: Scope<'_>, right: ServiceRight) -> bool {
         let granted = self.roles().flat_map(Role::services);
         let mut scopes = granted.filter(|own| right.is_in(own)).filter_map(Scope::of);

@@ -110,7 +110,7 @@ impl Cluster {
             let shares = replica.receive(0, batch, |_| true, true).shares;
             self.collector.distribute(&shares, |_, client, quotas| {
                 for one in quotas.limits {
-                    admitters[client as usize].set_share(&one.limit, one.share);
+                    admitters[client.id as usize].set_share(&one.limit, one.share);
                 }
                 true
             });

@@ -186,7 +186,7 @@ impl World {
             let decisions = replica.receive(from as u64, batch, |_| to == up[0], true);
             let collector = &self.nodes[from].collector;
             collector.distribute(&decisions.shares, |_, client, quotas| {
-                self.shares.insert(client, quotas.limits[0].share);
+                self.shares.insert(client.id, quotas.limits[0].share);
                 true
             });
         }

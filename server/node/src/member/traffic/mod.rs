@@ -6,12 +6,12 @@
 mod query;
 mod sink;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::v1::session_event::Body as Event;
-use quorate_proto::v1::{FleetEjection, Refusal, RefusalReason};
+use quorate_proto::v1::{EdgeClientReport, FleetEjection, Refusal, RefusalReason};
 use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
@@ -19,6 +19,12 @@ use quorate_server_base::clock::{now_ms, steady_ms};
 use quorate_traffic::{Collector, Query, Replica, Timing};
 use quorate_types::ServiceKey;
 use tokio::sync::{Notify, Semaphore};
+
+pub use self::sink::Client;
+use crate::edge::ConnectedEdges;
+
+/// Queues a report for an edge node's upstream, without blocking.
+type SendUpstream = Box<dyn Fn(EdgeClientReport) + Send + Sync>;
 
 /// Queries whose frames are decoded at a time.
 const CONCURRENT_QUERIES: usize = 2;
@@ -37,11 +43,41 @@ struct Inner {
     newcomer: Notify,
     replica: Mutex<Replica>,
     queries: Arc<Semaphore>,
+    /// At a member. Weak, because they hold the member.
+    edges: OnceLock<Weak<dyn ConnectedEdges>>,
+    /// At an edge node, which collects nothing itself.
+    upstream: Option<SendUpstream>,
 }
 
 impl Traffic {
     /// Also makes the registry's sessions report here.
     pub fn new(id: u64, interval: Duration, registry: &Registry, peers: Arc<dyn Peers>) -> Self {
+        Self::build(id, interval, registry, peers, None)
+    }
+
+    /// That of an edge node, which passes its clients' reports to `send`. That must not block.
+    pub fn of_edge(
+        id: u64,
+        interval: Duration,
+        registry: &Registry,
+        send: impl Fn(EdgeClientReport) + Send + Sync + 'static,
+    ) -> Self {
+        Self::build(
+            id,
+            interval,
+            registry,
+            Arc::new(quorate_raft::NoPeers),
+            Some(Box::new(send)),
+        )
+    }
+
+    fn build(
+        id: u64,
+        interval: Duration,
+        registry: &Registry,
+        peers: Arc<dyn Peers>,
+        upstream: Option<SendUpstream>,
+    ) -> Self {
         let (timing, now) = (Timing::new(interval), steady_ms());
         let names = registry.clone();
         let was_registered = move |key: &ServiceKey| names.was_registered(key);
@@ -55,6 +91,8 @@ impl Traffic {
             newcomer: Notify::new(),
             replica: Mutex::new(replica),
             queries: Arc::new(Semaphore::new(CONCURRENT_QUERIES)),
+            edges: OnceLock::new(),
+            upstream,
         }));
         registry.set_traffic_sink(Arc::new(sink::Sink(Arc::downgrade(&traffic.0))));
         traffic.update_slots();
@@ -66,6 +104,20 @@ impl Traffic {
     pub fn alone(registry: &Registry) -> Self {
         let peers = Arc::new(quorate_raft::NoPeers);
         Self::new(1, Duration::from_secs(10), registry, peers)
+    }
+
+    /// Only the first call counts.
+    pub fn set_edges(&self, edges: Weak<dyn ConnectedEdges>) {
+        drop(self.0.edges.set(edges));
+    }
+
+    /// `None` while no edge node is connected to this member.
+    pub fn edges(&self) -> Option<Arc<dyn ConnectedEdges>> {
+        self.0
+            .edges
+            .get()?
+            .upgrade()
+            .filter(|edges| edges.count() > 0)
     }
 
     /// This node's member id.
@@ -107,7 +159,8 @@ impl Traffic {
         away(move || Ok(work(&traffic))).await.ok()
     }
 
-    /// Follows the slot table and the members, once per tick. Returns all members, and whether this one has sessions.
+    /// Follows the slot table and the members, once per tick. Returns all members, and whether this one has sessions
+    /// or edge nodes.
     pub(crate) fn update_slots(&self) -> (Vec<u64>, bool) {
         let Inner { id, registry, .. } = &*self.0;
         let members = registry.members();
@@ -121,7 +174,7 @@ impl Traffic {
             replica.keep(&nodes, is_kept);
             replica.await_batches(&senders);
         });
-        (nodes, senders.contains(id))
+        (nodes, senders.contains(id) || self.edges().is_some())
     }
 
     /// Whether this node reaches fewer than half of the members, and so may miss most clients.
@@ -137,11 +190,16 @@ impl Traffic {
         ejections.await.unwrap_or_default()
     }
 
-    /// Sends this node's subscribers the lists of ejections that have changed, and with `repeat` all current ones.
+    /// Sends this node's subscribers and edge nodes the lists of ejections that have changed, and with `repeat` all
+    /// current ones.
     pub(crate) fn announce(&self, repeat: bool) {
+        let edges = self.edges();
         // Under the lock, so that an older list cannot overtake a newer one.
         self.with_replica(|replica| {
             for (service, list) in replica.announce(repeat) {
+                if let Some(edges) = &edges {
+                    edges.send_ejections(&service, &list);
+                }
                 let registry = &self.0.registry;
                 registry.send_ejections(&service, Event::Ejections(list));
             }

@@ -1,17 +1,60 @@
-//! Takes a session's reports and demands, as far as its rights go.
+//! Takes clients' reports and demands, as far as their rights go. An edge node passes them on to its upstream.
 
 use std::sync::Weak;
 
 use quorate_policy::{LimitKind, qualified_name};
-use quorate_proto::v1::{FleetDemand, LimitDemand, TrafficReport};
-use quorate_registry::{Registry, Reporter, TrafficSink};
+use quorate_proto::v1::edge_client_report::Body;
+use quorate_proto::v1::{EdgeClientReport, FleetDemand, LimitDemand, TrafficReport};
+use quorate_registry::{Reporter, TrafficSink};
 use quorate_traffic::{Demand, Report, Role, Source, service_key};
 use quorate_types::ServiceKey;
 
 use super::{Inner, Traffic, steady_ms};
 
+/// A client that reports.
+pub struct Client<'a> {
+    /// Empty while authentication is off.
+    pub user: &'a str,
+    pub is_root: bool,
+    /// The same on every node.
+    pub id: &'a str,
+    /// 0 without one.
+    pub session: u64,
+    /// The edge node that it is connected to, unless it is connected to this node.
+    pub edge: Option<u64>,
+    /// The service on whose behalf it says that it calls.
+    pub caller: Option<&'a ServiceKey>,
+    /// Whether it may report calls to a service.
+    pub calls: &'a dyn Fn(&ServiceKey) -> bool,
+    /// Whether it gets a service's policy, and so can enforce it.
+    pub enforces: &'a dyn Fn(&ServiceKey) -> bool,
+    pub may_register: &'a dyn Fn(&ServiceKey) -> bool,
+}
+
 /// Weak, because the registry holds it.
 pub(super) struct Sink(pub(super) Weak<Inner>);
+
+impl Sink {
+    fn take(&self, from: &Reporter<'_>, body: Body) {
+        let Some(traffic) = self.0.upgrade().map(Traffic) else {
+            return;
+        };
+        let caller = from.caller();
+        let client = Client {
+            user: from.user().unwrap_or_default(),
+            is_root: from.is_root(),
+            id: from.client_id(),
+            session: from.session(),
+            edge: None,
+            caller: caller.as_ref(),
+            // A subscription needs the right to discover.
+            calls: &|service| from.calls(service),
+            enforces: &|service| from.calls(service) || from.provides(service),
+            may_register: &|service| from.may_register(service),
+        };
+        traffic.take(&client, body);
+    }
+}
 
 impl TrafficSink for Sink {
     fn interval_ms(&self) -> u32 {
@@ -20,39 +63,49 @@ impl TrafficSink for Sink {
     }
 
     fn report(&self, from: &Reporter<'_>, report: TrafficReport) {
-        let Some(inner) = self.0.upgrade() else {
-            return;
-        };
-        let caller = from.caller();
-        let has_role = |service: &ServiceKey, role| match role {
-            // A subscription needs the right to discover.
-            Role::Caller => from.calls(service),
-            Role::Witness => {
-                let may_register = |service: &ServiceKey| from.may_register(service);
-                is_witness(&inner.registry, may_register, caller.as_ref(), service)
-            }
-            Role::Provider => is_provider(from, service),
-        };
-        let report = Report::check(report, caller.as_ref(), inner.timing, has_role);
-        inner.collector.report(steady_ms(), source(from), report);
+        self.take(from, Body::Traffic(report));
     }
 
     fn demand(&self, from: &Reporter<'_>, demand: FleetDemand) {
-        let Some(inner) = self.0.upgrade() else {
-            return;
+        self.take(from, Body::Demand(demand));
+    }
+}
+
+impl Traffic {
+    /// Takes a client's report or demand. It does not block.
+    pub fn take(&self, from: &Client<'_>, body: Body) {
+        match body {
+            Body::Traffic(report) => self.take_report(from, report),
+            Body::Demand(demand) => self.take_demand(from, demand),
+        }
+    }
+
+    fn take_report(&self, from: &Client<'_>, report: TrafficReport) {
+        let has_role = |service: &ServiceKey, role| match role {
+            Role::Caller => (from.calls)(service),
+            Role::Witness => self.is_witness(from, service),
+            Role::Provider => from.is_provider(service),
         };
-        let checked = |wire: LimitDemand| {
+        let report = Report::check(report, from.caller, self.0.timing, has_role);
+        match &self.0.upstream {
+            Some(send) => send(from.wrap(Body::Traffic(report.into()))),
+            None => self.0.collector.report(steady_ms(), from.source(), report),
+        }
+    }
+
+    fn take_demand(&self, from: &Client<'_>, mut demand: FleetDemand) {
+        let checked = |wire: &LimitDemand| {
             let service = service_key(wire.service.as_ref())?;
-            let policy = inner.registry.policy(&service)?;
+            let policy = self.0.registry.policy(&service)?;
             let mut limits = policy.policy.limits.iter();
             match limits.find(|limit| *limit.name == *wire.limit)?.kind {
                 LimitKind::Rate {
                     per_second,
                     burst,
                     fleet: true,
-                } if is_provider(from, &service) => Some(Demand {
+                } if from.is_provider(&service) => Some(Demand {
                     service,
-                    limit: wire.limit,
+                    limit: wire.limit.clone(),
                     ratio: wire.per_second / per_second,
                     refused_ratio: wire.refused_per_second / per_second,
                     per_second,
@@ -61,57 +114,50 @@ impl TrafficSink for Sink {
                 _ => None,
             }
         };
-        let demands = demand.limits.into_iter().filter_map(checked);
-        let now = steady_ms();
-        inner.collector.demand(now, source(from), demands);
-        if inner.collector.has_newcomers(now) {
-            inner.newcomer.notify_one();
+        if let Some(send) = &self.0.upstream {
+            demand.limits.retain(|wire| checked(wire).is_some());
+            return send(from.wrap(Body::Demand(demand)));
+        }
+        let (collector, now) = (&self.0.collector, steady_ms());
+        collector.demand(now, from.source(), demand.limits.iter().filter_map(checked));
+        if collector.has_newcomers(now) {
+            self.0.newcomer.notify_one();
         }
     }
-}
 
-impl Traffic {
-    /// Takes the report of a client that has no session, as far as its user's rights go.
-    pub fn report_calls(
-        &self,
-        source: Source,
-        caller: Option<&ServiceKey>,
-        report: TrafficReport,
-        may_discover: impl Fn(&ServiceKey) -> bool,
-        may_register: impl Fn(&ServiceKey) -> bool,
-    ) {
-        let has_role = |service: &ServiceKey, role| match role {
-            Role::Caller => may_discover(service),
-            Role::Witness => is_witness(&self.0.registry, &may_register, caller, service),
-            Role::Provider => false,
+    /// The right to discover a service must not be enough to steer its traffic. A user who may register the service can
+    /// steer it anyway, as can anybody while authentication is off. Any other user must own the name that it calls under,
+    /// and the service's caller lists must permit that name.
+    fn is_witness(&self, client: &Client<'_>, service: &ServiceKey) -> bool {
+        let is_permitted = |caller: &ServiceKey| {
+            let current = self.0.registry.policy(service);
+            current.is_none_or(|one| one.policy.callers.permits(Some(&qualified_name(caller))))
         };
-        let report = Report::check(report, caller, self.0.timing, has_role);
-        self.0.collector.report(steady_ms(), source, report);
+        let may_register = client.may_register;
+        may_register(service)
+            || client
+                .caller
+                .is_some_and(|caller| may_register(caller) && is_permitted(caller))
     }
 }
 
-/// The right to discover a service must not be enough to steer its traffic. A user who may register the service can
-/// steer it anyway, as can anybody while authentication is off. Any other user must own the name that it calls under,
-/// and the service's caller lists must permit that name.
-fn is_witness(
-    registry: &Registry,
-    may_register: impl Fn(&ServiceKey) -> bool,
-    caller: Option<&ServiceKey>,
-    service: &ServiceKey,
-) -> bool {
-    let is_permitted = |caller: &ServiceKey| {
-        let current = registry.policy(service);
-        current.is_none_or(|one| one.policy.callers.permits(Some(&qualified_name(caller))))
-    };
-    may_register(service)
-        || caller.is_some_and(|caller| may_register(caller) && is_permitted(caller))
-}
+impl Client<'_> {
+    fn is_provider(&self, service: &ServiceKey) -> bool {
+        (self.enforces)(service) && (self.may_register)(service)
+    }
 
-fn is_provider(from: &Reporter<'_>, service: &ServiceKey) -> bool {
-    (from.calls(service) || from.provides(service)) && from.may_register(service)
-}
+    fn source(&self) -> Source {
+        let source = Source::new(self.user, self.id, self.session).of_root(self.is_root);
+        self.edge.map_or(source, |edge| source.at_edge(edge))
+    }
 
-fn source(from: &Reporter<'_>) -> Source {
-    let user = from.user().unwrap_or_default();
-    Source::new(user, from.client_id(), from.session()).of_root(from.is_root())
+    fn wrap(&self, body: Body) -> EdgeClientReport {
+        EdgeClientReport {
+            user: self.user.to_owned(),
+            client_id: self.id.to_owned(),
+            session: self.session,
+            caller: self.caller.map(Into::into),
+            body: Some(body),
+        }
+    }
 }

@@ -5,9 +5,9 @@ use std::fmt;
 use quorate_server_api::request_metrics;
 use quorate_server_api::sheet::Sheet;
 
-use super::Watched;
+use super::Node;
 
-impl Watched {
+impl Node {
     pub(super) fn clients(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let requests = request_metrics::durations().map(|(method, code, durations)| {
             let labels = [

@@ -8,17 +8,20 @@ use quorate_server_node::peers::RequestKind;
 
 use super::Watched;
 
-impl Watched {
-    pub(super) fn identity(&self, to: &mut Sheet<'_>) -> fmt::Result {
-        let build = [
-            ("version", env!("CARGO_PKG_VERSION").to_owned()),
-            ("max_cluster_version", version::SUPPORTED.to_string()),
-        ];
-        to.gauges(
+pub(super) fn build(to: &mut Sheet<'_>) -> fmt::Result {
+    let build = [
+        ("version", env!("CARGO_PKG_VERSION").to_owned()),
+        ("max_cluster_version", version::SUPPORTED.to_string()),
+    ];
+    to.gauges(
             "quorate_build_info",
             "Always 1; the labels give this binary's version and the highest cluster version that it supports",
             [(build, 1)],
-        )?;
+        )
+}
+
+impl Watched {
+    pub(super) fn identity(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let options = self.member.options();
         let member = [
             ("name", options.name.clone()),
@@ -29,6 +32,14 @@ impl Watched {
             "quorate_member_info",
             "Always 1; the labels identify this member",
             [(member, 1)],
+        )?;
+        to.gauge(
+            "quorate_edges",
+            "Number of edge nodes connected to this member",
+            self.member
+                .traffic()
+                .edges()
+                .map_or(0, |edges| edges.count()),
         )
     }
 

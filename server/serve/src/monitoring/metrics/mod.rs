@@ -19,21 +19,63 @@ mod tls;
 mod traffic;
 
 use std::fmt;
+use std::sync::Arc;
 
 use axum::extract::State;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;
+use quorate_server_api::WriteMetrics;
 use quorate_server_api::caller::Calling;
+use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::sheet::Sheet;
+use quorate_server_node::tls::Tls;
 use quorate_server_service::User;
 
 use super::Watched;
 
-/// One request for the metrics.
+/// What members and edge nodes both have metrics of.
+#[derive(Clone)]
+pub(crate) struct Node {
+    pub(crate) id: u64,
+    pub(crate) registry: quorate_registry::Registry,
+    pub(crate) tls: Arc<Tls>,
+    pub(crate) connections: Arc<ConnectionLimit>,
+    pub(crate) front_ends: Arc<[WriteMetrics]>,
+}
+
+impl Node {
+    /// `user` is `None` for a stranger.
+    pub(crate) fn write(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
+        cluster::build(to)?;
+        self.clients(to)?;
+        self.tls(to)?;
+        self.available_plane(to)?;
+        self.slots(to)?;
+        self.services(user, to)?;
+        for write in &*self.front_ends {
+            write(to)?;
+        }
+        process::write(to)
+    }
+}
+
+/// The response with the metrics that a collector writes.
+pub(crate) fn respond(scrape: impl Collector) -> Response {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(scrape));
+    let mut text = String::new();
+    match prometheus_text::encode(&mut text, &registry) {
+        Ok(()) => ([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response(),
+        // A number that the format can't hold.
+        Err(fmt::Error) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// One request for a member's metrics.
 #[derive(Debug)]
 struct Scrape {
     watched: Watched,
@@ -42,39 +84,22 @@ struct Scrape {
     replica: traffic::ReplicaState,
 }
 
-pub(super) async fn metrics(
-    State(watched): State<Watched>,
-    Calling(caller): Calling,
-) -> Result<impl IntoResponse, StatusCode> {
-    let mut registry = Registry::default();
+pub(super) async fn metrics(State(watched): State<Watched>, Calling(caller): Calling) -> Response {
     let user = User::of(&watched.auth, &caller).ok();
     let replica = watched.replica_state().await;
-    registry.register_collector(Box::new(Scrape {
+    respond(Scrape {
         watched,
         user,
         replica,
-    }));
-    let mut text = String::new();
-    match prometheus_text::encode(&mut text, &registry) {
-        Ok(()) => Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text)),
-        // A number that the format can't hold.
-        Err(fmt::Error) => Err(StatusCode::INTERNAL_SERVER_ERROR),
-    }
+    })
 }
 
 impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (watched, mut sheet) = (&self.watched, Sheet(encoder));
+        watched.node.write(self.user.as_ref(), &mut sheet)?;
         watched.identity(&mut sheet)?;
-        watched.clients(&mut sheet)?;
-        watched.tls(&mut sheet)?;
-        watched.available_plane(&mut sheet)?;
-        watched.slots(&mut sheet)?;
-        watched.services(self.user.as_ref(), &mut sheet)?;
         watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
-        for write in &*watched.front_ends {
-            write(&mut sheet)?;
-        }
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
@@ -82,7 +107,6 @@ impl Collector for Scrape {
         watched.quotas(self.user.as_ref(), &mut sheet)?;
         watched.backups(&mut sheet)?;
 
-        process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;
         watched.etcd_operations(&mut sheet)?;
         watched.etcd_network(&mut sheet)?;

@@ -5,12 +5,12 @@ use std::fmt;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_service::User;
 
-use super::Watched;
+use super::Node;
 
 /// How many services have series of their own.
 const MAX_SERVICES: usize = 500;
 
-impl Watched {
+impl Node {
     pub(super) fn available_plane(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let now = self.registry.metrics();
         to.gauge(
@@ -99,7 +99,7 @@ impl Watched {
 
     pub(super) fn slots(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let (now, table) = (self.registry.metrics(), self.registry.table());
-        let me = self.member.options().member_id;
+        let me = self.id;
         to.gauge(
             "quorate_registry_table_epoch",
             "Version of the slot table that this member uses",

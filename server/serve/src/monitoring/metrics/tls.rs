@@ -4,11 +4,11 @@ use std::fmt;
 
 use quorate_server_api::sheet::Sheet;
 
-use super::Watched;
+use super::Node;
 
-impl Watched {
+impl Node {
     pub(super) fn tls(&self, to: &mut Sheet<'_>) -> fmt::Result {
-        let tls = &self.member.options().tls;
+        let tls = &self.tls;
         let files = tls.files();
         if files.is_empty() {
             return Ok(());
