@@ -5,9 +5,12 @@ import json
 import signal
 import time
 
+import grpc
 import pytest
 import quorate
-from edge_support import FLAGS, PASSWORD, edge, enable_auth, token, upstream
+from ads_client import LRS, Stream
+from ads_client import node as xds_node
+from edge_support import FLAGS, PASSWORD, as_root, edge, enable_auth, token, upstream
 from quorate import Outcome
 from servers import until
 
@@ -74,18 +77,20 @@ def metric(server, name):
     return next(float(line.split()[-1]) for line in lines if line.startswith((name + " ", name + "{")))
 
 
-def test_calls_and_subscribers_are_in_the_graph_once(members, edges, connect):
+def test_calls_and_subscribers_are_in_the_graph_once(servers, members, edges, connect):
     add_instances(members[0], "orders", "11")
     for server in (*edges, edges[0], members[0]):
         client = connect(server, caller="web")
         until("the client has the instances", lambda client=client: len(client.discover("orders").instances) == 2)
         call([client], "orders", None)
 
+    Stream(servers, edges[0], LRS).send({1: xds_node("web", service="web"), 2: {1: "default/orders", 2: {2: 7}}})
+
     def rows():
         services = request(edges[1], "/v1/traffic/orders?window=10m&by=caller")["services"]
         return [(row["caller"], row["calls"], row["subscribers"]) for one in services for row in one["rows"]]
 
-    until("all are counted", lambda: rows() == [("default/web", 80, 4)])
+    until("all are counted", lambda: rows() == [("default/web", 87, 4)])
 
 
 def test_a_fleet_limit_is_shared_with_providers_at_edge_nodes(members, edges, connect):
@@ -196,7 +201,7 @@ def test_only_trusted_callers_at_an_edge_node_decide_a_rollout(servers, tmp_path
 
     def rollout(client):
         call([client], "shop", None)
-        return request(node, "/v1/rollouts/shop", token=token(node, "reader"))
+        return request(node, "/v1/rollouts/shop", token=root)
 
     reader = connect(node, user="reader", password=PASSWORD, caller="web")
     subscribe([reader], "shop", 3)
@@ -210,3 +215,9 @@ def test_only_trusted_callers_at_an_edge_node_decide_a_rollout(servers, tmp_path
         used = 'quorate_quota_used{subject="namespace",name="default",resource="instances"} 4'
         headers = {"Authorization": root}
         until("the owner's instance counts", lambda: used in member.http("/metrics", headers=headers)[1])
+
+    check = servers.enter_context(grpc.insecure_channel(node.client)).unary_unary("/grpc.health.v1.Health/Check")
+    registry, serving, not_serving = b"\n\x13quorate.v1.Registry", b"\x08\x01", b"\x08\x02"
+    assert check(registry) == serving
+    as_root(member, "user revoke-role edge quorate-edge")
+    until("the gRPC status follows /readyz", lambda: check(registry) == not_serving)

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::{Child, Command, Stdio};
 
 use anyhow::ensure;
 use quorate_tests::cluster::{Cluster, eventually};
@@ -42,6 +43,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_standby", "Standby"),
     ("quorate_quota_", "Quotas"),
     ("quorate_backup", "Backups"),
+    ("quorate_edge", "Edge nodes"),
     ("process_", "Process"),
     ("etcd_", "etcd's names"),
     ("grpc_", "etcd's names"),
@@ -74,7 +76,49 @@ async fn full_scrape() -> String {
         }
         Ok(text)
     });
-    scraped.await.unwrap()
+    scraped.await.unwrap() + &edge_scrape(binary, &server.url()).await
+}
+
+/// Kills a process when it is dropped.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+/// The lines of the metrics that only an edge node has.
+async fn edge_scrape(binary: &Path, member: &str) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let ready_file = directory.path().join("ready.json");
+    let mut command = Command::new(binary);
+    command.args([
+        "edge",
+        "--listen-client",
+        "127.0.0.1:0",
+        "--join",
+        member,
+        "--ready-file",
+    ]);
+    let _edge = Running(
+        command
+            .arg(&ready_file)
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    let text = eventually(async || {
+        let ready: serde_json::Value = serde_json::from_slice(&std::fs::read(&ready_file)?)?;
+        let url = format!("http://{}/metrics", ready["client"][0].as_str().unwrap());
+        Ok(reqwest::get(url).await?.text().await?)
+    });
+    let text = text.await.unwrap();
+    let lines = text.split_inclusive('\n');
+    lines
+        .filter(|line| line.contains("quorate_edge_"))
+        .collect()
 }
 
 fn after(text: &str, prefix: String) -> impl Iterator<Item = &str> {

@@ -32,7 +32,10 @@ impl Watched {
             "quorate_member_info",
             "Always 1; the labels identify this member",
             [(member, 1)],
-        )?;
+        )
+    }
+
+    pub(super) fn edges(&self, to: &mut Sheet<'_>) -> fmt::Result {
         to.gauge(
             "quorate_edges",
             "Number of edge nodes connected to this member",

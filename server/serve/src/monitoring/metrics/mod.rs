@@ -48,18 +48,24 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// `user` is `None` for a stranger.
+    /// All of them. A member writes the same parts among its own, in the order of the reference page.
     pub(crate) fn write(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
         cluster::build(to)?;
+        self.discovery(user, to)?;
+        self.front_ends(to)?;
+        process::write(to)
+    }
+
+    fn discovery(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
         self.clients(to)?;
         self.tls(to)?;
         self.available_plane(to)?;
         self.slots(to)?;
-        self.services(user, to)?;
-        for write in &*self.front_ends {
-            write(to)?;
-        }
-        process::write(to)
+        self.services(user, to)
+    }
+
+    fn front_ends(&self, to: &mut Sheet<'_>) -> fmt::Result {
+        self.front_ends.iter().try_for_each(|write| write(to))
     }
 }
 
@@ -97,9 +103,11 @@ pub(super) async fn metrics(State(watched): State<Watched>, Calling(caller): Cal
 impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (watched, mut sheet) = (&self.watched, Sheet(encoder));
-        watched.node.write(self.user.as_ref(), &mut sheet)?;
+        cluster::build(&mut sheet)?;
         watched.identity(&mut sheet)?;
+        watched.node.discovery(self.user.as_ref(), &mut sheet)?;
         watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
+        watched.node.front_ends(&mut sheet)?;
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
@@ -107,10 +115,12 @@ impl Collector for Scrape {
         watched.quotas(self.user.as_ref(), &mut sheet)?;
         watched.backups(&mut sheet)?;
 
+        process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;
         watched.etcd_operations(&mut sheet)?;
         watched.etcd_network(&mut sheet)?;
-        watched.etcd_grpc(&mut sheet)
+        watched.etcd_grpc(&mut sheet)?;
+        watched.edges(&mut sheet)
     }
 }
 
