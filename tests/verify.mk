@@ -1,6 +1,6 @@
 # The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
 
-.PHONY: verify upgrade-test chaos simulation governance-simulation released-server released-sdk
+.PHONY: verify upgrade-test chaos simulation governance-simulation registry-scale released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
 RELEASES := b491792 6ea089f
@@ -58,7 +58,7 @@ SIMULATION_SEEDS ?= 0..50
 SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
 simulation:
 	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
-	$(SIMULATION) --lib -- --nocapture divided::simulation
+	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges
 
 # As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.
 GOVERNANCE_SEEDS ?= 0..10000
@@ -66,7 +66,13 @@ governance-simulation:
 	GOVERNANCE_SEEDS=$(GOVERNANCE_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} \
 		$(CARGO_TEST) --release -p quorate-rollout --test simulation -- --nocapture
 
-PARTS ?= properties conformance simulation governance alerts churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+# Sizes as data nodes x edges, all in the same ratio. Only the registry is optimized.
+REGISTRY_SCALE ?= 25x250 100x1000
+registry-scale:
+	REGISTRY_SCALE='$(REGISTRY_SCALE)' TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} $(CARGO_TEST) --no-default-features -p quorate-registry --lib \
+		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
+
+PARTS ?= properties conformance simulation governance registry-scale alerts churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -87,6 +93,8 @@ part-conformance:
 part-simulation: simulation ;
 
 part-governance: governance-simulation ;
+
+part-registry-scale: registry-scale ;
 
 part-alerts: debug python
 	$(call need,unshare --user --map-root-user --mount true,allow unprivileged user namespaces)

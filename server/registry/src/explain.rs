@@ -159,6 +159,18 @@ impl Plane {
                     _ => None,
                 }
             } else {
+                if self.relay.is_edge(owner) {
+                    let request = v1::RegistryInspect {
+                        service: story.service.clone(),
+                        suspects: true,
+                        ..Default::default()
+                    };
+                    if let Ok(Answer::Inspected(response)) =
+                        self.relay.ask(owner, Question::Inspect(request)).await
+                    {
+                        story.silent = response.suspects.contains(&story.id);
+                    }
+                }
                 None
             };
             let theirs = response.and_then(|mut response| response.stories.pop());
@@ -243,7 +255,7 @@ impl Plane {
         if let Some((record, owner)) = service.get(id.as_bytes()) {
             let keeper = owner.keeper(&self.runs.me);
             story.instance = Some(record.to_wire());
-            story.silent = owner.is_silent(self.lease.now(), record.ttl().as_millis().into());
+            story.silent = self.is_silent(service.key(), record, owner);
             story.overrides = rules.about(record).cloned().collect();
             story.owner_member_id = keeper.run.member;
             story.probe_failure = self.persistent.probe_failure(service.key(), id);

@@ -22,7 +22,7 @@ impl Registry {
         if member == plane.options.member_id {
             return plane.inspect_here(&request);
         }
-        if !plane.responds(member) {
+        if !plane.responds(member) && !plane.relay.is_edge(member) {
             return None;
         }
         match plane.relay.ask(member, Question::Inspect(request)).await {
@@ -33,13 +33,6 @@ impl Registry {
 }
 
 impl Plane {
-    /// Whether another node has responded to this one's last request.
-    pub(crate) fn responds(&self, member: u64) -> bool {
-        let others = self.nodes.others();
-        let node = others.get(&member);
-        node.is_some_and(|node| !node.is_down && !node.has_failed)
-    }
-
     /// `None` if the service's name is invalid.
     pub(crate) fn inspect_here(
         &self,

@@ -196,14 +196,14 @@ impl Registry {
     /// The registered instances, and then the persistent ones that are not registered yet.
     fn candidates(&self, key: &ServiceKey) -> Vec<Candidate> {
         let plane = &self.plane;
-        let (slot, now) = (plane.slots.lock(key), plane.lease.now());
+        let slot = plane.slots.lock(key);
         let entries = slot.get(key).into_iter().flat_map(|one| one.entries());
         let registered = entries.map(|(record, owner)| {
             let keeper = owner.keeper(&plane.runs.me);
             Candidate {
                 record: record.clone(),
                 owner: Some((keeper.run.member, keeper.kind())),
-                is_silent: owner.is_silent(now, record.ttl().as_millis().into()),
+                is_silent: plane.is_silent(key, record, owner),
             }
         });
         let mut all: Vec<_> = registered.collect();

@@ -12,7 +12,7 @@ use crate::plane::Plane;
 use crate::service::Service;
 
 /// Services in one `ListServices` answer if the request does not say.
-const DEFAULT_PAGE: u32 = 1_000;
+pub(crate) const DEFAULT_PAGE: u32 = 1_000;
 /// Most services in one `ListServices` answer.
 const MAX_PAGE: u32 = 10_000;
 
@@ -190,7 +190,7 @@ impl Plane {
     }
 }
 
-fn limit(request: &v1::ListServicesRequest) -> usize {
+pub(crate) fn limit(request: &v1::ListServicesRequest) -> usize {
     match request.limit {
         0 => DEFAULT_PAGE as usize,
         limit => limit.min(MAX_PAGE) as usize,

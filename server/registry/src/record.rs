@@ -166,6 +166,15 @@ impl Record {
         })
     }
 
+    /// Whether a record from an edge is what a valid registration would have made.
+    pub(crate) fn is_genuine(wire: &v1::RegistryInstance) -> bool {
+        let remade = Self::from_peer(wire.clone())
+            .and_then(|record| convert::instance(Some(record.to_wire())))
+            .map(|instance| Draft::new(instance).into_record(wire.revision));
+        remade
+            .is_ok_and(|record| *record.packed == *wire.packed && record.hash.value() == wire.hash)
+    }
+
     /// The instance, to be changed and registered again.
     pub(crate) fn to_instance(&self) -> Instance {
         let wire = self.to_wire();

@@ -7,15 +7,34 @@ use std::time::Duration;
 /// this node has seen, if the clock lags or was set back.
 ///
 /// One for all services, so that no two acts of a node have the same.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Revisions {
     last: AtomicU64,
+    /// The wall clock counts up to here. Replicas reject the revisions of an edge whose clock is far ahead.
+    ceiling: AtomicU64,
+}
+
+impl Default for Revisions {
+    fn default() -> Self {
+        Self::new(false)
+    }
 }
 
 impl Revisions {
+    pub(crate) fn new(is_edge: bool) -> Self {
+        Self {
+            last: AtomicU64::new(0),
+            ceiling: AtomicU64::new(if is_edge { 0 } else { u64::MAX }),
+        }
+    }
+
+    pub(crate) fn raise_ceiling(&self, to: u64) {
+        self.ceiling.fetch_max(to, Ordering::AcqRel);
+    }
     /// A revision above `previous`, and above all this node has given.
     pub(crate) fn next(&self, previous: u64, unix: Duration) -> u64 {
-        let least = (previous + 1).max(unix.as_micros() as u64);
+        let time = (unix.as_micros() as u64).min(self.ceiling.load(Ordering::Acquire));
+        let least = (previous + 1).max(time);
         let above = |last: u64| (last + 1).max(least);
         let last = self
             .last

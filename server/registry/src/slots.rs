@@ -157,6 +157,16 @@ impl Slots {
         Ok(())
     }
 
+    /// Whether [`admit`](Self::admit) would take a new name.
+    pub(crate) fn has_room_for(&self, key: &ServiceKey, requester: &dyn Requester) -> bool {
+        let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
+        let room = self
+            .directory
+            .lock()
+            .check_room(key, requester, &self.limits, is_upgraded);
+        room.is_ok()
+    }
+
     /// As [`admit`](Self::admit), after a merge: the other node has checked the limits.
     pub(crate) fn count_replicated(&self, service: &mut Service) {
         if service.holder.is_none() && service.is_registered() {
@@ -255,6 +265,7 @@ impl Slot {
         let mirror = self.get(key).and_then(|service| service.mirror.as_ref());
         Freshness {
             complete: self.is_whole() || mirror.is_some_and(|mirror| mirror.complete),
+            is_stale: mirror.is_some_and(|mirror| mirror.is_stale),
             mirror_age: (!self.is_kept() || mirror.is_some_and(|mirror| mirror.complete))
                 .then(|| now.saturating_sub(mirror.map_or(0, |mirror| mirror.confirmed))),
         }

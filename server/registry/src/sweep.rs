@@ -162,6 +162,7 @@ impl Plane {
         let beat = now / LOOK_AROUND;
         if self.deadlines.looked_around.swap(beat, Relaxed) != beat {
             self.sweep_nodes(now);
+            self.relay.sweep(now);
             self.sweep_receipts(now);
             self.sweep_warm_up(now);
             self.spread_sessions();

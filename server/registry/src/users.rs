@@ -33,7 +33,8 @@ impl Plane {
         known.map_or(Ok(0), |(users, user)| users.bind(user, service))
     }
 
-    /// Replicas also remove the instances of other owner nodes, which may have stopped.
+    /// Replicas also remove the instances of other owner nodes, which may have stopped, and of edges, which are not
+    /// trusted to.
     pub(crate) fn remove_lapsed(&self) {
         let Some(users) = self.users.get() else {
             return;
@@ -44,7 +45,9 @@ impl Plane {
                 owner
                     .elsewhere()
                     .map_or(matches!(owner, Owner::Session(_)), |keeper| {
-                        !keeper.leased && keeper.run.silence(now) < STOPPED_AFTER.as_millis() as u64
+                        !keeper.leased
+                            && self.nodes.routes().is_other_member(keeper.run.member)
+                            && keeper.run.silence(now) < STOPPED_AFTER.as_millis() as u64
                     });
             let user = owner
                 .user()

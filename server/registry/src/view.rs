@@ -54,6 +54,8 @@ pub(crate) struct View {
 pub(crate) struct Freshness {
     /// Whether absence means anything.
     pub(crate) complete: bool,
+    /// An edge's mirror that is complete only as of its last comparison.
+    pub(crate) is_stale: bool,
     /// If it is no replica: how many milliseconds ago it compared with one.
     pub(crate) mirror_age: Option<u64>,
 }

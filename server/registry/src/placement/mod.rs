@@ -14,7 +14,7 @@ use quorate_proto::v1::{DataNode, RegistryNode, SlotReplicas, SlotTable};
 use quorate_types::SLOTS;
 
 pub use self::plan::{Planner, change_slots};
-pub(crate) use self::routes::{Reach, Routes};
+pub(crate) use self::routes::{Reach, Routes, Vantage};
 
 /// The capacity of a data node that names none.
 pub const DEFAULT_CAPACITY: u32 = 100;

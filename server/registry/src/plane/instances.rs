@@ -80,21 +80,9 @@ impl Plane {
                 new_lease(moment, self.pools.user_of(requester), bound_at)
             }
         };
-        let limit = &self.options.limits.instances;
-        // The gauge is below zero for a moment if a removal is counted before its registration.
-        let count = self.counters.instances.get().cast_signed().max(0) as usize;
         let lacks_it = |service: &Service| service.get(draft.id().as_bytes()).is_none();
-        if limit.is_reached(count) && slot.get(&key).is_none_or(lacks_it) {
-            let is_upgraded = self.slots.is_upgraded.load(Ordering::Relaxed);
-            let of_user = owner
-                .user()
-                .map(|user| user.instances.load(Ordering::Relaxed));
-            let usage = Usage {
-                total: count,
-                held: of_user.unwrap_or_else(|| self.slots.instances(key.namespace())),
-                is_root: requester.is_root(),
-            };
-            limit.check_share("instance", usage, is_upgraded)?;
+        if slot.get(&key).is_none_or(lacks_it) {
+            self.check_instance_limit(&key, owner.user(), requester.is_root())?;
         }
         let is_kept = slot.is_kept();
         if resumes > 0 && !slot.is_whole() {
@@ -159,6 +147,32 @@ impl Plane {
             former_keeper,
             is_kept,
         })
+    }
+
+    /// Checks that this node has room for a new instance.
+    pub(crate) fn check_instance_limit(
+        &self,
+        key: &ServiceKey,
+        user: Option<&Arc<User>>,
+        is_root: bool,
+    ) -> Result<(), Error> {
+        let limit = &self.options.limits.instances;
+        // The gauge is below zero for a moment if a removal is counted before its registration.
+        let count = self.counters.instances.get().cast_signed().max(0) as usize;
+        if !limit.is_reached(count) {
+            return Ok(());
+        }
+        let of_user = user.map(|user| user.instances.load(Ordering::Relaxed));
+        let usage = Usage {
+            total: count,
+            held: of_user.unwrap_or_else(|| self.slots.instances(key.namespace())),
+            is_root,
+        };
+        limit.check_share(
+            "instance",
+            usage,
+            self.slots.is_upgraded.load(Ordering::Relaxed),
+        )
     }
 
     /// Changes an instance this session holds.
@@ -330,12 +344,20 @@ impl Plane {
         };
         let record = record.clone();
         let ttl = record.ttl().as_millis();
-        let leased_elsewhere = owner.elsewhere().filter(|keeper| keeper.leased).cloned();
-        if let Some(lease) = service.lease_mut(id.as_bytes()) {
+        // Replicas take an edge's instance only in the name of a user who is connected there.
+        let changes_user = self.options.is_edge
+            && requester.user().is_some()
+            && (owner.elsewhere().is_some() || owner.user().is_none());
+        let taken_over =
+            (changes_user || owner.elsewhere().is_some()).then(|| owner.keeper(&self.runs.me));
+        if let Some(lease) = service.lease_mut(id.as_bytes()).filter(|_| !changes_user) {
             lease.last_sign = lease.last_sign.max(moment.lease);
-        } else if let Some(keeper) = leased_elsewhere {
+        } else if let Some(keeper) = taken_over.filter(|keeper| keeper.leased) {
             let draft = Draft::new(record.to_instance());
-            let user = keeper.user.or_else(|| self.pools.user_of(requester));
+            let user = keeper
+                .user
+                .filter(|_| !changes_user)
+                .or_else(|| self.pools.user_of(requester));
             let owner = new_lease(moment, user, keeper.bound_at);
             let registered = service.register(draft, owner, self.context(moment))?;
             self.schedule_new_lease(service, &record, moment);

@@ -95,7 +95,7 @@ impl Plane {
             learnt: Notify::new(),
             spread: Spread::default(),
             lease,
-            revisions: Revisions::default(),
+            revisions: Revisions::new(options.is_edge),
             sessions: Sessions::default(),
             watches: Watches::default(),
             deadlines: Deadlines::default(),

@@ -62,8 +62,11 @@ impl Plane {
         let service = self.open_to_read(&mut slot, key, holder)?;
         let subscription =
             Subscription::new(service.key().clone(), mailbox.clone(), reading, charge);
+        let others = self.distrust_if_interrupted(service);
         service.subscribe(subscription.clone());
         drop(slot);
+
+        publish(others);
 
         self.counters.subscriptions.add(1);
         subscription.mark();

@@ -1,5 +1,6 @@
 //! What other nodes are answered.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
@@ -8,9 +9,10 @@ use quorate_proto::v1::registry_request::Body;
 use quorate_proto::{convert, v1};
 use quorate_types::SLOTS;
 
-use super::Run;
+use super::from_edge::MAX_SKEW;
 use super::merging::{is_in_part, slot_number};
 use super::wire::{FULL, Parcel};
+use super::{ROUND, Run};
 use crate::fact::Fact;
 use crate::plane::Plane;
 use crate::revisions::LATEST;
@@ -38,21 +40,31 @@ impl Plane {
             Vec::new()
         };
         let run = self.hear(from, request.epoch, request.clock);
+        let routes = self.nodes.routes();
+        let table_epoch = if request.from_edge {
+            routes.table.epoch
+        } else {
+            0
+        };
+        let is_behind = request.table_epoch < table_epoch;
         let mut body = request.body.and_then(|body| {
             Some(match body {
                 Body::Pulse(pulse) => {
-                    let table = &self.nodes.routes().table;
+                    let table = &routes.table;
+                    let mut slots = run.digests().into_iter();
                     Answer::State(v1::RegistryState {
                         node: Some(self.state()),
                         table: (table.epoch > pulse.table_epoch).then(|| (**table).clone()),
-                        expects_digests: false,
+                        expects_digests: slots.any(|(slot, _)| routes.of(slot).is_kept),
                     })
                 }
-                Body::Changes(facts) => Answer::Objections(self.take_in(from, facts)),
-                Body::Part(part) => Answer::Objections(self.take_in_part(&run, part)),
+                Body::Changes(facts) => {
+                    Answer::Objections(self.take_in_from(from, is_behind, facts))
+                }
+                Body::Part(part) => Answer::Objections(self.take_in_part(&run, is_behind, part)),
                 Body::Digests(digests) => Answer::Differing(self.differing(&run, &digests)),
                 Body::Fetch(fetch) => Answer::Fetched(self.fetched(fetch)),
-                Body::Follow(follow) => Answer::Followed(self.feed(from, &follow)),
+                Body::Follow(follow) => Answer::Followed(self.feed(from, follow)),
                 Body::List(request) => Answer::List(self.list_for(from, &request)?),
                 Body::ListMore(mut request) => {
                     request.after = Some(self.relay.line(from)?.listed.take()?);
@@ -70,7 +82,7 @@ impl Plane {
             epoch: self.runs.me.epoch,
             clock: self.revisions.last(),
             body,
-            table_epoch: 0,
+            table_epoch,
         }
     }
 
@@ -90,6 +102,7 @@ impl Plane {
     pub(super) fn hear(&self, member: u64, epoch: u64, clock: u64) -> Arc<Run> {
         if clock < LATEST {
             self.revisions.observe(clock);
+            self.revisions.raise_ceiling(clock + MAX_SKEW / 2);
         }
         let alive = v1::RegistryRun {
             member_id: member,
@@ -102,11 +115,35 @@ impl Plane {
 
     /// The slots kept here in which a node's clients have registered something else than is known.
     fn differing(&self, run: &Run, digests: &v1::RegistryDigests) -> v1::RegistryDiffering {
-        self.read_runs(&digests.heard, self.lease.now());
         let routes = self.nodes.routes();
-        let slots = (0..SLOTS)
-            .zip(&digests.slots)
-            .filter(|(slot, digest)| run.digest(*slot) != **digest && routes.of(*slot).is_kept)
+        let now = self.lease.now();
+        for (theirs, ours) in digests
+            .heard
+            .iter()
+            .zip(self.read_runs(&digests.heard, now))
+        {
+            // The sender may be about to remove the instances of a node that only it does not hear.
+            if ours.silence(now) + ROUND / 2 < theirs.silent_ms.into()
+                && !(self.cadence().is_dense() && self.hears(&routes, ours.member))
+            {
+                self.relay.mention(run.member, ours.member);
+            }
+        }
+        let sparse = digests
+            .sparse
+            .iter()
+            .filter_map(|(slot, digest)| Some((slot_number(*slot)?, *digest)));
+        let dense = (0..SLOTS).zip(digests.slots.iter().copied());
+        let mut differences: BTreeMap<_, _> = dense
+            .chain(sparse)
+            .filter(|(_, digest)| *digest != 0)
+            .collect();
+        for (slot, digest) in run.digests() {
+            *differences.entry(slot).or_default() ^= digest;
+        }
+        let slots = differences
+            .into_iter()
+            .filter(|(slot, difference)| *difference != 0 && routes.of(*slot).is_kept)
             .map(|(slot, _)| slot.into())
             .filter(|slot| digests.in_flux.binary_search(slot).is_err());
         v1::RegistryDiffering {
@@ -142,7 +179,10 @@ impl Plane {
     }
 
     /// Has a node told of some services from now on, and tells it all of those where it has something else.
-    fn feed(&self, follower: u64, follow: &v1::RegistryFollow) -> v1::RegistryFollowed {
+    fn feed(&self, follower: u64, follow: v1::RegistryFollow) -> v1::RegistryFollowed {
+        for doubt in follow.doubts {
+            self.resolve(follower, doubt);
+        }
         let (mut services, mut bytes) = (Vec::new(), 0);
         for asked in &follow.services {
             let answer = self.feed_one(follower, asked).unwrap_or_default();
@@ -165,9 +205,7 @@ impl Plane {
         let now = context.moment.lease;
         let slot = Some(self.slots.lock(&key)).filter(|slot| slot.is_kept())?;
         self.relay
-            .line(follower)?
-            .follows
-            .insert(key.stable_hash(), now + FOLLOWED);
+            .add_follower(follower, &key, now + FOLLOWED, self.options.limits.mirrors)?;
         let (service, complete) = (slot.get(&key), slot.is_whole());
         // A follower that has nothing may not know why.
         let is_same =

@@ -2,12 +2,17 @@
 
 use quorate_proto::v1::registry_request::Body;
 use quorate_proto::{convert, v1};
+use quorate_types::instance::MAX_ID;
 
+use super::merging::slot_number;
 use super::screening::rejection;
+use crate::holders::{Anonymous, Requester};
 use crate::plane::Plane;
+use crate::record::{Record, packed_id};
+use crate::service::Service;
 
 /// How far an edge's revisions may be ahead of this node's wall clock, in microseconds.
-const MAX_SKEW: u64 = 60_000_000;
+pub(super) const MAX_SKEW: u64 = 60_000_000;
 /// How far one request may advance a cluster clock that is further ahead than that.
 const MAX_STEP: u64 = 1_000;
 
@@ -22,24 +27,37 @@ impl Plane {
         let unix = self.lease.moment().unix;
         let latest = (unix.as_micros() as u64 + MAX_SKEW).max(self.revisions.last() + MAX_STEP);
         request.clock = request.clock.min(latest);
-        let services = match &mut request.body {
-            Some(
-                Body::Changes(facts)
-                | Body::Part(v1::RegistryPart {
-                    facts: Some(facts), ..
-                }),
-            ) => &mut facts.services[..],
-            _ => &mut [],
+        // The edge sets its clock by the response.
+        self.revisions.observe(unix.as_micros() as u64);
+        let facts = match &mut request.body {
+            Some(Body::Changes(facts)) => facts,
+            Some(Body::Part(v1::RegistryPart {
+                slot,
+                facts: Some(facts),
+                ..
+            })) => {
+                if slot_number(*slot).is_some_and(|slot| self.is_starting_empty(slot)) {
+                    self.prolong_warm_up(self.lease.now());
+                }
+                facts
+            }
+            _ => return Vec::new(),
         };
         let mut rejected = Vec::new();
-        for of in services {
+        for of in &mut facts.services {
+            let is_invalid = |one: &mut v1::RegistryInstance| {
+                one.revision.max(one.claim) > latest || !Record::is_genuine(one)
+            };
+            let mut refused: Vec<_> = of.instances.extract_if(.., is_invalid).collect();
+            refused.extend(self.admit(of, &facts.users));
             let service = of.service.as_ref();
-            let too_late = of
-                .instances
-                .extract_if(.., |one| one.revision.max(one.claim) > latest);
-            rejected.extend(too_late.map(|one| rejection(service, &one)));
+            rejected.extend(refused.iter().map(|one| rejection(service, one)));
             of.removals.retain_mut(|one| {
-                let Some(removal) = &mut one.removal else {
+                let Some(removal) = one
+                    .removal
+                    .as_mut()
+                    .filter(|removal| removal.id.len() <= MAX_ID)
+                else {
                     return false;
                 };
                 removal.removed_at_ms = removal.removed_at_ms.min(unix.as_millis() as u64);
@@ -56,7 +74,60 @@ impl Plane {
         rejected
     }
 
-    /// The ownership version of an instance, if this node is its owner.
+    /// Whether a slot is being filled by its instances' owners alone, as after a restart of all its replicas.
+    fn is_starting_empty(&self, slot: u16) -> bool {
+        !self.nodes.routes().of(slot).is_whole_elsewhere && !self.slots.lock_number(slot).is_whole()
+    }
+
+    /// Takes out the updates that this node has no room for, and returns the instances among them. Binds the others to
+    /// their users' rights.
+    fn admit(
+        &self,
+        of: &mut v1::RegistryServiceFacts,
+        users: &[String],
+    ) -> Vec<v1::RegistryInstance> {
+        let Ok(key) = convert::service_key(of.service.as_ref()) else {
+            return Vec::new();
+        };
+        let (slot, limits) = (self.slots.lock(&key), &self.options.limits);
+        let service = slot.get(&key);
+        let has_name = |requester: &dyn Requester| {
+            service.is_some_and(Service::is_registered) || self.slots.has_room_for(&key, requester)
+        };
+        if !of.removals.is_empty() && !has_name(&Anonymous) {
+            of.removals.clear();
+        }
+        let (mut count, mut bytes) =
+            service.map_or((0, 0), |service| (service.len(), service.bytes()));
+        let is_over = |one: &mut v1::RegistryInstance| {
+            let name = (one.user as usize)
+                .checked_sub(1)
+                .and_then(|index| users.get(index));
+            let user = name.map(|name| self.pools.user(name));
+            let requester = user
+                .as_deref()
+                .map_or::<&dyn Requester, _>(&Anonymous, |user| user);
+            // This node's copy of the users may be older than the upstream's.
+            one.bound_at = self.bind(requester, &key).unwrap_or(one.bound_at);
+            if let Some((known, _)) =
+                service.and_then(|service| service.get(packed_id(&one.packed)))
+            {
+                let growth = one.packed.len().saturating_sub(known.size());
+                bytes += growth;
+                return growth > 0 && bytes > limits.bytes_per_service;
+            }
+            (count, bytes) = (count + 1, bytes + one.packed.len());
+            count > limits.instances_per_service
+                || bytes > limits.bytes_per_service
+                || !has_name(requester)
+                || self
+                    .check_instance_limit(&key, user.as_ref(), false)
+                    .is_err()
+        };
+        of.instances.extract_if(.., is_over).collect()
+    }
+
+    /// The ownership version of an instance, if `node` is its owner.
     fn claim_of(&self, node: u64, service: Option<&v1::ServiceKey>, id: &str) -> Option<u64> {
         let key = convert::service_key(service).ok()?;
         let context = self.context(self.lease.moment());

@@ -28,6 +28,17 @@ pub(super) fn is_in_part(id: &[u8], part: u32, parts: u32) -> bool {
 impl Plane {
     /// Takes facts in, and returns what was not taken.
     pub(super) fn take_in(&self, from: u64, facts: v1::RegistryFacts) -> v1::RegistryObjections {
+        self.take_in_from(from, false, facts)
+    }
+
+    /// `is_behind`: the sender is an edge with an old slot table. A joining replica waits for the members to have its table
+    /// before it fetches, but not for the edges, so their updates are passed on to it.
+    pub(super) fn take_in_from(
+        &self,
+        from: u64,
+        is_behind: bool,
+        facts: v1::RegistryFacts,
+    ) -> v1::RegistryObjections {
         let mut objections = v1::RegistryObjections::default();
         let now = self.lease.now();
         let runs = self.read_runs(&facts.runs, now);
@@ -45,7 +56,7 @@ impl Plane {
                         .ok()
                 })
                 .collect();
-            self.merge(from, key, facts, &mut newer, &mut objections);
+            self.merge((from, is_behind), key, facts, &mut newer, &mut objections);
         }
         objections.newer = Some(newer.into_facts());
         objections.foreign_slots.sort_unstable();
@@ -61,7 +72,7 @@ impl Plane {
 
     fn merge(
         &self,
-        from: u64,
+        (from, is_from_behind): (u64, bool),
         key: ServiceKey,
         mut facts: Vec<Fact>,
         newer: &mut Parcel,
@@ -102,6 +113,10 @@ impl Plane {
             {
                 continue;
             }
+            if matches!(&fact, Fact::Removal(gone) if !is_kept && !self.believes(from, service, gone))
+            {
+                continue;
+            }
             let stamp = fact.stamp();
             self.revisions.observe(stamp.claim.max(stamp.revision));
             match service.merge(fact.clone(), hearing, context) {
@@ -109,14 +124,15 @@ impl Plane {
                 Merged::Outdated(known) => {
                     newer.add(&key, &known);
                     // Only its keeper can undo a removal that was a mistake, or carry out one that was meant.
-                    if let (Some(keeper), Fact::Removal(_)) = (fact.keeper(), &known) {
-                        self.relay.tell(keeper, &key, known);
+                    if let Fact::Removal(gone) = &known {
+                        let is_meant = !gone.presumed;
+                        self.object(from, &key, &fact, known, is_meant);
                     }
                 }
                 Merged::Doubted(known) => {
                     let deregistered = matches!(&known, Some(Fact::Removal(gone)) if gone.is_deregistration_since(stamp.revision));
-                    if let Some((keeper, known)) = fact.keeper().zip(known) {
-                        self.relay.tell(keeper, &key, known);
+                    if let Some(known) = known {
+                        self.object(from, &key, &fact, known, false);
                     }
                     objections.doubts.push(v1::RegistryDoubt {
                         service: Some((&*key).into()),
@@ -138,6 +154,7 @@ impl Plane {
                             &fact,
                             Telling {
                                 from: Some(from),
+                                is_from_behind,
                                 ..Telling::after(former_keeper)
                             },
                         );
@@ -180,6 +197,44 @@ impl Plane {
         for (tombstone, owner) in bereft {
             self.bereave(&key, tombstone, &owner);
         }
+    }
+
+    /// Tells the owner node of an instance what this node knows instead. An edge, and a mirror of an edge's instance, go
+    /// through the sender: with the update itself if it `outranks` the instance, and otherwise with a doubt.
+    fn object(&self, from: u64, key: &Arc<ServiceKey>, told: &Fact, known: Fact, outranks: bool) {
+        let Some(keeper) = told.keeper() else {
+            return;
+        };
+        let routes = self.nodes.routes();
+        if routes.of(key.slot().number()).is_kept || self.hears(&routes, keeper) {
+            self.relay.tell(keeper, key, known);
+        } else if outranks {
+            self.relay.tell(from, key, known);
+        } else {
+            let doubt = v1::RegistryDoubt {
+                service: Some((&**key).into()),
+                id: told.id().to_vec(),
+                revision: told.stamp().revision,
+                deregistered: false,
+            };
+            self.relay.doubt(from, doubt);
+        }
+    }
+
+    /// Renews a doubted record if this node owns it. A replica passes the doubt on to the owner node.
+    pub(super) fn resolve(&self, from: u64, doubt: v1::RegistryDoubt) -> Option<()> {
+        let key = convert::service_key(doubt.service.as_ref()).ok()?;
+        let slot = self.slots.lock(&key);
+        let (record, owner) = slot.get(&key)?.get(&doubt.id)?;
+        let passes_on = slot.is_kept() && record.revision() == doubt.revision;
+        let owner = owner.other_node();
+        drop(slot);
+        match owner {
+            None => self.renew(&key, &doubt.id, doubt.revision),
+            Some(node) if passes_on && node != from => self.relay.doubt(node, doubt),
+            Some(_) => {}
+        }
+        Some(())
     }
 
     /// Gives an instance of this node's a new revision, if it still has this one.
@@ -225,11 +280,12 @@ impl Plane {
     pub(super) fn take_in_part(
         &self,
         run: &Arc<Run>,
+        is_behind: bool,
         part: v1::RegistryPart,
     ) -> v1::RegistryObjections {
         let facts = part.facts.unwrap_or_default();
         let named = wire::names(&facts, false);
-        let objections = self.take_in(run.member, facts);
+        let objections = self.take_in_from(run.member, is_behind, facts);
         let Some(slot) = slot_number(part.slot) else {
             return objections;
         };

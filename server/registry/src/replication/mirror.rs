@@ -2,7 +2,8 @@
 //!
 //! A mirror is the service like any other, with the same facts merged by the same rule: so it can change its source, or
 //! become a replica, and subscribers notice nothing. It removes nothing for anybody's silence; the replicas do. Without
-//! a source it stays as it is, and says that it is not complete.
+//! a source it stays as it is, and says that it is not complete. On an edge it becomes *stale* instead: complete for
+//! readers that have no other list, and incomplete for those that may know more.
 
 use crate::holders::{Charge, Holder, Requester};
 use std::collections::HashMap;
@@ -15,12 +16,16 @@ use super::{ROUND, wire};
 use crate::plane::{Plane, publish};
 use crate::service::Service;
 use crate::slots::Slot;
+use crate::subscription::Subscription;
 use crate::sweep::Due;
+use crate::view::Tombstone;
 
 /// How long readers wait for the first answer of a replica, in milliseconds.
 const AWAITED: u64 = 2_000;
 /// How long a mirror stays after its last reader.
 const LINGER: u64 = 30_000;
+/// A comparison that has not happened after so long is held up.
+const OVERDUE: u64 = ROUND + 1_000;
 /// What a replica has not mended after so long is not about to be.
 const SURE: u64 = 2 * ROUND + 1_000;
 
@@ -34,6 +39,10 @@ pub(crate) struct Mirror {
     pub(crate) is_stale: bool,
     /// When a replica that knows everything was last compared with.
     pub(crate) confirmed: u64,
+    /// It may have missed updates since then, because its source has changed or was unreachable.
+    is_interrupted: bool,
+    /// See [`Plane::believes`].
+    trusts_source_from: u64,
     wanted_until: u64,
     /// When the sweeper comes next.
     scheduled: u64,
@@ -58,6 +67,8 @@ impl Plane {
             complete,
             is_stale: false,
             confirmed: now,
+            is_interrupted: false,
+            trusts_source_from: 0,
             wanted_until: now + LINGER,
             scheduled: now + AWAITED,
             missing: HashMap::new(),
@@ -74,6 +85,55 @@ impl Plane {
         source
             .inspect(|source| self.relay.follow(*source, key))
             .is_some()
+    }
+
+    /// Compares the mirrors of a slot now.
+    pub(super) fn follow_again(&self, number: u16, was_interrupted: bool) {
+        let mut slot = self.slots.lock_number(number);
+        for service in slot.services_mut() {
+            let Some(mirror) = &mut service.mirror else {
+                continue;
+            };
+            if was_interrupted {
+                mirror.is_interrupted = true;
+                mirror.trusts_source_from = self.lease.now() + SURE;
+            }
+            self.ask_source(service.key());
+        }
+    }
+
+    /// Makes an edge's mirror stale before its time if it may have missed updates, because a new subscriber may have
+    /// received them elsewhere. Returns the subscribers to wake.
+    pub(crate) fn distrust_if_interrupted(
+        &self,
+        service: &mut Service,
+    ) -> Option<Arc<Vec<Arc<Subscription>>>> {
+        let mirror = service.mirror.as_mut().filter(|_| self.options.is_edge)?;
+        let is_overdue = mirror.confirmed + OVERDUE <= self.lease.now();
+        if !mirror.complete || mirror.is_stale || !(mirror.is_interrupted || is_overdue) {
+            return None;
+        }
+        mirror.is_stale = true;
+        service.restart_history(self.lease.moment());
+        Some(service.subscribers())
+    }
+
+    /// Whether a mirror takes a replica's word that an instance has gone with its owner node. If it does not hear that node
+    /// itself, only a source that it has followed for a while counts: one that was cut off has presumed wrongly, until
+    /// the owners have corrected it.
+    pub(super) fn believes(&self, from: u64, service: &Service, gone: &Tombstone) -> bool {
+        let owner = || service.get(gone.id.as_bytes())?.1.other_node();
+        let Some((mirror, owner)) = service
+            .mirror
+            .as_ref()
+            .filter(|_| gone.presumed)
+            .zip(owner())
+        else {
+            return true;
+        };
+        let routes = self.nodes.routes();
+        let is_source = routes.of(service.key().slot().number()).source == Some(from);
+        self.hears(&routes, owner) || (is_source && mirror.trusts_source_from <= self.lease.now())
     }
 
     /// Returns when this node knows what replicas know of a service, or they don't answer.
@@ -167,7 +227,8 @@ impl Plane {
         let mut is_news = std::mem::take(&mut mirror.is_awaited);
         if answer.complete {
             mirror.confirmed = now;
-            mirror.is_stale = false;
+            mirror.is_interrupted = false;
+            let was_stale = std::mem::take(&mut mirror.is_stale);
             let before = std::mem::take(&mut mirror.missing);
             let mut has_forgotten = false;
             if let Some(listed) = listed.filter(|_| !is_kept) {
@@ -185,7 +246,7 @@ impl Plane {
                     }
                 }
             }
-            if !std::mem::replace(&mut mirror.complete, true) || has_forgotten {
+            if !std::mem::replace(&mut mirror.complete, true) || has_forgotten || was_stale {
                 service.restart_history(context.moment);
                 is_news = true;
             }
@@ -210,7 +271,13 @@ impl Plane {
         else {
             return 1;
         };
-        if is_wanted {
+        // An edge could not get it back.
+        let is_irreplaceable = self.options.is_edge && mirror.complete && {
+            let routes = self.nodes.routes();
+            let route = routes.of(key.slot().number());
+            route.source.is_none() || !route.is_whole_elsewhere
+        };
+        if is_wanted || is_irreplaceable {
             mirror.wanted_until = now + LINGER;
         } else if mirror.wanted_until <= now && !mirror.is_awaited {
             self.end_mirror(service);
@@ -222,11 +289,9 @@ impl Plane {
         self.deadlines
             .add(mirror.scheduled, Due::Mirror(key.clone()));
         let was_awaited = std::mem::take(&mut mirror.is_awaited);
-        let has_aged = mirror.complete && mirror.confirmed + SURE <= now;
-        mirror.is_stale = has_aged && self.options.is_edge;
-        let has_aged = has_aged && !mirror.is_stale;
+        let has_aged = mirror.complete && !mirror.is_stale && mirror.confirmed + SURE <= now;
         if has_aged {
-            mirror.complete = false;
+            (mirror.complete, mirror.is_stale) = (self.options.is_edge, self.options.is_edge);
             service.restart_history(self.lease.moment());
         }
         let subscribers = (was_awaited || has_aged).then(|| service.subscribers());

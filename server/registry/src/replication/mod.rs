@@ -11,11 +11,13 @@
 //! - `relay`: what is to be said; `receipt`: who waits for replicas to have it; `wire`: facts as messages;
 //! - `replicator`: what one other node is told, and asked; `answer`: the other side of that;
 //! - `merging`: what such facts do here; `mirror`: services that are kept elsewhere;
-//! - `screening`: what an edge may send and receive.
+//! - `cadence`: how often nodes check and compare with each other;
+//! - `screening`, `from_edge`: what an edge may send and receive.
 //!
 //! Which of two facts counts is said in [`fact`](crate::fact).
 
 mod answer;
+mod cadence;
 mod from_edge;
 mod merging;
 mod mirror;
@@ -28,6 +30,7 @@ mod screening;
 mod silence;
 mod wire;
 
+pub(crate) use self::cadence::Cadence;
 pub(crate) use self::mirror::Mirror;
 pub(crate) use self::nodes::Nodes;
 pub(crate) use self::receipt::Receipts;

@@ -8,13 +8,16 @@ use parking_lot::{Mutex, RwLock};
 use quorate_proto::v1;
 use quorate_types::SLOTS;
 
-use super::ROUND;
-use crate::placement::{Reach, Routes, provisional};
+use super::{Cadence, ROUND};
+use crate::placement::{Reach, Routes, Vantage, provisional};
 use crate::plane::Plane;
 use crate::slots::Holding;
 
 /// A node that leaves a question unanswered for so long is done without, in milliseconds.
 const DOWN_AFTER: u64 = 1_000;
+/// An edge takes itself for cut off when so many members stop responding, and none responds in between. It checks most
+/// members too rarely to wait for all.
+const CUT_OFF_AFTER: usize = 3;
 
 pub(crate) struct Nodes {
     /// Locked before any slot, and for as long as slots change hands.
@@ -32,6 +35,16 @@ struct Known {
     others: BTreeMap<u64, Reach>,
     /// When the first question left that a node has not answered, on the lease clock.
     unanswered: BTreeMap<u64, u64>,
+    /// The members that have stopped responding since the last response of any.
+    lost_in_a_row: usize,
+    /// On the lease clock.
+    cut_off_since: Option<u64>,
+}
+
+/// What has changed of the known nodes.
+enum Change {
+    Table,
+    Member(u64),
 }
 
 impl Nodes {
@@ -59,10 +72,7 @@ impl Nodes {
     /// Whether all that answer go by this table or a newer one, and so tell its replicas.
     pub(super) fn all_know(&self, epoch: u64) -> bool {
         let known = self.known.lock();
-        let answering = known
-            .others
-            .values()
-            .filter(|other| !other.is_down && !other.has_failed);
+        let answering = known.others.values().filter(|other| other.answers());
         answering
             .filter_map(|other| other.said.as_ref())
             .all(|said| said.table_epoch >= epoch)
@@ -70,6 +80,23 @@ impl Nodes {
 
     pub(crate) fn others(&self) -> BTreeMap<u64, Reach> {
         self.known.lock().others.clone()
+    }
+
+    /// For how many milliseconds this node has reached no data node.
+    pub(crate) fn cut_off_for(&self, now: u64) -> Option<u64> {
+        Some(now.saturating_sub(self.known.lock().cut_off_since?))
+    }
+
+    /// The edges that responding members have reported since a time on the lease clock; some of them, if they are many.
+    pub(crate) fn reported_edges(&self, since: u64, members: usize) -> Vec<v1::SessionNode> {
+        let known = self.known.lock();
+        let others = known
+            .others
+            .values()
+            .filter(|other| other.answers() && other.said_at >= since);
+        let reports = others.filter_map(|other| Some(&other.said.as_ref()?.edges));
+        let reports = fastrand::choose_multiple(reports.filter(|edges| !edges.is_empty()), members);
+        reports.into_iter().flatten().cloned().collect()
     }
 }
 
@@ -82,17 +109,46 @@ impl Known {
             .chain((!self.is_edge).then_some(me));
         let all = || Arc::new(provisional(members));
         Arc::new(Routes::new(
-            me,
             self.table.clone().unwrap_or_else(all),
-            &self.others,
+            self.vantage(me),
         ))
+    }
+
+    fn vantage(&self, me: u64) -> Vantage<'_> {
+        Vantage {
+            me,
+            is_edge: self.is_edge,
+            others: &self.others,
+        }
     }
 }
 
 impl Plane {
+    pub(crate) fn cadence(&self) -> Cadence {
+        Cadence {
+            is_edge: self.options.is_edge,
+            others: self.nodes.routes().others.len() as u64,
+        }
+    }
+
+    /// Whether another member has responded to this node's last request.
+    pub(crate) fn responds(&self, member: u64) -> bool {
+        self.nodes
+            .known
+            .lock()
+            .others
+            .get(&member)
+            .is_some_and(Reach::answers)
+    }
+
+    /// Whether this node hears a node all the time, and not only as a replica of its instances.
+    pub(super) fn hears(&self, routes: &Routes, node: u64) -> bool {
+        !self.options.is_edge && routes.is_other_member(node)
+    }
+
     /// Goes by a table from now on, unless a newer one is known.
     pub(crate) fn adopt(&self, table: v1::SlotTable) {
-        self.reroute_if(|known| {
+        self.reroute_if(Change::Table, |known| {
             let epoch = known.table.as_ref().map_or(0, |table| table.epoch);
             let counts = table.epoch > epoch && table.slots.len() == usize::from(SLOTS);
             if counts {
@@ -103,11 +159,13 @@ impl Plane {
     }
 
     pub(super) fn meet(&self, member: u64) {
-        self.reroute_if(|known| known.others.insert(member, Reach::default()).is_none());
+        self.reroute_if(Change::Member(member), |known| {
+            known.others.insert(member, Reach::default()).is_none()
+        });
     }
 
     pub(super) fn part(&self, member: u64) {
-        self.reroute_if(|known| {
+        self.reroute_if(Change::Member(member), |known| {
             known.unanswered.remove(&member);
             known.others.remove(&member).is_some()
         });
@@ -125,8 +183,9 @@ impl Plane {
 
     /// A node has answered, perhaps with how it is.
     pub(super) fn reached(&self, member: u64, said: Option<v1::RegistryNode>) {
-        self.reroute_if(|known| {
+        self.reroute_if(Change::Member(member), |known| {
             known.unanswered.remove(&member);
+            known.lost_in_a_row = 0;
             let other = known.others.entry(member).or_default();
             let mut is_news =
                 std::mem::take(&mut other.has_failed) | std::mem::take(&mut other.is_down);
@@ -135,37 +194,47 @@ impl Plane {
                     .said
                     .as_ref()
                     .is_none_or(|before| before.whole != said.whole);
-                other.said = Some(said);
+                (other.said, other.said_at) = (Some(said), self.lease.now());
             }
             is_news
         });
     }
 
     pub(super) fn missed(&self, member: u64) {
-        self.reroute_if(|known| {
+        self.reroute_if(Change::Member(member), |known| {
             let other = known.others.entry(member).or_default();
+            known.lost_in_a_row += usize::from(other.answers());
             !std::mem::replace(&mut other.has_failed, true)
         });
     }
 
     /// Does without those that have not answered in time.
     pub(crate) fn sweep_nodes(&self, now: u64) {
-        self.reroute_if(|known| {
-            let mut is_news = false;
-            for (member, other) in &mut known.others {
-                if known
-                    .unanswered
-                    .get(member)
-                    .is_some_and(|since| since + DOWN_AFTER <= now)
-                {
-                    is_news |= !std::mem::replace(&mut other.is_down, true);
-                    self.relay.give_up_questions(*member);
-                }
-            }
-            is_news
-        });
-        if self.nodes.routes().is_cut_off() {
+        let is_late = |since: &u64| since + DOWN_AFTER <= now;
+        let late: Vec<u64> = {
+            let known = self.nodes.known.lock();
+            let late = known.unanswered.iter().filter(|(_, since)| is_late(since));
+            late.map(|(member, _)| *member).collect()
+        };
+        for member in late {
+            self.reroute_if(Change::Member(member), |known| {
+                let is_late = known.unanswered.get(&member).is_some_and(is_late);
+                let Some(other) = known.others.get_mut(&member).filter(|_| is_late) else {
+                    return false;
+                };
+                self.relay.give_up_questions(member);
+                known.lost_in_a_row += usize::from(other.answers());
+                !std::mem::replace(&mut other.is_down, true)
+            });
+        }
+        let mut known = self.nodes.known.lock();
+        if self.nodes.routes().is_cut_off()
+            || (known.is_edge && known.lost_in_a_row >= CUT_OFF_AFTER)
+        {
             self.nodes.blind_until.store(now + ROUND, Ordering::Relaxed);
+            known.cut_off_since.get_or_insert(now);
+        } else {
+            known.cut_off_since = None;
         }
     }
 
@@ -186,7 +255,7 @@ impl Plane {
             is_refilling: self.is_refilling(),
             is_cut_off: routes.is_cut_off(),
             suspects: self.counters.suspects.get(),
-            reads_sparse_digests: false,
+            reads_sparse_digests: true,
             edges: self.spread.sample_of_edges(),
         }
     }
@@ -214,12 +283,20 @@ impl Plane {
     }
 
     /// Changes what is known; and if that says it matters, takes slots, lets go of others, and has mirrors fed by who can.
-    fn reroute_if(&self, change: impl FnOnce(&mut Known) -> bool) {
+    fn reroute_if(&self, subject: Change, change: impl FnOnce(&mut Known) -> bool) {
         let mut known = self.nodes.known.lock();
         if !change(&mut known) {
             return;
         }
-        let routes = known.routes(self.options.member_id);
+        let me = self.options.member_id;
+        let routes = match subject {
+            Change::Member(member) if known.table.is_some() => Arc::new(
+                self.nodes
+                    .routes()
+                    .after_change_of(member, known.vantage(me)),
+            ),
+            _ => known.routes(me),
+        };
         let before = std::mem::replace(&mut *self.nodes.routes.write(), routes.clone());
         for number in 0..SLOTS {
             let (route, was) = (routes.of(number), before.of(number));
@@ -231,10 +308,7 @@ impl Plane {
                 self.change_hands(number, true);
             }
             if (route.source, route.is_whole_elsewhere) != (was.source, was.is_whole_elsewhere) {
-                let slot = self.slots.lock_number(number);
-                for service in slot.services().filter(|service| service.mirror.is_some()) {
-                    self.ask_source(service.key());
-                }
+                self.follow_again(number, route.source != was.source);
             }
         }
         if !routes.tell_the_same(&before) {
@@ -247,6 +321,15 @@ impl Plane {
         if is_kept {
             let since = self.lease.now();
             self.slots.hold(&mut slot, Holding::Filling { since });
+            // Edges had no reason to send this node heartbeats for what it has only mirrored.
+            let routes = self.nodes.routes();
+            let keepers = slot
+                .services()
+                .flat_map(|service| service.entries())
+                .filter_map(|(_, owner)| owner.elsewhere());
+            for keeper in keepers.filter(|keeper| !self.hears(&routes, keeper.run.member)) {
+                keeper.run.hear(since as i64);
+            }
             return self.counters.slots_taken.add(1);
         }
         let was_whole = slot.is_whole();

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use quorate_proto::v1::{self, registry_answer, registry_request};
@@ -19,18 +19,34 @@ use crate::plane::Plane;
 const MOST_FACTS: usize = 65_536;
 /// Most questions of clients that do.
 const MOST_QUESTIONS: usize = 256;
+/// The most updates that wait for one edge. Its mirrors' next comparison replaces those that are dropped.
+const MAX_EDGE_FACTS: usize = 4_096;
+/// The most doubts, and the most mentions, that wait for one node. Both recur if they are dropped.
+pub(super) const MAX_NOTES: usize = 512;
+/// Between two searches for followers that have gone, in milliseconds.
+const PRUNE_EVERY: u64 = 10_000;
 
 #[derive(Default)]
 pub(crate) struct Relay {
-    /// By member. Nothing else is locked under it.
-    lines: Mutex<BTreeMap<u64, Line>>,
+    /// Nothing else is locked under it.
+    lines: Mutex<Lines>,
+    /// When followers were last pruned, in units of [`PRUNE_EVERY`].
+    pruned: AtomicU64,
     /// A node that has always been alone takes no lock.
     is_used: AtomicBool,
+}
+
+#[derive(Default)]
+struct Lines {
+    by_node: BTreeMap<u64, Line>,
+    /// The nodes that follow each service here, by its hash, and until when on the lease clock.
+    followers: HashMap<u64, BTreeMap<u64, u64>>,
 }
 
 /// What waits for one node.
 #[derive(Default)]
 pub(super) struct Line {
+    is_edge: bool,
     /// Whether it is told of changes as they happen, or must be compared with first.
     pub(super) in_step: bool,
     /// It may keep other slots than when it was compared with last.
@@ -40,8 +56,11 @@ pub(super) struct Line {
     /// Where the last page of services that an edge requested has ended.
     pub(super) listed: Option<v1::ServiceKey>,
     pub(super) facts: VecDeque<Told>,
-    /// The services it follows here, by their hash, and until when on the lease clock.
-    pub(super) follows: HashMap<u64, u64>,
+    /// How many services it follows here.
+    follows: usize,
+    /// Nodes whose last heartbeat the next digests report.
+    pub(super) mentions: BTreeSet<u64>,
+    pub(super) doubts: Vec<v1::RegistryDoubt>,
     /// Services to follow there.
     pub(super) mirrors: BTreeSet<Arc<ServiceKey>>,
     pub(super) questions: VecDeque<(registry_request::Body, Asker)>,
@@ -66,6 +85,8 @@ pub(crate) struct Telling {
     pub(crate) from: Option<u64>,
     /// The node that kept the instance until now.
     pub(crate) former_keeper: Option<u64>,
+    /// It has an old slot table, so the replicas are told nevertheless.
+    pub(super) is_from_behind: bool,
     pub(super) receipt: Option<Arc<Receipt>>,
 }
 
@@ -81,22 +102,99 @@ impl Telling {
 
 impl Relay {
     /// What wakes whoever speaks to a member.
-    pub(super) fn open(&self, member: u64) -> Arc<Notify> {
+    pub(super) fn open(&self, member: u64, is_edge: bool) -> Arc<Notify> {
         self.is_used.store(true, Ordering::Release);
-        self.lines.lock().entry(member).or_default().wake.clone()
+        let mut lines = self.lines.lock();
+        let line = lines.by_node.entry(member).or_default();
+        (line.is_edge, line.in_step) = (is_edge, is_edge);
+        line.wake.clone()
     }
 
+    /// What it followed expires by itself.
     pub(super) fn close(&self, member: u64) {
-        self.lines.lock().remove(&member);
+        self.lines.lock().by_node.remove(&member);
     }
 
     pub(super) fn line(&self, member: u64) -> Option<MappedMutexGuard<'_, Line>> {
-        MutexGuard::try_map(self.lines.lock(), |lines| lines.get_mut(&member)).ok()
+        MutexGuard::try_map(self.lines.lock(), |lines| lines.by_node.get_mut(&member)).ok()
+    }
+
+    pub(crate) fn is_edge(&self, node: u64) -> bool {
+        self.line(node).is_some_and(|line| line.is_edge)
     }
 
     pub(super) fn compare_all(&self) {
-        for line in self.lines.lock().values_mut() {
+        for line in self
+            .lines
+            .lock()
+            .by_node
+            .values_mut()
+            .filter(|line| !line.is_edge)
+        {
             line.wants_comparing = true;
+            line.wake.notify_one();
+        }
+    }
+
+    /// Has a node told of a service's changes until a time. `None` if it is unknown, or an edge at the limit.
+    pub(super) fn add_follower(
+        &self,
+        node: u64,
+        key: &ServiceKey,
+        until: u64,
+        limit: usize,
+    ) -> Option<()> {
+        let Lines { by_node, followers } = &mut *self.lines.lock();
+        let (line, hash) = (by_node.get_mut(&node)?, key.stable_hash());
+        if !followers
+            .get(&hash)
+            .is_some_and(|nodes| nodes.contains_key(&node))
+        {
+            if line.is_edge && line.follows >= limit {
+                return None;
+            }
+            line.follows += 1;
+        }
+        followers.entry(hash).or_default().insert(node, until);
+        Some(())
+    }
+
+    /// Forgets the followers that have not asked again.
+    pub(crate) fn sweep(&self, now: u64) {
+        if self.pruned.swap(now / PRUNE_EVERY, Ordering::Relaxed) == now / PRUNE_EVERY {
+            return;
+        }
+        let Lines { by_node, followers } = &mut *self.lines.lock();
+        followers.retain(|_, nodes| {
+            nodes.retain(|node, until| {
+                if *until <= now
+                    && let Some(line) = by_node.get_mut(node)
+                {
+                    line.follows = line.follows.saturating_sub(1);
+                }
+                *until > now
+            });
+            !nodes.is_empty()
+        });
+    }
+
+    /// Reports to a member, with digests, when another node was last heard.
+    pub(super) fn mention(&self, member: u64, node: u64) {
+        if let Some(mut line) = self
+            .line(member)
+            .filter(|line| line.mentions.len() < MAX_NOTES)
+        {
+            line.mentions.insert(node);
+            line.wake.notify_one();
+        }
+    }
+
+    /// Asks a node to have a record renewed by its owner.
+    pub(super) fn doubt(&self, node: u64, doubt: v1::RegistryDoubt) {
+        if let Some(mut line) = self.line(node).filter(|line| line.doubts.len() < MAX_NOTES)
+            && !line.doubts.contains(&doubt)
+        {
+            line.doubts.push(doubt);
             line.wake.notify_one();
         }
     }
@@ -117,10 +215,7 @@ impl Relay {
 
     /// Tells one node only, also if it is yet to be compared with: that would not bring this to light.
     pub(super) fn tell(&self, member: u64, key: &Arc<ServiceKey>, fact: Fact) {
-        if let Some(mut line) = self
-            .line(member)
-            .filter(|line| line.facts.len() < MOST_FACTS)
-        {
+        if let Some(mut line) = self.line(member).filter(|line| !line.is_full()) {
             line.facts.push_back(Told {
                 key: key.clone(),
                 fact,
@@ -156,8 +251,17 @@ impl Relay {
 }
 
 impl Line {
+    fn is_full(&self) -> bool {
+        self.facts.len()
+            >= if self.is_edge {
+                MAX_EDGE_FACTS
+            } else {
+                MOST_FACTS
+            }
+    }
+
     fn push(&mut self, told: Told) {
-        if self.facts.len() >= MOST_FACTS {
+        if self.is_full() {
             self.fall_behind();
         }
         if self.in_step {
@@ -169,8 +273,10 @@ impl Line {
     }
 
     pub(super) fn fall_behind(&mut self) {
-        self.in_step = false;
+        // An edge starts comparisons itself.
+        self.in_step = self.is_edge;
         self.facts = VecDeque::new();
+        self.wake.notify_one();
     }
 }
 
@@ -182,19 +288,25 @@ impl Plane {
         }
         let (routes, hash) = (self.nodes.routes(), key.stable_hash());
         let replicas = &routes.of(key.slot().number()).replicas;
-        for (&member, line) in self.relay.lines.lock().iter_mut() {
-            let is_replica = replicas.contains(&member);
-            let is_concerned = if is_replica {
-                telling.from.is_none()
-            } else {
-                telling.former_keeper == Some(member)
-            };
-            if (is_concerned || line.follows.contains_key(&hash)) && telling.from != Some(member) {
-                let receipt = telling.receipt.clone().filter(|_| is_replica);
+        let Lines { by_node, followers } = &mut *self.relay.lines.lock();
+        let followers = followers.get(&hash);
+        let follows = |node: &u64| followers.is_some_and(|nodes| nodes.contains_key(node));
+        let tells_replicas = telling.from.is_none() || telling.is_from_behind;
+        let concerned = replicas.iter().copied().filter(|_| tells_replicas);
+        let concerned = concerned.chain(
+            telling
+                .former_keeper
+                .filter(|node| !replicas.contains(node)),
+        );
+        let nodes = concerned
+            .filter(|node| !follows(node))
+            .chain(followers.into_iter().flat_map(BTreeMap::keys).copied());
+        for node in nodes.filter(|node| telling.from != Some(*node)) {
+            if let Some(line) = by_node.get_mut(&node) {
                 line.push(Told {
                     key: key.clone(),
                     fact: fact.clone(),
-                    receipt,
+                    receipt: telling.receipt.clone().filter(|_| replicas.contains(&node)),
                 });
             }
         }

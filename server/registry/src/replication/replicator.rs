@@ -10,19 +10,19 @@ use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body;
 use quorate_types::{SLOTS, ServiceKey};
 use tokio::sync::Notify;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::ROUND;
 use super::answer::Part;
+use super::cadence::QUICK_PULSE;
 use super::merging::slot_number;
 use super::receipt::Receipt;
 use super::wire::Parcel;
 use crate::fact::Fact;
+use crate::listing::{DEFAULT_PAGE, limit};
 use crate::plane::Plane;
 
-/// How often a node is asked how it is, in milliseconds.
-const PULSE: u64 = 500;
-/// The same while it does not answer, or slots move.
-const QUICK_PULSE: u64 = 250;
+/// The wait of a replicator toward an edge that has nothing to send.
+const IDLE: Duration = Duration::from_secs(3_600);
 /// Facts taken from the relay at a time: they are encoded without its lock.
 const FACTS_AT_A_TIME: usize = 128;
 /// Most services followed by one message.
@@ -40,6 +40,17 @@ pub struct Replicator {
     news: Arc<Notify>,
     /// Whether it answered the last question.
     answers: bool,
+    /// Requests that failed in a row.
+    failures: u32,
+    /// Of its last response.
+    epoch: u64,
+    reads_sparse_digests: bool,
+    /// Whether it may have instances of this node's, so that empty digests matter too.
+    expects_digests: bool,
+    /// Whether an edge compares its mirrors after the next pulse.
+    follows_again: bool,
+    /// The listing in flight, and what its filtered pages had so far.
+    listing: Option<(v1::ListServicesRequest, Vec<v1::ServiceSummary>)>,
     asked: Asked,
     /// When to ask how it is, and when to compare, in milliseconds of this process.
     next_pulse: u64,
@@ -51,7 +62,7 @@ pub struct Replicator {
     /// What is left to fetch of the slots that this node has taken.
     fetching: v1::RegistryFetch,
     /// Services that it did not keep when asked: one of the two has an old table.
-    refused: Vec<Arc<ServiceKey>>,
+    refused: BTreeSet<Arc<ServiceKey>>,
     /// Which kind of work had the last turn.
     turn: usize,
 }
@@ -61,6 +72,8 @@ pub struct Replicator {
 struct Asked {
     receipts: Vec<Arc<Receipt>>,
     mirrors: Vec<Arc<ServiceKey>>,
+    /// The digests said that this node has no instances there.
+    has_nothing: bool,
 }
 
 impl Replicator {
@@ -71,28 +84,30 @@ impl Replicator {
     }
 
     pub(crate) fn toward_edge(plane: Arc<Plane>, edge: u64) -> Self {
-        let replicator = Self::open(plane, edge, true);
-        if let Some(mut line) = replicator.plane.relay.line(edge) {
-            line.in_step = true;
-        }
-        replicator
+        Self::open(plane, edge, true)
     }
 
     fn open(plane: Arc<Plane>, member: u64, is_toward_edge: bool) -> Self {
-        let news = plane.relay.open(member);
+        let news = plane.relay.open(member, is_toward_edge);
         Self {
             plane,
             member,
             is_toward_edge,
             news,
             answers: false,
+            failures: 0,
+            epoch: 0,
+            reads_sparse_digests: false,
+            expects_digests: false,
+            follows_again: false,
+            listing: None,
             asked: Asked::default(),
             next_pulse: 0,
             next_round: 0,
             table_epoch: 0,
             differing: VecDeque::new(),
             fetching: v1::RegistryFetch::default(),
-            refused: Vec::new(),
+            refused: BTreeSet::new(),
             turn: 0,
         }
     }
@@ -103,35 +118,55 @@ impl Replicator {
     /// Nothing: how long to wait at most before asking again, unless there is [`news`](Self::news).
     pub fn next_request(&mut self) -> Result<v1::RegistryRequest, Duration> {
         let now = self.plane.lease.elapsed();
-        if self
-            .plane
-            .relay
-            .line(self.member)
-            .is_some_and(|mut line| std::mem::take(&mut line.wants_pulse))
-        {
-            self.next_pulse = 0;
-        }
         let body = if self.is_toward_edge {
-            self.question()
-                .or_else(|| self.changes())
-                .ok_or(Duration::from_secs(3_600))?
-        } else if now >= self.next_pulse {
-            Body::Pulse(v1::RegistryPulse {
-                table_epoch: self.plane.nodes.routes().table.epoch,
-            })
+            self.next_for_edge(now)?
         } else {
-            self.work()
-                .ok_or(Duration::from_millis(self.next_pulse - now))?
+            self.next_for_member(now)?
         };
-        if !self.is_toward_edge {
-            self.plane.asks(self.member);
-        }
+        let is_edge = self.plane.options.is_edge;
         Ok(v1::RegistryRequest {
             epoch: self.plane.runs.me.epoch,
             clock: self.plane.revisions.last(),
             body: Some(body),
-            ..Default::default()
+            from_edge: false,
+            table_epoch: if is_edge {
+                self.plane.nodes.routes().table.epoch
+            } else {
+                0
+            },
         })
+    }
+
+    fn next_for_member(&mut self, now: u64) -> Result<Body, Duration> {
+        let line = self.plane.relay.line(self.member);
+        if line.is_some_and(|mut line| std::mem::take(&mut line.wants_pulse)) {
+            (self.next_pulse, self.failures, self.follows_again) = (0, 0, true);
+        }
+        let body = if now >= self.next_pulse {
+            Body::Pulse(v1::RegistryPulse {
+                table_epoch: self.plane.nodes.routes().table.epoch,
+            })
+        } else {
+            self.work().ok_or_else(|| {
+                let round = if self.answers && self.expects_digests {
+                    self.next_round
+                } else {
+                    u64::MAX
+                };
+                Duration::from_millis(self.next_pulse.min(round).saturating_sub(now).max(1))
+            })?
+        };
+        self.plane.asks(self.member);
+        Ok(body)
+    }
+
+    /// `next_pulse` is the end of the pause after a failure.
+    fn next_for_edge(&mut self, now: u64) -> Result<Body, Duration> {
+        if now < self.next_pulse {
+            return Err(Duration::from_millis(self.next_pulse - now));
+        }
+        self.in_turn(&[Self::changes, Self::follow, Self::question])
+            .ok_or(IDLE)
     }
 
     /// Resolves when there may be something to say.
@@ -144,36 +179,34 @@ impl Replicator {
         let (plane, member) = (self.plane.clone(), self.member);
         let asked = std::mem::take(&mut self.asked);
         if self.is_toward_edge {
-            // Nobody has screened this response.
-            let asker = plane
-                .relay
-                .line(member)
-                .and_then(|mut line| line.asker.take());
-            if let (Some(asker), Some(body @ Answer::Inspected(_))) =
-                (asker, answer.and_then(|answer| answer.body))
-            {
-                drop(asker.send(body));
-            }
-            return;
+            return self.answered_by_edge(answer);
         }
         let Some(v1::RegistryAnswer {
             epoch,
             clock,
             body: Some(body),
-            ..
+            table_epoch,
         }) = answer
         else {
             return self.lost();
         };
-        self.answers = true;
+        (self.answers, self.failures) = (true, 0);
         plane.hear(member, epoch, clock);
+        let has_restarted = std::mem::replace(&mut self.epoch, epoch) != epoch;
+        if has_restarted && !plane.cadence().is_dense() {
+            (self.next_pulse, self.next_round) = (0, 0);
+        }
         if !matches!(body, Answer::State(_)) {
             plane.reached(member, None);
+            if table_epoch > self.table_epoch {
+                self.next_pulse = 0;
+            }
         }
         match body {
             Answer::State(state) => self.felt(state),
             Answer::Objections(objections) => plane.heed(member, objections, &asked.receipts),
             Answer::Differing(differing) => {
+                self.expects_digests &= !(asked.has_nothing && differing.slots.is_empty());
                 // A slot that is told in parts goes on where it is.
                 self.differing.retain(|part| part.part > 0);
                 let slots = differing.slots.into_iter().filter_map(slot_number);
@@ -195,22 +228,49 @@ impl Replicator {
                 for key in asked.mirrors {
                     match answers.next() {
                         Some(answer) if answer.is_kept => plane.followed(member, &key, answer),
-                        Some(_) => self.refused.push(key),
+                        Some(_) => drop(self.refused.insert(key)),
                         None => drop(plane.ask_source(&key)),
                     }
                 }
                 plane.learnt.notify_waiters();
             }
-            Answer::List(_) | Answer::Explain(_) | Answer::Inspected(_) | Answer::Previewed(_) => {
-                if let Some(asker) = plane
-                    .relay
-                    .line(member)
-                    .and_then(|mut line| line.asker.take())
-                {
-                    // It may have gone.
-                    drop(asker.send(body));
+            Answer::List(mut page) => {
+                if let Some((request, mut found)) = self.listing.take() {
+                    found.append(&mut page.services);
+                    if page.filtered && page.more && found.len() < limit(&request) {
+                        self.listing = Some((request, found));
+                        return;
+                    }
+                    page.services = found;
                 }
+                self.reply(Answer::List(page));
             }
+            Answer::Explain(_) | Answer::Inspected(_) | Answer::Previewed(_) => self.reply(body),
+        }
+    }
+
+    /// Nobody has screened an edge's response, so its clock and its objections are ignored.
+    fn answered_by_edge(&mut self, answer: Option<v1::RegistryAnswer>) {
+        match answer.and_then(|answer| answer.body) {
+            Some(body @ Answer::Inspected(_)) => self.reply(body),
+            Some(_) => drop(
+                self.plane
+                    .relay
+                    .line(self.member)
+                    .map(|mut line| line.asker.take()),
+            ),
+            None => {
+                self.plane.relay.give_up_questions(self.member);
+                self.next_pulse = self.plane.lease.elapsed() + QUICK_PULSE;
+            }
+        }
+    }
+
+    fn reply(&self, body: Answer) {
+        let line = self.plane.relay.line(self.member);
+        if let Some(asker) = line.and_then(|mut line| line.asker.take()) {
+            // It may have gone.
+            drop(asker.send(body));
         }
     }
 
@@ -219,12 +279,14 @@ impl Replicator {
         if std::mem::replace(&mut self.table_epoch, node.table_epoch) != node.table_epoch {
             self.next_round = 0;
         }
+        self.reads_sparse_digests = node.reads_sparse_digests;
+        self.expects_digests |= state.expects_digests;
         plane.reached(self.member, Some(node));
         if let Some(table) = state.table {
             plane.adopt(table);
         }
         plane.skip_warm_up_if_all_are_new();
-        for key in self.refused.drain(..) {
+        for key in std::mem::take(&mut self.refused) {
             plane.ask_source(&key);
         }
         let routes = plane.nodes.routes();
@@ -233,12 +295,17 @@ impl Replicator {
             let from_it = filling.filter(|slot| routes.of(*slot).source == Some(self.member));
             self.fetching.slots = from_it.map(Into::into).collect();
         }
-        let wait = if routes.table.unsettled > 0 {
-            QUICK_PULSE
-        } else {
-            PULSE
-        };
-        self.next_pulse = plane.lease.elapsed() + wait;
+        if std::mem::take(&mut self.follows_again) {
+            for slot in (0..SLOTS).filter(|slot| routes.of(*slot).source == Some(self.member)) {
+                plane.follow_again(slot, false);
+            }
+        }
+        let now = plane.lease.elapsed();
+        let random = xxh3_64_with_seed(
+            &(self.member ^ now << 20).to_le_bytes(),
+            plane.options.member_id,
+        );
+        self.next_pulse = now + plane.cadence().pulse(routes.table.unsettled > 0, random);
     }
 
     /// Whatever was under way may have arrived, or not: comparing will tell.
@@ -253,22 +320,30 @@ impl Replicator {
             line.fall_behind();
             line.mirrors.clear();
         }
-        self.next_pulse = self.plane.lease.elapsed() + QUICK_PULSE;
+        let wait = self
+            .plane
+            .cadence()
+            .retry(self.failures, self.expects_digests);
+        self.failures = self.failures.saturating_add(1);
+        self.next_pulse = self.plane.lease.elapsed() + wait;
     }
 
-    /// Each kind in its turn, so that none starves another.
     fn work(&mut self) -> Option<Body> {
         if !self.answers {
             return None;
         }
-        let kinds = [
+        self.in_turn(&[
             Self::digests,
             Self::changes,
             Self::follow,
             Self::question,
             Self::part,
             Self::fetch,
-        ];
+        ])
+    }
+
+    /// Each kind in its turn, so that none starves another.
+    fn in_turn(&mut self, kinds: &[fn(&mut Self) -> Option<Body>]) -> Option<Body> {
         (0..kinds.len()).find_map(|_| {
             let kind = kinds[self.turn];
             self.turn = (self.turn + 1) % kinds.len();
@@ -278,31 +353,56 @@ impl Replicator {
 
     fn digests(&mut self) -> Option<Body> {
         let plane = &self.plane;
-        let (now, elapsed) = (plane.lease.now(), plane.lease.elapsed());
+        let (cadence, elapsed) = (plane.cadence(), plane.lease.elapsed());
         let mut line = plane.relay.line(self.member)?;
-        if line.in_step && !line.wants_comparing && elapsed < self.next_round {
+        if line.in_step
+            && !line.wants_comparing
+            && line.mentions.is_empty()
+            && elapsed < self.next_round
+        {
             return None;
         }
-        self.next_round = elapsed + ROUND;
+        self.next_round = elapsed + cadence.round();
         // What changes from here on is told.
         (line.in_step, line.wants_comparing) = (true, false);
-        line.follows.retain(|_, until| *until > now);
         line.facts.shrink_to(FACTS_AT_A_TIME);
-        let slots = (0..SLOTS).map(|slot| plane.runs.me.digest(slot)).collect();
+        let mut mentions = std::mem::take(&mut line.mentions);
         let in_flux: BTreeSet<_> = line
             .facts
             .iter()
             .map(|told| told.key.slot().number())
             .collect();
         drop(line);
-        let heard = plane.runs.others().into_iter();
-        let heard = heard.filter(|run| run.member != self.member);
-        Some(Body::Digests(v1::RegistryDigests {
-            slots,
+        let (own, routes) = (plane.runs.me.digests(), plane.nodes.routes());
+        let mut digests = v1::RegistryDigests {
             in_flux: in_flux.into_iter().map(Into::into).collect(),
-            heard: heard.map(|run| run.to_wire(now)).collect(),
             ..Default::default()
-        }))
+        };
+        if cadence.is_dense() || !self.reads_sparse_digests {
+            digests.slots = vec![0; SLOTS.into()];
+            for (slot, digest) in own {
+                digests.slots[usize::from(slot)] = digest;
+            }
+        } else {
+            let there = own
+                .into_iter()
+                .filter(|(slot, _)| routes.of(*slot).replicas.contains(&self.member));
+            digests
+                .sparse
+                .extend(there.map(|(slot, digest)| (u32::from(slot), digest)));
+            self.expects_digests |= !digests.sparse.is_empty();
+            if !self.expects_digests && mentions.is_empty() {
+                return None;
+            }
+            self.asked.has_nothing = digests.sparse.is_empty() && digests.in_flux.is_empty();
+        }
+        if cadence.is_dense() {
+            mentions.extend(&routes.others);
+        }
+        mentions.remove(&self.member);
+        let (heard, now) = (plane.runs.of_nodes(mentions.into_iter()), plane.lease.now());
+        digests.heard = heard.iter().map(|run| run.to_wire(now)).collect();
+        Some(Body::Digests(digests))
     }
 
     fn changes(&mut self) -> Option<Body> {
@@ -313,6 +413,7 @@ impl Replicator {
             let some: Vec<_> = line.facts.drain(..count).collect();
             drop(line);
             for told in some {
+                self.expects_digests |= told.fact.keeper() == Some(self.plane.options.member_id);
                 parcel.add(&told.key, &told.fact);
                 self.asked.receipts.extend(told.receipt);
             }
@@ -328,6 +429,7 @@ impl Replicator {
         let mut line = self.plane.relay.line(self.member)?;
         let keys = std::iter::from_fn(|| line.mirrors.pop_first());
         self.asked.mirrors = keys.take(SERVICES_AT_A_TIME).collect();
+        let doubts = std::mem::take(&mut line.doubts);
         drop(line);
         let digest = |key: &Arc<ServiceKey>| v1::RegistryServiceDigest {
             service: Some((&**key).into()),
@@ -339,12 +441,28 @@ impl Replicator {
                 .map_or(0, |service| service.digest()),
         };
         let services: Vec<_> = self.asked.mirrors.iter().map(digest).collect();
-        (!services.is_empty()).then_some(Body::Follow(v1::RegistryFollow { services }))
+        (!services.is_empty() || !doubts.is_empty())
+            .then_some(Body::Follow(v1::RegistryFollow { services, doubts }))
     }
 
     fn question(&mut self) -> Option<Body> {
         let mut line = self.plane.relay.line(self.member)?;
+        if let Some((request, _)) = self.listing.as_ref().filter(|_| line.asker.is_some()) {
+            return Some(Body::ListMore(v1::ListServicesRequest {
+                limit: request.limit.max(DEFAULT_PAGE),
+                ..request.clone()
+            }));
+        }
+        if self.plane.options.is_edge {
+            // The upstream would reject any other, which counts as a broken link.
+            line.questions
+                .retain(|(question, _)| matches!(question, Body::List(_)));
+        }
         let (question, asker) = line.questions.pop_front()?;
+        self.listing = match &question {
+            Body::List(request) => Some((request.clone(), Vec::new())),
+            _ => None,
+        };
         line.asker = Some(asker);
         Some(question)
     }

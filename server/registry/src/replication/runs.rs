@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use quorate_types::{ContentHash, SLOTS};
+use quorate_types::ContentHash;
 
 use super::silence::Search;
 use crate::lease_clock::WAY_BACK;
@@ -23,9 +23,16 @@ pub(crate) struct Run {
     heard: AtomicI64,
     /// How many instances it keeps, as this node knows.
     instances: AtomicU64,
-    /// What it keeps in each slot, as this node knows: sums of [`fingerprint`]s.
-    digests: Box<[AtomicU64]>,
+    /// What it keeps in each slot, as this node knows; sorted, and without the empty slots. Nothing is locked under it.
+    shares: Mutex<Vec<Share>>,
     pub(super) search: Mutex<Search>,
+}
+
+struct Share {
+    slot: u16,
+    instances: u32,
+    /// The sum of their [`fingerprint`]s.
+    digest: u64,
 }
 
 /// This node's run, and those of others that keep something.
@@ -43,7 +50,7 @@ impl Run {
             epoch,
             heard: AtomicI64::new(heard),
             instances: AtomicU64::new(0),
-            digests: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            shares: Mutex::default(),
             search: Mutex::default(),
         })
     }
@@ -71,16 +78,44 @@ impl Run {
 
     pub(crate) fn gains(&self, slot: u16, fingerprint: u64) {
         self.instances.fetch_add(1, Ordering::AcqRel);
-        self.digests[usize::from(slot)].fetch_add(fingerprint, Ordering::AcqRel);
+        self.count(slot, 1, fingerprint);
     }
 
     pub(crate) fn loses(&self, slot: u16, fingerprint: u64) {
         self.instances.fetch_sub(1, Ordering::AcqRel);
-        self.digests[usize::from(slot)].fetch_sub(fingerprint, Ordering::AcqRel);
+        self.count(slot, -1, fingerprint.wrapping_neg());
     }
 
-    pub(crate) fn digest(&self, slot: u16) -> u64 {
-        self.digests[usize::from(slot)].load(Ordering::Acquire)
+    fn count(&self, slot: u16, instances: i32, fingerprint: u64) {
+        let mut shares = self.shares.lock();
+        let index = shares
+            .binary_search_by_key(&slot, |share| share.slot)
+            .unwrap_or_else(|index| {
+                shares.insert(
+                    index,
+                    Share {
+                        slot,
+                        instances: 0,
+                        digest: 0,
+                    },
+                );
+                index
+            });
+        let share = &mut shares[index];
+        share.instances = share.instances.wrapping_add_signed(instances);
+        share.digest = share.digest.wrapping_add(fingerprint);
+        if share.instances == 0 {
+            shares.remove(index);
+        }
+    }
+
+    /// The digests of the slots in which it has instances, in their order.
+    pub(crate) fn digests(&self) -> Vec<(u16, u64)> {
+        let shares = self.shares.lock();
+        shares
+            .iter()
+            .map(|share| (share.slot, share.digest))
+            .collect()
     }
 }
 
@@ -116,8 +151,10 @@ impl Runs {
         (run, true)
     }
 
-    pub(crate) fn others(&self) -> Vec<Arc<Run>> {
-        self.others.lock().values().cloned().collect()
+    pub(super) fn of_nodes(&self, nodes: impl Iterator<Item = u64>) -> Vec<Arc<Run>> {
+        let others = self.others.lock();
+        let runs = nodes.flat_map(|node| others.range((node, 0)..=(node, u64::MAX)));
+        runs.map(|(_, run)| run.clone()).collect()
     }
 
     /// Forgets a run that keeps nothing any more, unless somebody else is about to use it.

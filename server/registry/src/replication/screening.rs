@@ -8,6 +8,7 @@ use quorate_proto::v1::registry_request::Body;
 use quorate_proto::{convert, v1};
 use quorate_types::{SLOTS, ServiceKey};
 
+use super::relay::MAX_NOTES;
 use super::replicator::SERVICES_AT_A_TIME;
 use crate::record::packed_id;
 
@@ -64,9 +65,12 @@ pub fn screen(
             }
         }
         Body::Follow(follow) => {
-            if follow.services.len() > SERVICES_AT_A_TIME {
+            if follow.services.len() > SERVICES_AT_A_TIME || follow.doubts.len() > MAX_NOTES {
                 return None;
             }
+            follow
+                .doubts
+                .retain(|doubt| may_mirror(rights, doubt.service.as_ref()));
             for asked in &mut follow.services {
                 asked
                     .service
@@ -83,6 +87,9 @@ pub fn screen(
 pub fn screen_for_edge(request: &mut v1::RegistryRequest, rights: &dyn EdgeRights) {
     match &mut request.body {
         Some(Body::Changes(facts)) => hide_forbidden(facts, rights),
+        Some(Body::Follow(follow)) => follow
+            .doubts
+            .retain(|doubt| may_mirror(rights, doubt.service.as_ref())),
         Some(Body::Inspect(inspect)) if may_mirror(rights, inspect.service.as_ref()) => {}
         body => *body = None,
     }

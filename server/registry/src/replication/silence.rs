@@ -7,13 +7,16 @@
 
 use std::sync::Arc;
 
-use quorate_types::SLOTS;
+use quorate_types::ServiceKey;
 
-use super::{Run, Telling};
+use super::{ROUND, Run, Telling};
 use crate::fact::Fact;
 use crate::lease_clock::WAY_BACK;
+use crate::owner::Owner;
+use crate::placement::Routes;
 use crate::plane::{Plane, publish};
 use crate::preservation::AGAIN;
+use crate::record::Record;
 use crate::sweep::Due;
 
 /// The shortest TTL there is, in milliseconds: nothing goes earlier.
@@ -21,7 +24,11 @@ const SHORTEST_TTL: u64 = 1_000;
 /// Nothing that a node keeps goes earlier after its last sign of life, in milliseconds.
 const PATIENCE: u64 = SHORTEST_TTL + WAY_BACK;
 /// Slots looked through per call.
-const SLOTS_PER_CALL: u16 = 16;
+const SLOTS_PER_CALL: usize = 16;
+/// After this silence other replicas are asked whether they hear the node, in milliseconds.
+const OVERDUE: u64 = 2 * ROUND;
+/// The most that are asked.
+const WITNESSES: usize = 4;
 /// How long a run is remembered that keeps nothing, in milliseconds.
 const REMEMBERED: u64 = 60_000;
 
@@ -56,9 +63,35 @@ impl Plane {
             }
             return 1;
         }
+        let routes = self.nodes.routes();
+        // Members of a small cluster report to each other all that they hear.
+        let needs_witnesses = !(self.cadence().is_dense() && self.hears(&routes, run.member));
+        let first_look = if needs_witnesses { OVERDUE } else { PATIENCE };
+        if silence < first_look {
+            *search = Search::default();
+            again(first_look - silence);
+            return 1;
+        }
+        let slots = run.digests().into_iter().map(|(slot, _)| slot);
+        let slots: Vec<u16> = slots
+            .filter(|slot| self.judges(&routes, *slot, run.member))
+            .collect();
+        if slots.is_empty() {
+            *search = Search::default();
+            again(first_look);
+            return 1;
+        }
+        if needs_witnesses && search.next_slot == 0 {
+            let replicas = slots.iter().flat_map(|slot| &routes.of(*slot).replicas);
+            let others =
+                replicas.filter(|node| ![self.options.member_id, run.member].contains(node));
+            others
+                .take(WITNESSES)
+                .for_each(|node| self.relay.mention(*node, run.member));
+        }
         if silence < PATIENCE {
             *search = Search::default();
-            again(PATIENCE - silence);
+            again((PATIENCE - silence).min(ROUND));
             return 1;
         }
         if !search.is_told {
@@ -72,15 +105,14 @@ impl Plane {
             );
         }
         let mut done = 1;
-        let end = SLOTS.min(search.next_slot + SLOTS_PER_CALL);
-        while search.next_slot < end && done < limit {
-            let slot = search.next_slot;
-            done += self.expire_in_slot(&run, slot, now, &mut search);
-            search.next_slot += 1;
-        }
-        if search.next_slot < SLOTS {
-            again(0);
-            return done;
+        let first = slots.partition_point(|slot| *slot < search.next_slot);
+        for (count, slot) in slots[first..].iter().enumerate() {
+            if count == SLOTS_PER_CALL || done >= limit {
+                again(0);
+                return done;
+            }
+            done += self.expire_in_slot(&run, *slot, now, &mut search);
+            search.next_slot = slot + 1;
         }
         search.next_slot = 0;
         let wait = search
@@ -97,13 +129,24 @@ impl Plane {
         done
     }
 
+    /// Whether this node acts on a node's missed heartbeats in a slot. That is for the replicas, unless all are gone
+    /// that knew.
+    fn judges(&self, routes: &Routes, slot: u16, node: u64) -> bool {
+        let route = routes.of(slot);
+        route.is_kept || (route.has_stand_in && self.hears(routes, node))
+    }
+
+    /// Whether an instance has outlived its TTL, as far as this node can tell.
+    pub(crate) fn is_silent(&self, key: &ServiceKey, record: &Record, owner: &Owner) -> bool {
+        owner.is_silent(self.lease.now(), record.ttl().as_millis().into())
+            && owner.other_node().is_none_or(|node| {
+                let routes = self.nodes.routes();
+                routes.of(key.slot().number()).is_kept || self.hears(&routes, node)
+            })
+    }
+
     /// Returns how many went, and notes what is left to do.
     fn expire_in_slot(&self, run: &Arc<Run>, slot: u16, now: u64, search: &mut Search) -> usize {
-        let routes = self.nodes.routes();
-        // That is for the replicas, unless all are gone that knew.
-        if self.options.is_edge || (!routes.of(slot).is_kept && !routes.of(slot).has_stand_in) {
-            return 0;
-        }
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock_number(slot);
         let overrides = slot.overrides.clone();

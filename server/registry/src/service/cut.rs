@@ -75,6 +75,8 @@ pub(crate) struct Reading {
     /// The room for its next cut.
     reserved: Option<Charge>,
     obeys_policy: bool,
+    /// It may know newer instances from another node, which a stale snapshot must not remove.
+    may_know_more: bool,
     /// The policy by whose subsets, lanes and zones its `subset=` is applied.
     policy: Option<Arc<ServicePolicy>>,
 }
@@ -103,6 +105,7 @@ impl Reading {
         Ok(Self {
             selector,
             position: known,
+            may_know_more: known.is_some(),
             ..Self::default()
         })
     }
@@ -111,6 +114,14 @@ impl Reading {
     pub(crate) fn obeying_policy(self, obeys_policy: bool) -> Self {
         Self {
             obeys_policy,
+            ..self
+        }
+    }
+
+    /// The same for an SDK, which keeps its instances when it changes nodes.
+    pub(crate) fn of_session(self) -> Self {
+        Self {
+            may_know_more: true,
             ..self
         }
     }
@@ -224,7 +235,11 @@ impl Service {
             )
         };
         reading.position = Some(to);
-        let is_shared = self.subscribers.len() > 1 && !has_subset(reading);
+        let mut freshness = conditions.freshness;
+        freshness.complete &= !(freshness.is_stale && reading.may_know_more);
+        let is_shared = self.subscribers.len() > 1
+            && !has_subset(reading)
+            && (from.is_some() || !freshness.is_stale);
         if is_shared && let Some(push) = self.pushes.find(from, to) {
             return Some((push.clone(), false));
         }
@@ -244,7 +259,7 @@ impl Service {
             from,
             instances,
             removed,
-            freshness: conditions.freshness,
+            freshness,
             absent,
         };
         let push = Arc::new(Push::new(view));
@@ -324,7 +339,7 @@ impl Service {
             charge: reserved
                 .or_else(|| account.and_then(|(pool, holder)| pool.take(*holder, self.len()))),
             position: Position::new(conditions.epoch ^ mark, self.order, hash),
-            caveat: (!conditions.freshness.complete).then(|| {
+            caveat: (!conditions.freshness.complete || conditions.freshness.is_stale).then(|| {
                 self.touched_by(&conditions.rules)
                     .fold(0, |all, record| all ^ record.hash().value())
             }),

@@ -257,6 +257,7 @@ impl Session {
         self.require(|rights| rights.check_discover(&key))?;
         let holder = Holder::of(self.requester(), key.namespace());
         let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?
+            .of_session()
             .obeying_policy(self.connection.has_governance);
         self.plane.admit_reading(&key, &mut reading, holder)?;
         // A change right after this is news like any other.

@@ -4,12 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use prost::Message;
 use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
 
 use super::clients::*;
-use crate::{EvictionBudget, Planner, Registry, RegistryOptions, Replicator, change_slots};
+use super::screening::Grants;
+use crate::{
+    EvictionBudget, Planner, Registry, RegistryOptions, Replicator, change_slots, screen,
+    screen_for_edge,
+};
 
 /// A request that was given up, and may still arrive.
 type Late = (usize, usize, v1::RegistryRequest);
@@ -20,6 +25,20 @@ pub(super) struct Weather {
     pub(super) lost: u32,
     pub(super) late: u32,
     pub(super) twice: u32,
+}
+
+/// Requests and responses, and their bytes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Volume {
+    pub(super) messages: u64,
+    pub(super) bytes: u64,
+}
+
+/// What a node has sent and received, and what it has relayed as an upstream.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Traffic {
+    pub(super) own: Volume,
+    pub(super) relayed: Volume,
 }
 
 /// Some nodes, the network between them, and the clock they share.
@@ -39,11 +58,51 @@ pub(super) struct Cluster {
     pub(super) table: Option<v1::SlotTable>,
     pub(super) has_quorum: bool,
     planner: Planner,
+    /// Those from here on are edges.
+    pub(super) members: usize,
+    /// Of the connected edges.
+    pub(super) upstreams: BTreeMap<usize, usize>,
+    /// Pairs of members that do not reach each other, the lower first.
+    pub(super) broken: BTreeSet<(usize, usize)>,
+    /// Of the users of every edge.
+    pub(super) grants: Grants,
+    /// By node, while it is measured.
+    pub(super) traffic: Option<Vec<Traffic>>,
+    /// The complete slots of the members that respond, as edges were last signalled.
+    signalled: Vec<Option<Vec<u8>>>,
 }
 
 struct Node {
     world: World,
-    replicators: BTreeMap<usize, Replicator>,
+    replicators: BTreeMap<usize, Link>,
+}
+
+struct Link {
+    replicator: Replicator,
+    /// When its wait ends.
+    due: u64,
+    /// Toward an edge: when that sent its last request.
+    used: u64,
+}
+
+impl Link {
+    fn new(replicator: Replicator) -> Self {
+        Self {
+            replicator,
+            due: 0,
+            used: 0,
+        }
+    }
+
+    /// Whether the server's task would wake up.
+    fn wakes(&mut self, now: u64) -> bool {
+        poll(std::pin::pin!(self.replicator.news())).is_some() || self.due <= now
+    }
+}
+
+/// The id of a node.
+pub(super) fn id(n: usize) -> u64 {
+    n as u64 + 1
 }
 
 impl Cluster {
@@ -57,16 +116,90 @@ impl Cluster {
         seed: u64,
         eviction_budget: Option<EvictionBudget>,
     ) -> Self {
-        Self::of(size, size, seed, eviction_budget)
+        Self::of(size, size, seed, eviction_budget, None)
     }
 
     /// So many data nodes, and session nodes behind them in number; the slots are where they belong.
     pub(super) fn divided(data_nodes: usize, session_nodes: usize, seed: u64) -> Self {
-        let mut cluster = Self::of(data_nodes + session_nodes, data_nodes, seed, None);
+        let mut cluster = Self::of(data_nodes + session_nodes, data_nodes, seed, None, None);
         cluster.has_quorum = true;
         cluster.pass(2_000);
         assert!(cluster.is_settled());
         cluster
+    }
+
+    /// So many data nodes with addresses that start warm and with a settled table, which is quicker than
+    /// [`divided`](Self::divided).
+    pub(super) fn placed(data_nodes: usize, seed: u64) -> Self {
+        let mut planner = Planner::new(1_024.try_into().unwrap(), Duration::from_secs(30));
+        let mut table = None::<v1::SlotTable>;
+        while table.as_ref().is_none_or(|table| table.unsettled > 0) {
+            let node = v1::RegistryNode {
+                capacity: 10,
+                whole: vec![u8::MAX; 128],
+                table_epoch: table.as_ref().map_or(0, |table| table.epoch),
+                ..Default::default()
+            };
+            let sighting = |n| v1::NodeSighting {
+                id: id(n),
+                node: Some(node.clone()),
+                ..Default::default()
+            };
+            table = Some(
+                planner
+                    .next(
+                        table.as_ref(),
+                        &Vec::from_iter((0..data_nodes).map(sighting)),
+                    )
+                    .unwrap(),
+            );
+        }
+        let mut cluster = Self::of(data_nodes, data_nodes, seed, None, table);
+        cluster.pass(500);
+        cluster
+    }
+
+    /// Starts an edge, and connects it.
+    pub(super) fn add_edge(
+        &mut self,
+        upstream: usize,
+        change: impl FnOnce(&mut RegistryOptions),
+    ) -> usize {
+        self.add_edge_with(self.clock.clone(), upstream, change)
+    }
+
+    /// The same with a clock of its own, which the caller advances.
+    pub(super) fn add_edge_with(
+        &mut self,
+        clock: Arc<FakeClock>,
+        upstream: usize,
+        change: impl FnOnce(&mut RegistryOptions),
+    ) -> usize {
+        let n = self.nodes.len();
+        let mut options = RegistryOptions::new(EPOCH + n as u64, 7, id(n));
+        (options.is_edge, options.takes_referrals) = (true, false);
+        change(&mut options);
+        let registry = Registry::new(options, clock.clone());
+        if let Some(table) = &self.table {
+            registry.adopt(table.clone());
+        }
+        let link = |member| (member, Link::new(registry.replicator(id(member))));
+        let replicators = (0..self.members).map(link).collect();
+        self.nodes.push(Some(Node {
+            world: World { clock, registry },
+            replicators,
+        }));
+        self.connect(n, upstream);
+        n
+    }
+
+    pub(super) fn connect(&mut self, edge: usize, upstream: usize) {
+        self.upstreams.insert(edge, upstream);
+        (0..self.members).for_each(|member| self.world(edge).registry.recheck(id(member)));
+    }
+
+    fn now(&self) -> u64 {
+        crate::Clock::monotonic(&*self.clock).as_millis() as u64
     }
 
     fn of(
@@ -74,10 +207,18 @@ impl Cluster {
         data_nodes: usize,
         seed: u64,
         eviction_budget: Option<EvictionBudget>,
+        table: Option<v1::SlotTable>,
     ) -> Self {
+        fastrand::seed(seed);
         let mut cluster = Self {
             data_nodes,
-            table: None,
+            table,
+            members: size,
+            upstreams: BTreeMap::new(),
+            broken: BTreeSet::new(),
+            grants: Grants::default(),
+            traffic: None,
+            signalled: vec![None; size],
             has_quorum: false,
             planner: Planner::new(256.try_into().unwrap(), Duration::from_secs(30)),
             clock: Arc::new(FakeClock::new()),
@@ -102,10 +243,20 @@ impl Cluster {
         options.first_run = first_run;
         options.node.capacity = if n < self.data_nodes { 10 } else { 0 };
         options.eviction_budget = self.eviction_budget;
+        let is_placed = first_run && self.table.is_some();
+        if is_placed {
+            options.warm_up = None;
+            options.node.addresses = vec![format!("member-{n}:2379")];
+        }
         let registry = Registry::new(options, self.clock.clone());
-        let others = (0..self.nodes.len()).filter(|other| *other != n);
-        let replicator = |other| (other, registry.replicator(other as u64 + 1));
-        let replicators = others.map(replicator).collect();
+        // Routes by a table are quicker to make.
+        if let Some(table) = self.table.as_ref().filter(|_| is_placed) {
+            registry.adopt(table.clone());
+        }
+        let others = (0..self.members).filter(|other| *other != n);
+        let replicators = others
+            .map(|other| (other, Link::new(registry.replicator(id(other)))))
+            .collect();
         if let Some(table) = &self.table {
             registry.adopt(table.clone());
         }
@@ -117,6 +268,8 @@ impl Cluster {
 
     pub(super) fn kill(&mut self, n: usize) {
         self.nodes[n] = None;
+        self.upstreams
+            .retain(|edge, upstream| n != *edge && n != *upstream);
     }
 
     pub(super) fn is_up(&self, n: usize) -> bool {
@@ -130,9 +283,15 @@ impl Cluster {
     /// Everybody says what there is to say, until there is nothing more.
     pub(super) fn talk(&mut self) {
         loop {
-            let mut said = 0;
+            let (mut said, now) = (0, self.now());
             for from in 0..self.nodes.len() {
-                for to in 0..self.nodes.len() {
+                let links = self.nodes[from]
+                    .iter_mut()
+                    .flat_map(|node| &mut node.replicators);
+                let awake: Vec<_> = links
+                    .filter_map(|(to, link)| link.wakes(now).then_some(*to))
+                    .collect();
+                for to in awake {
                     said += usize::from(self.say(from, to));
                 }
             }
@@ -144,23 +303,25 @@ impl Cluster {
 
     /// One node says one thing to another, if there is anything.
     pub(super) fn say(&mut self, from: usize, to: usize) -> bool {
-        let replicator = |nodes: &mut Vec<Option<Node>>| {
-            let node = nodes[from].as_mut()?;
-            node.replicators.remove(&to)
-        };
-        let Some(mut replicator) = replicator(&mut self.nodes) else {
+        let now = self.now();
+        let Some(link) = self.link(from, to) else {
             return false;
         };
-        let request = replicator.next_request();
-        let said = request.is_ok();
-        if let Ok(request) = request {
-            let answer = self.carry(from, to, request);
-            replicator.answered(answer);
-        }
-        if let Some(node) = &mut self.nodes[from] {
-            node.replicators.insert(to, replicator);
-        }
-        said
+        let request = link.replicator.next_request();
+        link.due = request
+            .as_ref()
+            .err()
+            .map_or(0, |wait| now + wait.as_millis() as u64);
+        let Ok(request) = request else {
+            return false;
+        };
+        let answer = self.carry(from, to, request);
+        self.link(from, to).unwrap().replicator.answered(answer);
+        true
+    }
+
+    fn link(&mut self, from: usize, to: usize) -> Option<&mut Link> {
+        self.nodes[from].as_mut()?.replicators.get_mut(&to)
     }
 
     fn carry(
@@ -190,17 +351,78 @@ impl Cluster {
         answer.filter(|_| !answer_lost)
     }
 
-    fn deliver(
-        &self,
+    /// Carries a request, between an edge and a member as the edge's upstream does.
+    pub(super) fn deliver(
+        &mut self,
         from: usize,
         to: usize,
-        request: v1::RegistryRequest,
+        mut request: v1::RegistryRequest,
     ) -> Option<v1::RegistryAnswer> {
-        if self.isolated.contains(&from) || self.isolated.contains(&to) {
+        let (member, other) = (from.min(to), from.max(to));
+        let upstream = if other < self.members {
+            None
+        } else {
+            Some(*self.upstreams.get(&other)?)
+        };
+        let peer = upstream.unwrap_or(other);
+        let is_cut = self.isolated.contains(&member)
+            || self.isolated.contains(&peer)
+            || self.broken.contains(&(member.min(peer), member.max(peer)));
+        if is_cut && member != peer {
             return None;
         }
-        let node = self.nodes[to].as_ref()?;
-        Some(node.world.registry.answer(from as u64 + 1, request))
+        let now = self.now();
+        let node = self.nodes[to].as_mut()?;
+        let registry = &node.world.registry;
+        let mut screening = None;
+        if from >= self.members {
+            screening = Some(screen(id(from), &mut request, &self.grants)?);
+            let open = || Link::new(registry.edge_replicator(id(from)));
+            node.replicators.entry(from).or_insert_with(open).used = now;
+        } else if to >= self.members {
+            screen_for_edge(&mut request, &self.grants);
+        }
+        let sent = self.traffic.as_ref().map_or(0, |_| request.encoded_len());
+        let mut answer = registry.answer(id(from), request);
+        if let Some(screening) = screening {
+            screening.apply(&mut answer, &self.grants);
+        }
+        if let Some(traffic) = &mut self.traffic {
+            let count = |volume: &mut Volume| {
+                volume.messages += 2;
+                volume.bytes += (sent + answer.encoded_len()) as u64;
+            };
+            count(&mut traffic[from].own);
+            count(&mut traffic[to].own);
+            if let Some(upstream) = upstream {
+                count(&mut traffic[upstream].relayed);
+            }
+        }
+        Some(answer)
+    }
+
+    /// Starts counting again.
+    pub(super) fn measure(&mut self) {
+        self.traffic = Some(vec![Traffic::default(); self.nodes.len()]);
+    }
+
+    /// What the server does for edges beside relaying.
+    fn serve_edges(&mut self) {
+        let (now, members) = (self.now(), self.members);
+        for n in 0..members {
+            let node = self.nodes[n].as_mut();
+            let whole = node.map(|node| {
+                node.replicators
+                    .retain(|to, link| *to < members || now < link.used + 60_000);
+                node.world.registry.plane.slots.whole()
+            });
+            let whole = whole.filter(|_| !self.isolated.contains(&n));
+            if std::mem::replace(&mut self.signalled[n], whole.clone()) != whole {
+                self.upstreams
+                    .keys()
+                    .for_each(|edge| self.world(*edge).registry.recheck(id(n)));
+            }
+        }
     }
 
     /// Time passes, in steps in which all sweep and talk.
@@ -217,6 +439,7 @@ impl Cluster {
             for node in self.nodes.iter().flatten() {
                 node.world.sweep();
             }
+            self.serve_edges();
             self.talk();
             self.plan();
         }
@@ -224,8 +447,7 @@ impl Cluster {
 
     /// The first node that can leads. The others hear of a new table from it, each at its own time.
     fn plan(&mut self) {
-        let mut able =
-            (0..self.nodes.len()).filter(|n| self.is_up(*n) && !self.isolated.contains(n));
+        let mut able = (0..self.members).filter(|n| self.is_up(*n) && !self.isolated.contains(n));
         if let Some(leader) = able.next().filter(|_| self.has_quorum) {
             let registry = self.world(leader).registry.clone();
             let next = self.planner.next(self.table.as_ref(), &registry.members());

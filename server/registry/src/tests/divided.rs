@@ -10,7 +10,7 @@ use quorate_types::ErrorCode;
 use super::clients::*;
 use super::cluster::{Cluster, Program};
 
-const SERVICES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+pub(super) const SERVICES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 /// A program with an instance of each service, and subscribers of all of them.
 struct Fleet {
@@ -77,7 +77,7 @@ impl Fleet {
     }
 }
 
-fn watcher(cluster: &Cluster, n: usize) -> Client {
+pub(super) fn watcher(cluster: &Cluster, n: usize) -> Client {
     let watcher = cluster.world(n).open("watcher");
     for service in SERVICES {
         watcher.ok(subscribe(service, None));
@@ -232,10 +232,14 @@ fn what_a_data_node_presumed_while_it_was_cut_off_is_not_believed() {
 /// as `0..50`.
 #[test]
 fn simulation_no_live_instance_is_ever_missing_and_no_removed_one_comes_back() {
+    for_each_seed("the registry", simulate);
+}
+
+pub(super) fn for_each_seed(subject: &str, simulate: fn(u64)) {
     let seeds = std::env::var("SIMULATION_SEEDS").unwrap_or_else(|_| "0".into());
     let ends: Vec<u64> = seeds.split("..").map(|end| end.parse().unwrap()).collect();
     for seed in ends[0]..ends.get(1).copied().unwrap_or(ends[0] + 1) {
-        println!("the registry: SIMULATION_SEEDS={seed}");
+        println!("{subject}: SIMULATION_SEEDS={seed}");
         simulate(seed);
     }
 }
