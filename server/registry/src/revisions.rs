@@ -28,9 +28,19 @@ impl Revisions {
         }
     }
 
-    pub(crate) fn raise_ceiling(&self, to: u64) {
-        self.ceiling.fetch_max(to, Ordering::AcqRel);
+    /// Returns whether this is the first that an edge hears of the cluster's clock.
+    pub(crate) fn raise_ceiling(&self, to: u64) -> bool {
+        self.ceiling.fetch_max(to, Ordering::AcqRel) == 0
     }
+
+    /// The cluster's clock goes on while an edge does not hear it.
+    pub(crate) fn advance_ceiling(&self, micros: u64) {
+        let advance = |ceiling: u64| ceiling.checked_add(micros).filter(|_| ceiling > 0);
+        let _ = self
+            .ceiling
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, advance);
+    }
+
     /// A revision above `previous`, and above all this node has given.
     pub(crate) fn next(&self, previous: u64, unix: Duration) -> u64 {
         let time = (unix.as_micros() as u64).min(self.ceiling.load(Ordering::Acquire));

@@ -160,7 +160,10 @@ impl Plane {
     /// What has no deadline of its own; not with every call, of which there may be a thousand a second.
     fn look_around(&self, now: u64) {
         let beat = now / LOOK_AROUND;
-        if self.deadlines.looked_around.swap(beat, Relaxed) != beat {
+        let before = self.deadlines.looked_around.swap(beat, Relaxed);
+        if before != beat {
+            self.revisions
+                .advance_ceiling(beat.saturating_sub(before) * LOOK_AROUND * 1_000);
             self.sweep_nodes(now);
             self.relay.sweep(now);
             self.sweep_receipts(now);

@@ -287,6 +287,7 @@ impl Plane {
         }
         if reason.is_silence()
             && (self.nodes.is_blind(moment.lease)
+                || self.may_have_missed_move(key, record, owner)
                 || !self.may_evict(service, &overrides, moment.lease))
         {
             return None;

@@ -10,7 +10,7 @@ use quorate_proto::{convert, v1};
 use quorate_types::SLOTS;
 
 use super::from_edge::MAX_SKEW;
-use super::merging::{is_in_part, slot_number};
+use super::merging::{Sender, is_in_part, slot_number};
 use super::wire::{FULL, Parcel};
 use super::{ROUND, Run};
 use crate::fact::Fact;
@@ -46,7 +46,13 @@ impl Plane {
         } else {
             0
         };
-        let is_behind = request.table_epoch < table_epoch;
+        let mut unreachable = request.unreachable;
+        unreachable.retain(|member| self.responds(*member));
+        let sender = Sender {
+            id: from,
+            is_behind: request.table_epoch < table_epoch,
+            unreachable,
+        };
         let mut body = request.body.and_then(|body| {
             Some(match body {
                 Body::Pulse(pulse) => {
@@ -58,11 +64,11 @@ impl Plane {
                         expects_digests: slots.any(|(slot, _)| routes.of(slot).is_kept),
                     })
                 }
-                Body::Changes(facts) => {
-                    Answer::Objections(self.take_in_from(from, is_behind, facts))
+                Body::Changes(facts) => Answer::Objections(self.take_in_from(&sender, facts)),
+                Body::Part(part) => Answer::Objections(self.take_in_part(&run, &sender, part)),
+                Body::Digests(digests) => {
+                    Answer::Differing(self.differing(&run, &sender, &digests))
                 }
-                Body::Part(part) => Answer::Objections(self.take_in_part(&run, is_behind, part)),
-                Body::Digests(digests) => Answer::Differing(self.differing(&run, &digests)),
                 Body::Fetch(fetch) => Answer::Fetched(self.fetched(fetch)),
                 Body::Follow(follow) => Answer::Followed(self.feed(from, follow)),
                 Body::List(request) => Answer::List(self.list_for(from, &request)?),
@@ -102,7 +108,9 @@ impl Plane {
     pub(super) fn hear(&self, member: u64, epoch: u64, clock: u64) -> Arc<Run> {
         if clock < LATEST {
             self.revisions.observe(clock);
-            self.revisions.raise_ceiling(clock + MAX_SKEW / 2);
+            if self.revisions.raise_ceiling(clock + MAX_SKEW / 2) {
+                self.claim_all_again();
+            }
         }
         let alive = v1::RegistryRun {
             member_id: member,
@@ -113,8 +121,14 @@ impl Plane {
         runs.into_iter().next().expect("one for one")
     }
 
-    /// The slots kept here in which a node's clients have registered something else than is known.
-    fn differing(&self, run: &Run, digests: &v1::RegistryDigests) -> v1::RegistryDiffering {
+    /// The slots kept here in which a node's clients have registered something else than is known, and those that
+    /// it cannot compare with another replica.
+    fn differing(
+        &self,
+        run: &Run,
+        sender: &Sender,
+        digests: &v1::RegistryDigests,
+    ) -> v1::RegistryDiffering {
         let routes = self.nodes.routes();
         let now = self.lease.now();
         for (theirs, ours) in digests
@@ -143,7 +157,15 @@ impl Plane {
         }
         let slots = differences
             .into_iter()
-            .filter(|(slot, difference)| *difference != 0 && routes.of(*slot).is_kept)
+            .filter(|(slot, difference)| {
+                let route = routes.of(*slot);
+                route.is_kept
+                    && (*difference != 0
+                        || route
+                            .replicas
+                            .iter()
+                            .any(|node| sender.unreachable.contains(node)))
+            })
             .map(|(slot, _)| slot.into())
             .filter(|slot| digests.in_flux.binary_search(slot).is_err());
         v1::RegistryDiffering {

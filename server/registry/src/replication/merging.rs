@@ -25,18 +25,32 @@ pub(super) fn is_in_part(id: &[u8], part: u32, parts: u32) -> bool {
     parts <= 1 || xxh3_64(id) % u64::from(parts) == u64::from(part)
 }
 
+/// The node that sent some updates. If it is an edge, it may have missed replicas.
+#[derive(Default)]
+pub(super) struct Sender {
+    pub(super) id: u64,
+    /// It has an old slot table. A joining replica waits for the members to have the new one, but not for the edges.
+    pub(super) is_behind: bool,
+    /// Members that this node reaches, and the sender does not.
+    pub(super) unreachable: Vec<u64>,
+}
+
 impl Plane {
     /// Takes facts in, and returns what was not taken.
     pub(super) fn take_in(&self, from: u64, facts: v1::RegistryFacts) -> v1::RegistryObjections {
-        self.take_in_from(from, false, facts)
+        self.take_in_from(
+            &Sender {
+                id: from,
+                ..Sender::default()
+            },
+            facts,
+        )
     }
 
-    /// `is_behind`: the sender is an edge with an old slot table. A joining replica waits for the members to have its table
-    /// before it fetches, but not for the edges, so their updates are passed on to it.
+    /// The same, and passes them on to the replicas that the sender has missed.
     pub(super) fn take_in_from(
         &self,
-        from: u64,
-        is_behind: bool,
+        sender: &Sender,
         facts: v1::RegistryFacts,
     ) -> v1::RegistryObjections {
         let mut objections = v1::RegistryObjections::default();
@@ -56,7 +70,7 @@ impl Plane {
                         .ok()
                 })
                 .collect();
-            self.merge((from, is_behind), key, facts, &mut newer, &mut objections);
+            self.merge(sender, key, facts, &mut newer, &mut objections);
         }
         objections.newer = Some(newer.into_facts());
         objections.foreign_slots.sort_unstable();
@@ -72,7 +86,7 @@ impl Plane {
 
     fn merge(
         &self,
-        (from, is_from_behind): (u64, bool),
+        sender: &Sender,
         key: ServiceKey,
         mut facts: Vec<Fact>,
         newer: &mut Parcel,
@@ -80,6 +94,7 @@ impl Plane {
     ) {
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock(&key);
+        let from = sender.id;
         let hearing = Hearing {
             from,
             is_whole: slot.is_whole(),
@@ -101,6 +116,10 @@ impl Plane {
         }
         let (service, made) = self.slots.open(&mut slot, key);
         let key = service.key().clone();
+        let routes = self.nodes.routes();
+        let replicas = routes.of(key.slot().number()).replicas.iter();
+        let missed = replicas
+            .filter(|node| is_kept && (sender.is_behind || sender.unreachable.contains(node)));
         let before = service.len();
         let (mut bereft, mut left, mut changes) = (Vec::new(), Vec::new(), 0);
         for fact in facts {
@@ -119,7 +138,13 @@ impl Plane {
             }
             let stamp = fact.stamp();
             self.revisions.observe(stamp.claim.max(stamp.revision));
-            match service.merge(fact.clone(), hearing, context) {
+            let merged = service.merge(fact.clone(), hearing, context);
+            if matches!(merged, Merged::Known | Merged::Taken { .. }) {
+                for node in missed.clone() {
+                    self.relay.tell(*node, &key, fact.clone());
+                }
+            }
+            match merged {
                 Merged::Known => {}
                 Merged::Outdated(known) => {
                     newer.add(&key, &known);
@@ -154,7 +179,6 @@ impl Plane {
                             &fact,
                             Telling {
                                 from: Some(from),
-                                is_from_behind,
                                 ..Telling::after(former_keeper)
                             },
                         );
@@ -262,6 +286,21 @@ impl Plane {
         }
     }
 
+    /// The same for all of an edge's, which it claimed before it knew the cluster's clock.
+    pub(super) fn claim_all_again(&self) {
+        let context = self.context(self.lease.moment());
+        for (slot, _) in self.runs.me.digests() {
+            for service in self.slots.lock_number(slot).services_mut() {
+                let own = service
+                    .entries()
+                    .filter(|(_, owner)| owner.elsewhere().is_none());
+                for record in Vec::from_iter(own.map(|(record, _)| record.clone())) {
+                    service.claim_again(record.id(), context);
+                }
+            }
+        }
+    }
+
     /// Tells a session here that an instance it registered has gone, or, where another client had
     /// taken it before, that.
     pub(super) fn bereave(&self, key: &Arc<ServiceKey>, mut tombstone: Tombstone, owner: &Owner) {
@@ -280,12 +319,12 @@ impl Plane {
     pub(super) fn take_in_part(
         &self,
         run: &Arc<Run>,
-        is_behind: bool,
+        sender: &Sender,
         part: v1::RegistryPart,
     ) -> v1::RegistryObjections {
         let facts = part.facts.unwrap_or_default();
         let named = wire::names(&facts, false);
-        let objections = self.take_in_from(run.member, is_behind, facts);
+        let objections = self.take_in_from(sender, facts);
         let Some(slot) = slot_number(part.slot) else {
             return objections;
         };

@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use quorate_proto::v1;
-use quorate_types::SLOTS;
+use quorate_types::{SLOTS, ServiceKey};
 
 use super::{Cadence, ROUND};
+use crate::owner::Owner;
 use crate::placement::{Reach, Routes, Vantage, provisional};
 use crate::plane::Plane;
+use crate::record::Record;
 use crate::slots::Holding;
 
 /// A node that leaves a question unanswered for so long is done without, in milliseconds.
@@ -18,6 +20,8 @@ const DOWN_AFTER: u64 = 1_000;
 /// An edge takes itself for cut off when so many members stop responding, and none responds in between. It checks most
 /// members too rarely to wait for all.
 const CUT_OFF_AFTER: usize = 3;
+/// The most members that an edge reports as unreachable.
+pub(super) const MAX_UNREACHABLE: usize = 16;
 
 pub(crate) struct Nodes {
     /// Locked before any slot, and for as long as slots change hands.
@@ -25,6 +29,8 @@ pub(crate) struct Nodes {
     routes: RwLock<Arc<Routes>>,
     /// On the lease clock.
     blind_until: AtomicU64,
+    /// When any member last responded, on the lease clock.
+    last_response: AtomicU64,
 }
 
 #[derive(Default)]
@@ -57,6 +63,7 @@ impl Nodes {
             routes: RwLock::new(known.routes(me)),
             known: Mutex::new(known),
             blind_until: AtomicU64::new(0),
+            last_response: AtomicU64::new(0),
         }
     }
 
@@ -80,6 +87,18 @@ impl Nodes {
 
     pub(crate) fn others(&self) -> BTreeMap<u64, Reach> {
         self.known.lock().others.clone()
+    }
+
+    pub(super) fn unreachable(&self) -> Vec<u64> {
+        let known = self.known.lock();
+        let fails = |member: &u64| {
+            known
+                .others
+                .get(member)
+                .is_some_and(|other| !other.answers())
+        };
+        let failing = known.unanswered.keys().copied().filter(fails);
+        failing.take(MAX_UNREACHABLE).collect()
     }
 
     /// For how many milliseconds this node has reached no data node.
@@ -146,6 +165,26 @@ impl Plane {
         !self.options.is_edge && routes.is_other_member(node)
     }
 
+    /// Whether an edge cannot tell yet if a silent client has gone to another node: it has had no response since the
+    /// client's heartbeat was overdue, and so may be cut off without knowing. It then checks.
+    pub(crate) fn may_have_missed_move(
+        &self,
+        key: &ServiceKey,
+        record: &Record,
+        owner: &Owner,
+    ) -> bool {
+        let last_response = self.nodes.last_response.load(Ordering::Relaxed);
+        if !self.options.is_edge
+            || owner.is_silent(last_response, u64::from(record.ttl().as_millis()) / 2)
+        {
+            return false;
+        }
+        if let Some(source) = self.nodes.routes().of(key.slot().number()).source {
+            self.relay.recheck(source);
+        }
+        true
+    }
+
     /// Goes by a table from now on, unless a newer one is known.
     pub(crate) fn adopt(&self, table: v1::SlotTable) {
         self.reroute_if(Change::Table, |known| {
@@ -186,6 +225,9 @@ impl Plane {
         self.reroute_if(Change::Member(member), |known| {
             known.unanswered.remove(&member);
             known.lost_in_a_row = 0;
+            self.nodes
+                .last_response
+                .store(self.lease.now(), Ordering::Relaxed);
             let other = known.others.entry(member).or_default();
             let mut is_news =
                 std::mem::take(&mut other.has_failed) | std::mem::take(&mut other.is_down);

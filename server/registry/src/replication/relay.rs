@@ -85,8 +85,7 @@ pub(crate) struct Telling {
     pub(crate) from: Option<u64>,
     /// The node that kept the instance until now.
     pub(crate) former_keeper: Option<u64>,
-    /// It has an old slot table, so the replicas are told nevertheless.
-    pub(super) is_from_behind: bool,
+
     pub(super) receipt: Option<Arc<Receipt>>,
 }
 
@@ -291,8 +290,8 @@ impl Plane {
         let Lines { by_node, followers } = &mut *self.relay.lines.lock();
         let followers = followers.get(&hash);
         let follows = |node: &u64| followers.is_some_and(|nodes| nodes.contains_key(node));
-        let tells_replicas = telling.from.is_none() || telling.is_from_behind;
-        let concerned = replicas.iter().copied().filter(|_| tells_replicas);
+
+        let concerned = replicas.iter().copied().filter(|_| telling.from.is_none());
         let concerned = concerned.chain(
             telling
                 .former_keeper

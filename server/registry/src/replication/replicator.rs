@@ -124,7 +124,13 @@ impl Replicator {
             self.next_for_member(now)?
         };
         let is_edge = self.plane.options.is_edge;
+        let has_updates = matches!(body, Body::Changes(_) | Body::Part(_) | Body::Digests(_));
         Ok(v1::RegistryRequest {
+            unreachable: if is_edge && has_updates {
+                self.plane.nodes.unreachable()
+            } else {
+                Vec::new()
+            },
             epoch: self.plane.runs.me.epoch,
             clock: self.plane.revisions.last(),
             body: Some(body),

@@ -8,6 +8,7 @@ use quorate_proto::v1::registry_request::Body;
 use quorate_proto::{convert, v1};
 use quorate_types::{SLOTS, ServiceKey};
 
+use super::nodes::MAX_UNREACHABLE;
 use super::relay::MAX_NOTES;
 use super::replicator::SERVICES_AT_A_TIME;
 use crate::record::packed_id;
@@ -40,6 +41,7 @@ pub fn screen(
     rights: &dyn EdgeRights,
 ) -> Option<Screening> {
     request.from_edge = true;
+    request.unreachable.truncate(MAX_UNREACHABLE);
     let mut screening = Screening::default();
     let run = v1::RegistryRun {
         member_id: edge,

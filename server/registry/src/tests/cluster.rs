@@ -64,6 +64,8 @@ pub(super) struct Cluster {
     pub(super) upstreams: BTreeMap<usize, usize>,
     /// Pairs of members that do not reach each other, the lower first.
     pub(super) broken: BTreeSet<(usize, usize)>,
+    /// The same, only for what one relays as an upstream.
+    pub(super) broken_for_edges: BTreeSet<(usize, usize)>,
     /// Of the users of every edge.
     pub(super) grants: Grants,
     /// By node, while it is measured.
@@ -216,6 +218,7 @@ impl Cluster {
             members: size,
             upstreams: BTreeMap::new(),
             broken: BTreeSet::new(),
+            broken_for_edges: BTreeSet::new(),
             grants: Grants::default(),
             traffic: None,
             signalled: vec![None; size],
@@ -365,9 +368,11 @@ impl Cluster {
             Some(*self.upstreams.get(&other)?)
         };
         let peer = upstream.unwrap_or(other);
+        let pair = (member.min(peer), member.max(peer));
         let is_cut = self.isolated.contains(&member)
             || self.isolated.contains(&peer)
-            || self.broken.contains(&(member.min(peer), member.max(peer)));
+            || self.broken.contains(&pair)
+            || (upstream.is_some() && self.broken_for_edges.contains(&pair));
         if is_cut && member != peer {
             return None;
         }

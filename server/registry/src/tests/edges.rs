@@ -274,7 +274,7 @@ fn an_edge_does_not_believe_what_a_replica_presumed_while_it_was_cut_off() {
 }
 
 #[test]
-fn a_replica_that_an_edge_cannot_reach_hears_of_it_from_the_others() {
+fn a_replica_that_an_edge_cannot_reach_gets_its_updates_from_the_others() {
     let mut pair = Pair::new();
     let source = pair.source();
     let upstream = (source + 1) % 5;
@@ -283,7 +283,55 @@ fn a_replica_that_an_edge_cannot_reach_hears_of_it_from_the_others() {
     pair.cluster
         .broken
         .insert((source.min(upstream), source.max(upstream)));
+    pair.program.register("web", instance("j", 2));
+    pair.pass(4);
+    assert_eq!(pair.ids(pair.consumer), ["i", "j"]);
     assert_eq!(pair.pass(30), []);
+}
+
+#[test]
+fn members_of_a_large_cluster_that_do_not_reach_each_other_keep_each_others_instances() {
+    let mut cluster = Cluster::placed(18, 1);
+    let holders = cluster.holders("web");
+    let home = (0..).find(|n| !holders.contains(n)).unwrap();
+    let mut program = Program::new("p");
+    program.connect(&cluster, home);
+    program.register("web", instance("i", 2));
+    cluster.talk();
+    cluster
+        .broken
+        .insert((home.min(holders[0]), home.max(holders[0])));
+    for _ in 0..20 {
+        cluster.pass(1_000);
+        program.beat();
+        assert_eq!(cluster.world(holders[0]).ids("web"), ["i"]);
+    }
+}
+
+#[test]
+fn a_client_may_move_to_an_edge_that_has_not_reached_a_member_yet() {
+    let mut pair = Pair::new();
+    pair.cluster.kill(pair.provider);
+    let new = pair.cluster.add_edge(2, |_| ());
+    pair.program.connect(&pair.cluster, new);
+    let watcher = pair.cluster.world(new).open("watcher");
+    watcher.ok(subscribe("web", None));
+    assert!(
+        pair.pass(15)
+            .iter()
+            .all(|event| matches!(event, Event::Delta(delta) if delta.removed.is_empty()))
+    );
+}
+
+#[test]
+fn an_edge_evicts_a_silent_client_only_if_it_is_not_cut_off() {
+    let mut pair = Pair::new();
+    pair.program.disconnect();
+    let upstream = pair.cluster.upstreams.remove(&pair.provider).unwrap();
+    pair.pass(3);
+    assert_eq!(pair.ids(pair.provider), ["i"]);
+    pair.cluster.connect(pair.provider, upstream);
+    assert!(matches!(&pair.pass(6)[..], [Event::Delta(delta)] if delta.removed.len() == 1));
 }
 
 #[test]

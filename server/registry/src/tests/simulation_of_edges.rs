@@ -122,11 +122,12 @@ impl Simulation {
             }
             4 => {
                 let upstream = self.cluster.upstreams[&edge];
+                // The server relays between two members through a third, which is not simulated.
                 self.cluster
-                    .broken
+                    .broken_for_edges
                     .insert((upstream.min(member), upstream.max(member)));
                 self.pass(long, true);
-                self.cluster.broken.clear();
+                self.cluster.broken_for_edges.clear();
             }
             _ => {
                 let change = if fault == 5 {
@@ -222,7 +223,12 @@ impl Simulation {
     fn assert_current(&self) {
         for consumer in &self.consumers {
             let (node, second) = (consumer.node, self.seconds);
-            assert_eq!(consumer.seen, self.live(), "node {node} in second {second}");
+            let live = self.live();
+            let wrong = Vec::from_iter(consumer.seen.symmetric_difference(&live));
+            assert!(
+                wrong.is_empty(),
+                "node {node} in second {second}: {wrong:?}"
+            );
             assert!(
                 consumer.views.0.values().all(|view| view.complete),
                 "node {node} in second {second}"
