@@ -25,6 +25,7 @@ impl Pair {
     fn new() -> Self {
         let mut cluster = Cluster::placed(5, 1);
         let [provider, consumer] = [0, 1].map(|upstream| cluster.add_edge(upstream, |_| ()));
+        cluster.talk();
         let mut program = Program::new("p");
         program.connect(&cluster, provider);
         program.register("web", instance("i", 2));
