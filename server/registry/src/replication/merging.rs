@@ -25,9 +25,34 @@ pub(super) fn is_in_part(id: &[u8], part: u32, parts: u32) -> bool {
     parts <= 1 || xxh3_64(id) % u64::from(parts) == u64::from(part)
 }
 
+/// The node that sent some updates. If it is an edge, it may have missed replicas.
+#[derive(Default)]
+pub(super) struct Sender {
+    pub(super) id: u64,
+    /// It has an old slot table. A joining replica waits for the members to have the new one, but not for the edges.
+    pub(super) is_behind: bool,
+    /// Members that this node reaches, and the sender does not.
+    pub(super) unreachable: Vec<u64>,
+}
+
 impl Plane {
     /// Takes facts in, and returns what was not taken.
     pub(super) fn take_in(&self, from: u64, facts: v1::RegistryFacts) -> v1::RegistryObjections {
+        self.take_in_from(
+            &Sender {
+                id: from,
+                ..Sender::default()
+            },
+            facts,
+        )
+    }
+
+    /// The same, and passes them on to the replicas that the sender has missed.
+    pub(super) fn take_in_from(
+        &self,
+        sender: &Sender,
+        facts: v1::RegistryFacts,
+    ) -> v1::RegistryObjections {
         let mut objections = v1::RegistryObjections::default();
         let now = self.lease.now();
         let runs = self.read_runs(&facts.runs, now);
@@ -45,7 +70,7 @@ impl Plane {
                         .ok()
                 })
                 .collect();
-            self.merge(from, key, facts, &mut newer, &mut objections);
+            self.merge(sender, key, facts, &mut newer, &mut objections);
         }
         objections.newer = Some(newer.into_facts());
         objections.foreign_slots.sort_unstable();
@@ -61,7 +86,7 @@ impl Plane {
 
     fn merge(
         &self,
-        from: u64,
+        sender: &Sender,
         key: ServiceKey,
         mut facts: Vec<Fact>,
         newer: &mut Parcel,
@@ -69,6 +94,7 @@ impl Plane {
     ) {
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock(&key);
+        let from = sender.id;
         let hearing = Hearing {
             from,
             is_whole: slot.is_whole(),
@@ -90,6 +116,10 @@ impl Plane {
         }
         let (service, made) = self.slots.open(&mut slot, key);
         let key = service.key().clone();
+        let routes = self.nodes.routes();
+        let replicas = routes.of(key.slot().number()).replicas.iter();
+        let missed = replicas
+            .filter(|node| is_kept && (sender.is_behind || sender.unreachable.contains(node)));
         let before = service.len();
         let (mut bereft, mut left, mut changes) = (Vec::new(), Vec::new(), 0);
         for fact in facts {
@@ -102,21 +132,32 @@ impl Plane {
             {
                 continue;
             }
+            if matches!(&fact, Fact::Removal(gone) if !is_kept && !self.believes(from, service, gone))
+            {
+                continue;
+            }
             let stamp = fact.stamp();
             self.revisions.observe(stamp.claim.max(stamp.revision));
-            match service.merge(fact.clone(), hearing, context) {
+            let merged = service.merge(fact.clone(), hearing, context);
+            if matches!(merged, Merged::Known | Merged::Taken { .. }) {
+                for node in missed.clone() {
+                    self.relay.tell(*node, &key, fact.clone());
+                }
+            }
+            match merged {
                 Merged::Known => {}
                 Merged::Outdated(known) => {
                     newer.add(&key, &known);
                     // Only its keeper can undo a removal that was a mistake, or carry out one that was meant.
-                    if let (Some(keeper), Fact::Removal(_)) = (fact.keeper(), &known) {
-                        self.relay.tell(keeper, &key, known);
+                    if let Fact::Removal(gone) = &known {
+                        let is_meant = !gone.presumed;
+                        self.object(from, &key, &fact, known, is_meant);
                     }
                 }
                 Merged::Doubted(known) => {
                     let deregistered = matches!(&known, Some(Fact::Removal(gone)) if gone.is_deregistration_since(stamp.revision));
-                    if let Some((keeper, known)) = fact.keeper().zip(known) {
-                        self.relay.tell(keeper, &key, known);
+                    if let Some(known) = known {
+                        self.object(from, &key, &fact, known, false);
                     }
                     objections.doubts.push(v1::RegistryDoubt {
                         service: Some((&*key).into()),
@@ -182,6 +223,44 @@ impl Plane {
         }
     }
 
+    /// Tells the owner node of an instance what this node knows instead. An edge, and a mirror of an edge's instance, go
+    /// through the sender: with the update itself if it `outranks` the instance, and otherwise with a doubt.
+    fn object(&self, from: u64, key: &Arc<ServiceKey>, told: &Fact, known: Fact, outranks: bool) {
+        let Some(keeper) = told.keeper() else {
+            return;
+        };
+        let routes = self.nodes.routes();
+        if routes.of(key.slot().number()).is_kept || self.hears(&routes, keeper) {
+            self.relay.tell(keeper, key, known);
+        } else if outranks {
+            self.relay.tell(from, key, known);
+        } else {
+            let doubt = v1::RegistryDoubt {
+                service: Some((&**key).into()),
+                id: told.id().to_vec(),
+                revision: told.stamp().revision,
+                deregistered: false,
+            };
+            self.relay.doubt(from, doubt);
+        }
+    }
+
+    /// Renews a doubted record if this node owns it. A replica passes the doubt on to the owner node.
+    pub(super) fn resolve(&self, from: u64, doubt: v1::RegistryDoubt) -> Option<()> {
+        let key = convert::service_key(doubt.service.as_ref()).ok()?;
+        let slot = self.slots.lock(&key);
+        let (record, owner) = slot.get(&key)?.get(&doubt.id)?;
+        let passes_on = slot.is_kept() && record.revision() == doubt.revision;
+        let owner = owner.other_node();
+        drop(slot);
+        match owner {
+            None => self.renew(&key, &doubt.id, doubt.revision),
+            Some(node) if passes_on && node != from => self.relay.doubt(node, doubt),
+            Some(_) => {}
+        }
+        Some(())
+    }
+
     /// Gives an instance of this node's a new revision, if it still has this one.
     pub(super) fn renew(&self, key: &ServiceKey, id: &[u8], revision: u64) {
         let mut slot = self.slots.lock(key);
@@ -207,6 +286,21 @@ impl Plane {
         }
     }
 
+    /// The same for all of an edge's, which it claimed before it knew the cluster's clock.
+    pub(super) fn claim_all_again(&self) {
+        let context = self.context(self.lease.moment());
+        for (slot, _) in self.runs.me.digests() {
+            for service in self.slots.lock_number(slot).services_mut() {
+                let own = service
+                    .entries()
+                    .filter(|(_, owner)| owner.elsewhere().is_none());
+                for record in Vec::from_iter(own.map(|(record, _)| record.clone())) {
+                    service.claim_again(record.id(), context);
+                }
+            }
+        }
+    }
+
     /// Tells a session here that an instance it registered has gone, or, where another client had
     /// taken it before, that.
     pub(super) fn bereave(&self, key: &Arc<ServiceKey>, mut tombstone: Tombstone, owner: &Owner) {
@@ -225,11 +319,12 @@ impl Plane {
     pub(super) fn take_in_part(
         &self,
         run: &Arc<Run>,
+        sender: &Sender,
         part: v1::RegistryPart,
     ) -> v1::RegistryObjections {
         let facts = part.facts.unwrap_or_default();
         let named = wire::names(&facts, false);
-        let objections = self.take_in(run.member, facts);
+        let objections = self.take_in_from(sender, facts);
         let Some(slot) = slot_number(part.slot) else {
             return objections;
         };
