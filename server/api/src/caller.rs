@@ -8,9 +8,9 @@ use http::{HeaderMap, HeaderValue, header};
 use quorate_server_node::auth::{Identity, LoginSource};
 use quorate_server_service::Caller;
 
-use super::Scope;
+use super::{Scope, forwarded};
 
-/// The header of a request that an edge node forwards.
+/// The header of a request that an edge node forwards, with its id. The edge node's certificate then names no user.
 pub const FORWARDED_BY_EDGE: &str = "quorate-edge";
 
 /// Splits a gRPC request into its caller and its message.
@@ -52,7 +52,12 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
             "authorization" => authorization = authorization.or(Some(value)),
             "sec-websocket-protocol" => protocols = protocols.or(Some(value)),
             "forwarded" | "x-forwarded-for" => caller.source = None,
-            FORWARDED_BY_EDGE => caller.credentials.forget_certificate(),
+            FORWARDED_BY_EDGE => {
+                caller.credentials.forget_certificate();
+                caller.is_source_reported =
+                    Scope::forwarded().is_some_and(|client| client.is_remote);
+            }
+            forwarded::READ_ONLY => caller.is_read_only = true,
             "hasleader" => caller.requires_leader = value == "true",
             "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
             "quorate-roles" => caller.wants_exact_roles = value == "exact",

@@ -72,6 +72,8 @@ pub struct Host<'a> {
     pub service: Service,
     /// For background tasks, and for caches that requests share. A handler uses [`Service::permit`].
     pub server: Trusted,
+    /// The own user of an edge node that has one.
+    pub edge_user: Option<String>,
     pub browsers: Arc<BrowserPolicy>,
     /// The limit on client connections, which a front end's own sockets count toward.
     pub connections: Arc<ConnectionLimit>,
@@ -85,7 +87,7 @@ pub struct Host<'a> {
     pub routes: Routes,
     /// The documented routes below `/v1`.
     pub http: HttpApi,
-    /// The routes of each of the `front_end_ports`, by its name.
+    /// The routes of each of the `front_end_ports`, by its name. They also serve what edge nodes forward from that port.
     pub port_routes: Vec<(&'static str, Routes)>,
     /// The addresses of sockets that a front end serves itself, by their name in the ready file and the banner.
     pub addresses: Vec<(&'static str, Vec<SocketAddr>)>,

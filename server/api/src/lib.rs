@@ -3,7 +3,8 @@
 //! A handler decodes a request, builds its `Caller`, calls the service, and encodes the result.
 //!
 //! - `front_end`: what a front end brings, and what it gets; `router`: which handler gets a request;
-//! - `caller`: the sender of a request; `budget`: the bound on unsent responses;
+//! - `caller`: the sender of a request; `forwarded`: what an edge node adds to one;
+//! - `budget`: the bound on unsent responses;
 //! - `grpc*`, `gzip`, `request_body`, `websocket`, `http`: shared parts of the protocols;
 //! - `listening`, `connection_limit`: sockets; `request_metrics`, `sheet`: metrics.
 
@@ -12,6 +13,7 @@
 pub mod budget;
 pub mod caller;
 pub mod connection_limit;
+pub mod forwarded;
 mod front_end;
 mod grpc;
 pub mod grpc_size;

@@ -12,11 +12,12 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tower::Service;
 
+use super::forwarded::{self, Destinations, HasKey};
 use super::grpc_size::Form;
 use super::gzip::GzipBudget;
 use super::http::dot_names;
 use super::request_body::RequestBody;
-use super::{BrowserPolicy, Budget, grpc_stream};
+use super::{BrowserPolicy, Budget, Scope, grpc_stream};
 
 pub type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
@@ -33,6 +34,8 @@ pub struct Router {
     others: Routes,
     budget: Arc<Budget>,
     browsers: Arc<BrowserPolicy>,
+    /// Only on a member's client port.
+    forwarded: Option<Arc<Destinations>>,
 }
 
 impl Router {
@@ -44,7 +47,24 @@ impl Router {
             others: others.prepare(),
             budget,
             browsers,
+            forwarded: None,
         }
+    }
+
+    /// Also serves what edge nodes forward, from their client port or from one of these ports. Call it last.
+    #[must_use]
+    pub fn with_forwarded(self, has_key: HasKey, ports: Vec<(&'static str, Self)>) -> Self {
+        let client = self.clone();
+        let forwarded = Some(Arc::new(Destinations {
+            has_key,
+            client,
+            ports,
+        }));
+        Self { forwarded, ..self }
+    }
+
+    pub fn browsers(&self) -> &Arc<BrowserPolicy> {
+        &self.browsers
     }
 
     /// Adds the handler that transcodes the requests for some paths into RPCs.
@@ -132,6 +152,24 @@ impl Router {
             }
         })
     }
+
+    fn route_client(&self, request: Request<RequestBody>) -> Answer {
+        match self.browsers.concerns(request.headers()) {
+            true => self.route_checked(request),
+            false => self.route(request),
+        }
+    }
+
+    fn route_forwarded(destinations: Arc<Destinations>, request: Request<RequestBody>) -> Answer {
+        Box::pin(async move {
+            let router = match destinations.find(request.headers()) {
+                Ok(router) => router,
+                Err(error) => return Ok(forwarded::rejection(request.headers(), error)),
+            };
+            Scope::set_forwarded(request.headers());
+            router.route_client(request).await
+        })
+    }
 }
 
 impl Service<Request<Incoming>> for &Router {
@@ -152,10 +190,12 @@ impl Service<Request<Incoming>> for &Router {
             Form::Grpc => |response| finish(response, Form::Grpc),
         };
         let request = RequestBody::wrap(request);
-        let response = if self.browsers.concerns(request.headers()) {
-            self.route_checked(request)
-        } else {
-            self.route(request)
+        // Cheaper than hashing the name.
+        let mut names = request.headers().keys();
+        let is_forwarded = names.any(|name| name.as_str() == forwarded::KEY);
+        let response = match self.forwarded.as_ref().filter(|_| is_forwarded) {
+            Some(destinations) => Router::route_forwarded(Arc::clone(destinations), request),
+            None => self.route_client(request),
         };
         response.map_ok(finish)
     }

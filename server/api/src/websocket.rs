@@ -72,7 +72,7 @@ impl Handshake {
             .max_frame_size(Some(max_message_bytes))
             .max_message_size(Some(max_message_bytes));
         let (account, upgrade) = (Scope::account(), self.upgrade);
-        let serving = Scope::new(account.clone()).run(Box::pin(async move {
+        let serving = Scope::inherit().run(Box::pin(async move {
             let Ok(upgraded) = upgrade.await else { return };
             let socket =
                 Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;

@@ -17,7 +17,7 @@ struct Gate {
     is_local: Vec<IsLocal>,
     /// `None` on a front end's own port, which identifies its clients itself.
     auth: Option<Auth>,
-    forwarder: Forwarder,
+    forwarder: Arc<Forwarder>,
 }
 
 /// The router of the client port, or of the front end's port with this name.
@@ -28,11 +28,12 @@ pub fn router(
     is_local: Vec<IsLocal>,
 ) -> Router {
     let mut outer = local.only(Routes::default());
+    let forwarder = Forwarder::new(node, port, Arc::clone(local.browsers()));
     let gate = Arc::new(Gate {
         local,
         is_local,
         auth: port.is_none().then(|| node.auth.clone()),
-        forwarder: Forwarder::new(node, port),
+        forwarder,
     });
     outer.set_transcoder(
         |_| true,

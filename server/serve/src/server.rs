@@ -258,6 +258,7 @@ impl Server {
             http: HttpApi::new(&browsers),
             port_routes: Vec::new(),
             addresses: Vec::new(),
+            edge_user: None,
             browsers,
         };
         for front_end in &mut front_ends {
@@ -272,6 +273,8 @@ impl Server {
                 .front_end_routes
                 .push((name, client_routes.only(routes)));
         }
+        let client_routes =
+            client_routes.with_forwarded(edges.has_key(), listeners.front_end_routes.clone());
         let addresses = host.addresses;
         let threads = ClientThreads::start(
             client_limits(config),

@@ -29,12 +29,29 @@ pub struct Caller {
     pub wants_native_snapshot: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub source: Option<IpAddr>,
+    /// Whether only an edge node on another host has seen `source`.
+    pub is_source_reported: bool,
+    /// Whether a read-only edge node has forwarded the request.
+    pub is_read_only: bool,
     /// The namespace, in a protocol whose every request names one.
     pub namespace: Option<Box<str>>,
     pub passed: Passed,
 }
 
+/// The error for a write through a read-only edge node.
+pub fn read_only_edge() -> ServiceError {
+    quorate_server_base::service_error::read_only()
+        .with_message("this edge node is read-only; send writes to another server")
+}
+
 impl Caller {
+    /// For the requests that may read or write. A read-only edge node itself rejects those that always write.
+    pub(crate) fn require_writable(&self) -> Result<(), ServiceError> {
+        match self.is_read_only {
+            true => Err(read_only_edge()),
+            false => Ok(()),
+        }
+    }
     /// The caller that a stream keeps: it stays this user after the token has expired.
     pub(crate) fn pinned(&self, identity: Identity) -> Self {
         Self {

@@ -37,6 +37,7 @@ impl Service {
         caller: &Caller,
         request: PutRequest,
     ) -> Result<PutResponse, ServiceError> {
+        caller.require_writable()?;
         let is_allowed = |rights: &Rights<'_>| rights.may_put(&request, &checked_on_apply);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
         member.put(identity.actor(), request).await
@@ -47,6 +48,7 @@ impl Service {
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, ServiceError> {
+        caller.require_writable()?;
         let (member, identity) = self
             .admit_keys(caller, |rights| rights.may_delete(&request))
             .await?;
@@ -62,6 +64,7 @@ impl Service {
         if is_read_only(&request) {
             return self.read(caller, request).await;
         }
+        caller.require_writable()?;
         let is_allowed = |rights: &Rights<'_>| rights.may_txn(&request, &checked_on_apply);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
         member.txn_within_limits(identity.actor(), request).await

@@ -45,6 +45,7 @@ impl Service {
         caller: &Caller,
         request: LeaseGrantRequest,
     ) -> Result<LeaseGrantResponse, ServiceError> {
+        caller.require_writable()?;
         let (member, identity) = self.admit_user(caller).await?;
         grant(member, identity.actor(), request.id, request.ttl).await
     }
@@ -54,6 +55,7 @@ impl Service {
         caller: &Caller,
         request: LeaseRevokeRequest,
     ) -> Result<LeaseRevokeResponse, ServiceError> {
+        caller.require_writable()?;
         let (member, identity) = self.admit_user(caller).await?;
         member
             .lease_revoke(identity.actor(), LeaseRevoke { id: request.id })

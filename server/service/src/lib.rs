@@ -77,7 +77,7 @@ use quorate_server_base::service_error::ServiceError;
 
 pub use self::admission::Service;
 pub use self::audit_log::{AuditFilter, AuditPage};
-pub use self::caller::Caller;
+pub use self::caller::{Caller, read_only_edge};
 pub use self::complete::ServiceVersion;
 pub use self::inventory::{
     InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,

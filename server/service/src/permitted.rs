@@ -349,6 +349,11 @@ impl Permitted {
         self.site.member()?.require_version(version, feature).await
     }
 
+    /// Whether this server has not been able to compare its view of a service with a replica lately.
+    pub fn has_stale_view(&self, service: &ServiceKey) -> bool {
+        self.site.registry().is_stale(service)
+    }
+
     pub fn is_edge(&self) -> bool {
         self.site.member().is_err()
     }

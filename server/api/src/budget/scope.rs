@@ -12,6 +12,7 @@ use tonic::body::Body;
 
 use super::body::{Chunk, Metered};
 use super::{Account, Hold};
+use crate::forwarded::Forwarded;
 
 thread_local! {
     static CURRENT: RefCell<Scope> = RefCell::default();
@@ -23,6 +24,8 @@ pub struct Scope {
     account: Option<Arc<Account>>,
     /// Room that was taken for the bytes that come next.
     holds: Vec<Hold>,
+    /// If an edge node has forwarded the request.
+    forwarded: Option<Forwarded>,
 }
 
 impl Scope {
@@ -30,7 +33,26 @@ impl Scope {
         Self {
             account,
             holds: Vec::new(),
+            forwarded: None,
         }
+    }
+
+    /// For a task that goes on with the current request.
+    pub(crate) fn inherit() -> Self {
+        Self {
+            forwarded: Self::forwarded(),
+            ..Self::new(Self::account())
+        }
+    }
+
+    pub(crate) fn forwarded() -> Option<Forwarded> {
+        CURRENT.with_borrow(|scope| scope.forwarded)
+    }
+
+    /// From now on, the current request's client is the one that an edge node describes in these headers.
+    pub(crate) fn set_forwarded(headers: &http::HeaderMap) {
+        let forwarded = Forwarded::read(headers, Self::source());
+        CURRENT.with_borrow_mut(|scope| scope.forwarded = Some(forwarded));
     }
 
     /// Runs a handler in this scope, and its response body too.
@@ -54,25 +76,34 @@ impl Scope {
     }
 
     /// The client address of the request that is being polled.
-    pub(crate) fn source() -> Option<std::net::IpAddr> {
-        CURRENT.with_borrow(|scope| scope.account.as_ref()?.source.get().copied())
+    pub fn source() -> Option<std::net::IpAddr> {
+        CURRENT.with_borrow(|scope| match scope.forwarded {
+            Some(client) => client.source,
+            None => scope.account.as_ref()?.source.get().copied(),
+        })
     }
 
     /// The client certificate of the current request, if it names a user under `--client-cert-auth`.
     pub fn certificate() -> Option<Arc<quorate_server_node::tls::UserCertificate>> {
-        CURRENT.with_borrow(|scope| scope.account.as_ref()?.tls.get()?.certificate.clone())
+        CURRENT.with_borrow(|scope| {
+            let account = scope.account.as_ref().filter(|_| scope.forwarded.is_none());
+            account?.tls.get()?.certificate.clone()
+        })
     }
 
     /// Whether the current request arrived over TLS.
     pub fn is_tls() -> bool {
         CURRENT.with_borrow(|scope| {
             let account = scope.account.as_ref();
-            account.is_some_and(|account| account.tls.get().is_some())
+            match scope.forwarded {
+                Some(client) => client.is_tls,
+                None => account.is_some_and(|account| account.tls.get().is_some()),
+            }
         })
     }
 
     /// A number for the current request's connection that no other open connection has.
-    pub(crate) fn connection() -> usize {
+    pub fn connection() -> usize {
         CURRENT.with_borrow(|scope| {
             scope
                 .account

@@ -103,6 +103,9 @@ impl BrowserPolicy {
 
     /// Rejects a host name that an attacker could have pointed at this server.
     pub fn check_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), HttpError> {
+        if Scope::forwarded().is_some_and(|client| client.is_known_host) {
+            return Ok(());
+        }
         // Every browser sends one.
         let Some(given) = authority(uri, headers) else {
             return Ok(());

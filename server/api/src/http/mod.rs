@@ -49,7 +49,7 @@ pub fn inert(mut response: Response) -> Response {
     response
 }
 
-fn is_grpc(headers: &HeaderMap) -> bool {
+pub fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE);
     content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }

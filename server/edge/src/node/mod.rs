@@ -3,7 +3,7 @@
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
 //! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it.
 
-mod connection;
+pub(crate) mod connection;
 mod dialer;
 mod follow;
 pub(crate) mod link;
@@ -61,6 +61,8 @@ pub struct EdgeNode {
     pub edge: Edge,
     pub registry: Registry,
     pub auth: Auth,
+    /// Its own user, if it has one.
+    pub user: Option<String>,
     pub(crate) link: Arc<Link>,
     pub(crate) is_read_only: bool,
     tasks: JoinSet<Result<Infallible, Failure>>,
@@ -88,6 +90,8 @@ impl EdgeNode {
         };
         let opened = first_connection(&dialer).await?;
         let status = opened.0.status.clone();
+        let user = Some(status.user.clone()).filter(|user| !user.is_empty());
+        let user = user.or_else(|| Some(dialer.login.as_ref()?.user.clone()));
         (options.registry.cluster_id, options.registry.member_id) = (status.cluster_id, id);
         let registry = Registry::new(options.registry, Arc::new(SystemClock::new()));
         let feed = AuthFeed::default();
@@ -119,6 +123,7 @@ impl EdgeNode {
             edge,
             registry,
             auth,
+            user,
             link,
             is_read_only,
             tasks,

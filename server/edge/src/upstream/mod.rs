@@ -3,6 +3,7 @@
 //! - `stream`: serves one edge node; `users`: the rights that it has through its clients;
 //! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster.
 
+mod forwarding;
 mod relay;
 mod status;
 mod stream;

@@ -10,13 +10,17 @@ mod service;
 mod settings;
 mod status;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use axum::extract::Request;
+use axum::middleware::map_request;
 use clap::Arg;
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::Failure;
 use quorate_server_config::{Config, FrontEndPort, FrontEndSettings};
+use tokio::sync::Notify;
 
 use self::service::ConsulService;
 use self::settings::ConsulArguments;
@@ -84,24 +88,36 @@ impl FrontEnd for Consul {
     }
 
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
-        // An edge node forwards every change, and must not take those of a member in the same directory.
-        let pending = match host.server.is_edge() {
-            true => std::path::PathBuf::new(),
-            false => host.config.data_dir.join(PENDING_DIRECTORY),
+        let (service, server) = (host.service.clone(), host.server.clone());
+        let first_use = Arc::new(Notify::new());
+        let consul = if server.is_edge() {
+            let (consul, task) = ConsulService::on_edge(service, server);
+            if !self.0.listen_consul.is_empty() {
+                host.tasks.spawn(task);
+            }
+            consul
+        } else {
+            let pending = host.config.data_dir.join(PENDING_DIRECTORY);
+            let (consul, has_held_changes, task) = ConsulService::open(service, server, pending)?;
+            // Without --listen-consul, a member still stores acknowledged changes, and serves what edge nodes forward.
+            if has_held_changes || !self.0.listen_consul.is_empty() {
+                first_use.notify_one();
+            }
+            let first_use = Arc::clone(&first_use);
+            host.tasks.spawn(async move {
+                first_use.notified().await;
+                Box::pin(task).await;
+            });
+            consul
         };
-        let (consul, has_held_changes, task) =
-            ConsulService::open(host.service.clone(), host.server.clone(), pending)?;
-        let is_enabled = !self.0.listen_consul.is_empty();
-        // Acknowledged changes are stored even if this start has no --listen-consul.
-        if (is_enabled || has_held_changes) && !host.server.is_edge() {
-            host.tasks.spawn(task);
-        }
-        if is_enabled {
-            let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
-            let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
-            let routes = api::kv::with_service(routes, host.service.clone());
-            host.port_routes.push((PORT, routes));
-        }
+        let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
+        let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
+        let routes = api::kv::with_service(routes, host.service.clone()).into_axum_router();
+        let routes = routes.layer(map_request(move |request: Request| {
+            first_use.notify_one();
+            std::future::ready(request)
+        }));
+        host.port_routes.push((PORT, routes.into()));
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ mod settings;
 
 use clap::Arg;
 use quorate_server_api::{FrontEnd, Host, WriteMetrics};
-use quorate_server_base::failure::{Failure, no_resources};
+use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config::{Config, FrontEndSettings};
 
 use self::listener::{DnsSockets, DnsThreads};
@@ -45,7 +45,18 @@ impl FrontEnd for Dns {
                 "--dns-domain, --dns-user, --dns-ttl and --dns-resolver have no effect without --listen-dns"
             );
         }
-        let caller = host.server.caller_named(self.settings.user());
+        let own = host.edge_user.as_deref();
+        if let Some(user) = self
+            .settings
+            .user()
+            .filter(|user| host.server.is_edge() && own != Some(user))
+        {
+            let why = format!(
+                "DNS on an edge node acts as the edge node's own user, which is not {user:?}; remove --dns-user, and grant that user the right to discover"
+            );
+            return Err(Failure::new(Exit::Usage, why));
+        }
+        let caller = host.server.caller_named(self.settings.user().or(own));
         let responder = Responder::new(&self.settings, host.service.registry().clone(), caller);
         let sockets = std::mem::take(&mut self.sockets);
         let threads = sockets

@@ -30,7 +30,7 @@ pub(crate) struct DnsArguments {
     dns_domain: Option<Domain>,
 
     /// User whose rights apply to every DNS query while authentication is enabled. Without one, queries for services
-    /// are then refused [default: none]
+    /// are then refused [default: none; on an edge node, its own user]
     #[arg(long, env = "QUORATE_DNS_USER", value_name = "NAME", value_parser = NonEmptyStringValueParser::new(),
           help_heading = "DNS", hide_env_values = true)]
     dns_user: Option<String>,

@@ -18,9 +18,9 @@ impl FrontEnd for Native {
     fn local_requests(&self) -> quorate_server_api::IsLocal {
         |_, path| match path.strip_prefix("/quorate.v1.Registry/") {
             Some(rpc) => !matches!(rpc, "Explain" | "ListServices"),
-            None => path
-                .strip_prefix("/v1/services/")
-                .is_some_and(|rest| !rest.is_empty()),
+            None => path.strip_prefix("/v1/services/").is_some_and(|rest| {
+                !rest.is_empty() && rest.split('/').nth(1) != Some("persistent")
+            }),
         }
     }
 

@@ -153,6 +153,7 @@ async fn serve(
         http: HttpApi::new(&browsers),
         port_routes: Vec::new(),
         addresses: Vec::new(),
+        edge_user: node.user.clone(),
         browsers,
     };
     for front_end in &mut front_ends {

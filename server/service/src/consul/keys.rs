@@ -101,6 +101,7 @@ impl Service {
         let is_allowed = |rights: &Rights<'_>| may_run(rights, &txn, &|_| true);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
         if !is_read_only(&txn) {
+            caller.require_writable()?;
             txn.max_response_bytes = self.max_response_bytes() as u64;
             return member
                 .write_consul(identity.actor(), Change::Txn(txn))

@@ -50,6 +50,7 @@ impl Service {
         request: AlarmRequest,
     ) -> Result<AlarmResponse, ServiceError> {
         if request.action() != AlarmAction::Get {
+            caller.require_writable()?;
             let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
             let (verb, kind) = (
                 request.action().as_str_name().to_lowercase(),

@@ -60,8 +60,12 @@ pub(super) async fn respond(
         if index == known {
             drop(timeout_at(deadline, api.consul.stopping()).await);
         }
-        return Ok(with_index(index, body));
+        return Ok(with_index(index, body, None));
     }
+    let service = match &subject {
+        Subject::Service(key) => Some(key.clone()),
+        Subject::Namespace(_) => None,
+    };
     let mut reader = api.consul.reader(&query.caller, subject)?;
     let mut may_wait = known != 0;
     loop {
@@ -70,7 +74,8 @@ pub(super) async fn respond(
                 let body = render(&views)?;
                 let index = next_index(known, crc32c::crc32c(&body));
                 if index != known || !may_wait {
-                    return Ok(with_index(index, body));
+                    let staleness = service.as_ref().and_then(|key| api.consul.staleness(key));
+                    return Ok(with_index(index, body, staleness));
                 }
             }
             Err(error) if error.code() == ErrorCode::Unavailable && may_wait => {}
@@ -91,13 +96,15 @@ fn next_index(known: u64, checksum: u32) -> u64 {
     ((count % MAX_COUNT + 1) << 32) | u64::from(checksum)
 }
 
-fn with_index(index: u64, body: Vec<u8>) -> Response {
+fn with_index(index: u64, body: Vec<u8>, staleness: Option<Duration>) -> Response {
     let mut response = axum::body::Body::from(body).into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert("x-consul-index", index.into());
     // Clients discard a response that these call stale. A complete view does not depend on the Raft leader.
-    headers.insert("x-consul-knownleader", HeaderValue::from_static("true"));
-    headers.insert("x-consul-lastcontact", HeaderValue::from_static("0"));
+    let is_current = if staleness.is_none() { "true" } else { "false" };
+    headers.insert("x-consul-knownleader", HeaderValue::from_static(is_current));
+    let age = staleness.unwrap_or_default().as_millis() as u64;
+    headers.insert("x-consul-lastcontact", age.into());
     response
 }

@@ -41,8 +41,7 @@ impl ConsulService {
         user.require(&new.service, Register)?;
         let first = first_states(&checks);
         let mut checks = Vec::from_iter(checks.into_iter().map(|(check, _)| check));
-        let source = sender.caller.source;
-        let right = probe_target::admit(&user, &new.service, &mut checks, source).await?;
+        let right = probe_target::admit(&user, &new.service, &mut checks, sender.caller).await?;
         new.set_checks(checks)?;
         new.record.host.clone_from(&sender.host);
         new.clone().settled()?;
@@ -126,8 +125,8 @@ impl ConsulService {
         require_version(user, version::CONSUL_CHECKS).await?;
         until_current(move || async move {
             let one = self.service_of(user, sender, service).await?;
-            let (mut added, source) = ([new.0.clone()], sender.caller.source);
-            let right = probe_target::admit(user, &one.service, &mut added, source).await?;
+            let mut added = [new.0.clone()];
+            let right = probe_target::admit(user, &one.service, &mut added, sender.caller).await?;
             let [added] = added;
             let change = Change {
                 right,

@@ -56,6 +56,8 @@ struct Saved {
     removed: Option<v1::PersistentInstance>,
 }
 
+/// The default is for an edge node, which forwards every change.
+#[derive(Default)]
 pub(super) struct Journal {
     directory: PathBuf,
     /// The IDs that may have a file. A write keeps the lock until it ends, even if its request is cancelled.

@@ -9,12 +9,14 @@
 //! - `journal`: the held changes on disk; `probe_target`: which address a user may have probed;
 //! - `publish`: updates the live instance; `monitor`: what its slot's leader does; `upkeep`: the background loop;
 //! - `repair`: the live instances of an ID that two hosts had during a partition;
-//! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
+//! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries;
+//! - `edge`: the part that an edge node runs.
 
 mod agent;
 mod batch;
 mod commit;
 mod directory;
+mod edge;
 mod edit;
 mod journal;
 mod monitor;
@@ -74,6 +76,8 @@ struct State {
     live_turns: Turns,
     /// Orders the work on one file of the journal. No other turn is taken during it.
     file_turns: Turns,
+    /// On an edge node: when it last had an upstream with a leader.
+    last_contact: Mutex<Option<std::time::Instant>>,
 }
 
 impl ConsulService {
@@ -86,19 +90,7 @@ impl ConsulService {
     ) -> Result<(Self, bool, impl Future<Output = ()>), Failure> {
         let (journal, changes) = Journal::open(pending, &server)?;
         let (queue, jobs) = batch::Queue::new();
-        let state = Arc::new(State {
-            server,
-            directory: Mutex::default(),
-            journal,
-            overviews: Overviews::default(),
-            queue,
-            heartbeats: Mutex::default(),
-            id_turns: Turns::default(),
-            instance_turns: Turns::default(),
-            live_turns: Turns::default(),
-            file_turns: Turns::default(),
-            last_beats: Mutex::default(),
-        });
+        let state = State::new(server, journal, queue);
         let has_changes = !changes.is_empty();
         for change in changes {
             state.directory().hold(change);
@@ -140,6 +132,22 @@ impl ConsulService {
 }
 
 impl State {
+    fn new(server: Trusted, journal: Journal, queue: batch::Queue) -> Arc<Self> {
+        Arc::new(Self {
+            server,
+            directory: Mutex::default(),
+            journal,
+            overviews: Overviews::default(),
+            queue,
+            heartbeats: Mutex::default(),
+            id_turns: Turns::default(),
+            instance_turns: Turns::default(),
+            live_turns: Turns::default(),
+            file_turns: Turns::default(),
+            last_beats: Mutex::default(),
+            last_contact: Mutex::default(),
+        })
+    }
     /// The directory, up to date with this member's catalog.
     fn directory(&self) -> MutexGuard<'_, Directory> {
         let mut directory = self.directory.lock();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::{self, Operate, Register};
 use quorate_server_base::{address, probe};
-use quorate_server_service::Permitted;
+use quorate_server_service::{Caller, Permitted};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::DefinedCheck;
@@ -17,18 +17,18 @@ pub(super) async fn admit(
     user: &Permitted,
     service: &ServiceKey,
     checks: &mut [DefinedCheck],
-    source: Option<IpAddr>,
+    caller: &Caller,
 ) -> Result<ServiceRight, Error> {
     let (may_operate, mut right) = (user.require(service, Operate).is_ok(), Register);
     for DefinedCheck { check, probe } in checks {
         let Some(given) = check.target.take() else {
             continue;
         };
-        let mut target = as_seen_by_servers(&given, source);
+        let mut target = as_seen_by_servers(&given, caller.source);
         if may_operate {
             right = Operate;
         } else {
-            target = require_own(user, &target, source).await?;
+            target = require_own(user, &target, caller).await?;
         }
         if let Some(request) = probe.as_mut().and_then(|probe| probe.request.as_mut()) {
             request.is_pinned = !may_operate;
@@ -54,12 +54,12 @@ fn as_seen_by_servers(target: &str, source: Option<IpAddr>) -> String {
 
 /// Requires `target` to be on the client's own host. Returns it as an IP address, so that a later change in DNS cannot
 /// redirect the probe.
-async fn require_own(
-    user: &Permitted,
-    target: &str,
-    source: Option<IpAddr>,
-) -> Result<String, Error> {
-    let why = match source {
+async fn require_own(user: &Permitted, target: &str, caller: &Caller) -> Result<String, Error> {
+    let why = match caller.source {
+        // An edge node could name any address.
+        _ if caller.is_source_reported => {
+            "the client is not on the host of its edge node".to_owned()
+        }
         None => "the request came through a proxy".to_owned(),
         // Any member may be the one that probes, and its loopback is not the client's.
         Some(source) if source.is_loopback() && !user.is_on_one_host() => {

@@ -1,0 +1,37 @@
+//! On an edge node, only queries for one service run. They are marked as stale while it is cut off.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_server_service::{Service, Trusted};
+use quorate_types::ServiceKey;
+
+use super::{ConsulService, Journal, State, batch};
+
+const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
+/// Longer than an ordinary election, or a move to another member.
+const STALE_AFTER: Duration = Duration::from_secs(3);
+
+impl ConsulService {
+    /// Also returns the background task, which runs until it is dropped.
+    pub(crate) fn on_edge(service: Service, server: Trusted) -> (Self, impl Future<Output = ()>) {
+        let state = State::new(server, Journal::default(), batch::Queue::new().0);
+        *state.last_contact.lock() = Some(Instant::now());
+        let observed = Arc::clone(&state);
+        let task = async move {
+            loop {
+                tokio::time::sleep(CONTACT_INTERVAL).await;
+                if observed.server.has_leader() {
+                    *observed.last_contact.lock() = Some(Instant::now());
+                }
+            }
+        };
+        (Self { service, state }, task)
+    }
+
+    /// The time since the last contact with a leader, if this is an edge node whose view of a service may be outdated.
+    pub(crate) fn staleness(&self, service: &ServiceKey) -> Option<Duration> {
+        let age = self.state.last_contact.lock().as_ref()?.elapsed();
+        (age > STALE_AFTER || self.state.server.has_stale_view(service)).then_some(age)
+    }
+}
