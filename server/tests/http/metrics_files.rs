@@ -46,6 +46,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_edge", "Edge nodes"),
     ("process_", "Process"),
     ("etcd_", "etcd's names"),
+    ("os_fd_", "etcd's names"),
     ("grpc_", "etcd's names"),
 ];
 

@@ -119,8 +119,9 @@ pub(super) async fn follow(
                 let distrust = || replica.auth.distrust_copy();
                 if matches!(end.code(), Code::Unauthenticated | Code::DataLoss) {
                     distrust();
-                    sleep(MIN_RETRY).await;
                 }
+                // The member's other edge nodes move too, and a stream may fail again at once.
+                sleep(MIN_RETRY.mul_f64(fastrand::f64())).await;
                 connect(&dialer, &replica.known(), distrust).await?
             }
         };

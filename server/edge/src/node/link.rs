@@ -12,7 +12,7 @@ use quorate_server_base::dial::Outgoing;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_node::auth::Verifier;
 use quorate_types::ErrorCode;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::connection::Connection;
 
@@ -20,6 +20,9 @@ use super::connection::Connection;
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A password may wait for its turn.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// So that a flood of wrong credentials leaves the upstream room for the registry's requests.
+pub(super) const MAX_IDENTIFYING: usize = 64;
 
 /// The newest count, at the edge node and at its upstream.
 pub(crate) const MAX_TICKETS_PER_USER: usize = 16;
@@ -29,6 +32,7 @@ pub(crate) struct Link {
     pub(crate) current: watch::Sender<Option<Arc<Connection>>>,
     /// How connections to members use TLS.
     pub(crate) tls: watch::Receiver<Outgoing>,
+    pub(super) identifying: Semaphore,
     /// By user, the oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
 }
@@ -78,6 +82,13 @@ impl Verifier for Link {
             let request = edge_request::Body::Identify(ClientCredentials {
                 kind: Some(credentials),
             });
+            let turn = tokio::time::timeout(IDENTIFY_TIMEOUT, self.identifying.acquire());
+            let _turn = turn.await.map_err(|_| {
+                from_code(
+                    ErrorCode::Unavailable,
+                    "too many logins wait at this edge node; try again",
+                )
+            })?;
             let connection = self.await_connection().await?;
             match connection.outbox.call(request, IDENTIFY_TIMEOUT).await {
                 Some(edge_response::Body::Identity(client)) => {

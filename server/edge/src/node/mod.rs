@@ -5,7 +5,7 @@
 //! - `governance`: its clients' reports, and the decisions for them.
 
 pub(crate) mod certificates;
-mod connection;
+pub(crate) mod connection;
 mod dialer;
 mod follow;
 mod governance;
@@ -64,6 +64,8 @@ pub struct EdgeNode {
     pub edge: Edge,
     pub registry: Registry,
     pub auth: Auth,
+    /// Its own user, if it has one.
+    pub user: Option<String>,
     pub(crate) link: Arc<Link>,
     pub(crate) certificates: certificates::ClientCertificates,
     pub(crate) is_read_only: bool,
@@ -81,6 +83,7 @@ impl EdgeNode {
         let link = Arc::new(Link {
             current: watch::Sender::new(None),
             tls: options.tls,
+            identifying: tokio::sync::Semaphore::new(link::MAX_IDENTIFYING),
             tickets: Mutex::default(),
         });
         let dialer = Dialer {
@@ -92,6 +95,8 @@ impl EdgeNode {
         };
         let opened = first_connection(&dialer).await?;
         let status = opened.0.status.clone();
+        let user = Some(status.user.clone()).filter(|user| !user.is_empty());
+        let user = user.or_else(|| Some(dialer.login.as_ref()?.user.clone()));
         (options.registry.cluster_id, options.registry.member_id) = (status.cluster_id, id);
         let registry = Registry::new(options.registry, Arc::new(SystemClock::new()));
         let feed = AuthFeed::default();
@@ -132,6 +137,7 @@ impl EdgeNode {
             edge,
             registry,
             auth,
+            user,
             link,
             is_read_only,
             tasks,

@@ -4,6 +4,7 @@
 //! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster;
 //! - `governance`: their clients' reports, and the decisions for them.
 
+mod forwarding;
 mod governance;
 mod relay;
 mod status;
