@@ -1,10 +1,13 @@
 //! Unmodified etcd clients against a real server: see `tests/`.
 
+use std::net::TcpStream;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use quorate_tests::cluster::Cluster;
-use quorate_tests::server::Server;
+use quorate_tests::cluster::{Cluster, reserve};
+use quorate_tests::process::OwnedChild;
+use quorate_tests::server::{Server, binary};
 
 /// What the foreign clients talk to.
 #[derive(Debug)]
@@ -59,7 +62,7 @@ impl Target {
     }
 }
 
-/// Runs a program at the leader of three members and at a follower, which `QUORATE_FOREIGN_ENDPOINT` names.
+/// Runs a program at the leader of three members, at a follower and at an edge node, which `QUORATE_FOREIGN_ENDPOINT` names.
 ///
 /// # Errors
 /// When it fails at one of them; with what it printed.
@@ -67,13 +70,32 @@ pub async fn at_leader_and_follower(program: &mut Command) -> Result<()> {
     // These clients try nothing again: a busy machine must not cost the leadership.
     let cluster = Cluster::start_with(3, &["--election-timeout", "3s"])?;
     let leader = cluster.leader().await?;
-    for (role, member) in [("leader", leader), ("follower", (leader + 1) % 3)] {
-        let ended = program
-            .env(
-                "QUORATE_FOREIGN_ENDPOINT",
-                cluster.members()[member].address(),
-            )
-            .output()?;
+    let [leader, follower] = [leader, (leader + 1) % 3].map(|at| cluster.members()[at].address());
+    let (_port, edge) = reserve()?;
+    let edge = edge.to_string();
+    let mut command = Command::new(binary()?);
+    command.args([
+        "edge",
+        "--log-level",
+        "warn",
+        "--join",
+        leader,
+        "--listen-client",
+        &edge,
+    ]);
+    let _edge = OwnedChild::spawn(&mut command)?;
+    // It listens before it has joined, and responds afterwards.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while TcpStream::connect(&edge).is_err() {
+        ensure!(Instant::now() < deadline, "the edge node does not listen");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    for (role, address) in [
+        ("leader", leader),
+        ("follower", follower),
+        ("edge node", &edge),
+    ] {
+        let ended = program.env("QUORATE_FOREIGN_ENDPOINT", address).output()?;
         let printed = [ended.stdout, ended.stderr].concat();
         ensure!(
             ended.status.success(),
