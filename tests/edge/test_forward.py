@@ -147,7 +147,7 @@ def test_the_member_sees_the_client_and_not_what_it_claims(servers, tmp_path):
         body = json.dumps({"Name": "web", "Port": 80} | definition)
         return request(consul, "PUT", "/v1/agent/service/register", body, headers, source)
 
-    forged = shop | {"quorate-edge-source": "127.0.0.9", "quorate-edge-read-only": "1"}
+    forged = shop | {"quorate-edge-source": "192.0.2.9", "quorate-edge-read-only": "1"}
     assert register("127.0.0.1", forged)[0] == 200
     listed = until("it is listed", lambda: json.loads(request(consul, "GET", "/v1/catalog/service/web", None, shop)[2]))
     assert [one["ServiceAddress"] for one in listed] == ["127.0.0.1"]
