@@ -74,17 +74,7 @@ pub async fn dial_with(
     tls: Option<&Outgoing>,
     configure: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Channel, Status> {
-    let policy = match tls {
-        _ if address::is_tls(address) => Policy::Always,
-        tls => tls.map_or(Policy::ByScheme, |tls| tls.policy),
-    };
-    let path = address::socket_path(address).map(str::to_owned);
-    let url = match policy {
-        _ if path.is_some() => format!("http://{}", socket_host(address)),
-        Policy::Always => address::with_tls(address),
-        _ if address.contains("://") => address.to_owned(),
-        _ => format!("http://{address}"),
-    };
+    let (policy, path, url) = target(address, tls);
     let endpoint =
         Endpoint::from_shared(url).map_err(|_| Status::unavailable("invalid address"))?;
     let endpoint = configure(
@@ -108,6 +98,29 @@ pub async fn dial_with(
     connected.map_err(|error| {
         tls_failure(&error).unwrap_or_else(|| Status::unavailable(root_cause(&error)))
     })
+}
+
+/// As [`dial_with`], for a caller that speaks HTTP itself.
+pub async fn connect(address: &str, tls: Outgoing) -> Result<Revocable<Stream>, BoxError> {
+    let (policy, path, url) = target(address, Some(&tls));
+    let opened = open(Outgoing { policy, ..tls }, url.parse()?, path).await?;
+    Ok(opened.into_inner())
+}
+
+/// The policy that applies to an address, the path if it is a Unix socket, and its URL.
+fn target(address: &str, tls: Option<&Outgoing>) -> (Policy, Option<String>, String) {
+    let policy = match tls {
+        _ if address::is_tls(address) => Policy::Always,
+        tls => tls.map_or(Policy::ByScheme, |tls| tls.policy),
+    };
+    let path = address::socket_path(address).map(str::to_owned);
+    let url = match policy {
+        _ if path.is_some() => format!("http://{}", socket_host(address)),
+        Policy::Always => address::with_tls(address),
+        _ if address.contains("://") => address.to_owned(),
+        _ => format!("http://{address}"),
+    };
+    (policy, path, url)
 }
 
 /// The metadata that marks the status of a connection that has failed for its TLS settings.

@@ -11,17 +11,14 @@ use std::time::{Duration, Instant};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use quorate_server_base::address;
-use quorate_server_base::dial::{Outgoing, Policy};
+use quorate_server_base::dial::{Outgoing, connect};
 use quorate_server_base::peer_client::CONNECT_WITHIN;
 use quorate_server_base::revocation::Revocable;
 use quorate_server_base::service_error::{ServiceError, nothing_done};
 use quorate_tls::Stream;
-use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
-use tower::BoxError;
 
 /// A member that hangs is noticed after their sum.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -121,7 +118,7 @@ impl Pool {
     /// Not a tonic channel, which would replace the client's host and user agent, and has no HTTP/1.
     async fn socket(&self, url: &str) -> Result<TokioIo<Revocable<Stream>>, ServiceError> {
         let tls = self.tls.borrow().clone();
-        let opened = tokio::time::timeout(CONNECT_WITHIN, Box::pin(open(url, tls))).await;
+        let opened = tokio::time::timeout(CONNECT_WITHIN, Box::pin(connect(url, tls))).await;
         let opened = opened.map_err(not_connected)?;
         Ok(TokioIo::new(opened.map_err(not_connected)?))
     }
@@ -180,34 +177,6 @@ impl Drop for Lease {
             idle.push((Instant::now(), connection));
         }
     }
-}
-
-async fn open(url: &str, tls: Outgoing) -> Result<Revocable<Stream>, BoxError> {
-    let (socket, host) = match address::socket_path(url) {
-        Some(path) => {
-            let socket = std::os::fd::OwnedFd::from(UnixStream::connect(path).await?.into_std()?);
-            (TcpStream::from_std(socket.into())?, "localhost")
-        }
-        None => {
-            let address = address::bare(url);
-            let socket = TcpStream::connect(address).await?;
-            socket.set_nodelay(true)?;
-            (socket, address::split(address).0)
-        }
-    };
-    let stream = match address::is_tls(url) || tls.policy != Policy::ByScheme {
-        true => tls.connector.connect(host, socket).await?,
-        false => socket.into(),
-    };
-    let revocations = tls.revocations.as_deref();
-    if revocations.is_some_and(|list| list.revokes(stream.peer_certificates())) {
-        return Err("its certificate has been revoked".into());
-    }
-    Ok(Revocable::new(
-        stream,
-        revocations,
-        Stream::peer_certificates,
-    ))
 }
 
 pub(super) fn not_connected(why: impl std::fmt::Display) -> ServiceError {

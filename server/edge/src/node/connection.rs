@@ -34,6 +34,7 @@ pub struct Login {
 pub(crate) struct Connection {
     /// Of the member's client port.
     pub(crate) url: String,
+    pub(crate) channel: Channel,
     /// The first that the member has sent.
     pub(crate) status: UpstreamStatus,
     pub(crate) outbox: Outbox,
@@ -64,7 +65,8 @@ pub(super) async fn open(
         {
             request.metadata_mut().insert("token", token);
         }
-        let mut client = EdgesClient::new(channel).max_decoding_message_size(LARGEST_MESSAGE);
+        let mut client =
+            EdgesClient::new(channel.clone()).max_decoding_message_size(LARGEST_MESSAGE);
         let mut messages = client.attach(request).await?.into_inner();
         let Some(Body::Status(status)) = messages.message().await?.and_then(|first| first.body)
         else {
@@ -74,6 +76,7 @@ pub(super) async fn open(
         Ok((
             Arc::new(Connection {
                 url,
+                channel,
                 status,
                 outbox,
             }),
