@@ -74,15 +74,18 @@ def test_policies_overrides_and_persistent_instances_reach_every_front_end(serve
         until("the policy arrives", lambda: client.policy("db") and client.policy("db").revision > 0)
 
     member.kill()
-    node.until("it is cut off", lambda: "no member accepts" in node.output())
+    node.until("it is cut off", lambda: "cannot connect to any member" in node.output())
     assert resolved() == healthy() == {"10.0.0.1"}
     assert addresses(node, "db") == {"10.0.0.1:5432"}
+    assert node.http("/version")[0] == 503
+    failure = node.quorate("put", "key", "value", "--request-timeout", "1500ms", check=False).stderr
+    assert "cannot reach a member" in failure
 
 
 def test_it_waits_for_a_member_and_stops_cleanly(servers):
     member = servers.member("serve", *FLAGS)
     node = Edge(servers, member).start()
-    node.until("it has tried", lambda: "no member accepts" in node.output())
+    node.until("it has tried", lambda: "cannot connect to any member" in node.output())
     member.start()
     assert node.wait().http("/readyz")[0] == 200
     assert node.stop() == 0
@@ -99,3 +102,19 @@ def test_mistakes_are_explained(servers):
     ]:
         done = run(QUORATE, "edge", "--listen-client", "127.0.0.1:0", *flags, check=False)
         assert (done.returncode, text in done.stderr) == (code, True), done.stderr
+
+
+def test_members_send_their_clients_to_an_edge_node_that_takes_them(servers):
+    member = servers.start("serve", *FLAGS)
+    agent, node = edge(servers, member), edge(servers, member, "--take-clients")
+
+    def sessions():
+        listed = json.loads(member.quorate("status", "--output", "json", check=False).stdout)[0]["cluster"]["edges"]
+        return {one["name"]: one["sessions"] for one in listed}
+
+    with quorate.Client(member.client) as client:
+        client.register("web", "10.0.0.1:80", keep=True)
+        until("it has moved", lambda: sessions() == {agent.name: 0, node.name: 1})
+        node.kill()
+        client.register("web", "10.0.0.2:80", keep=True)
+        expect(agent, "web", "10.0.0.1:80", "10.0.0.2:80")

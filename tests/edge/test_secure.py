@@ -97,7 +97,12 @@ def test_clients_keep_their_certificates_rights_until_they_or_the_token_are_revo
     cluster.run(f"token revoke {token}")
     until("it stops serving", lambda: addresses(node, "web") is None and node.http("/readyz")[0] == 503)
     status, output = failure(cluster.edge(token))
-    assert status == 1 and "it was revoked" in output
+    assert status == 1 and "it was revoked" in output and "--role edge" in output
+
+    token = cluster.run("token create --role edge")
+    cluster.run("user delete quorate-edge")
+    cluster.run("token create --role edge")
+    assert failure(cluster.edge(token))[0] == 1
 
 
 def test_a_token_admits_only_its_role_and_no_foreign_names(servers):

@@ -16,6 +16,8 @@ const LIFETIME: &str =
     "With a join token: lifetime of this edge node's certificate, from 3s to 7d [default: 24h]";
 const NAME: &str =
     "Name of this edge node, as shown by 'quorate status' [default: the host's name]";
+const ZONE: &str = "Failure domain of this edge node, as shown by 'quorate status' [default: none]";
+const ADVERTISE: &str = "Comma-separated URLs at which clients reach this edge node. Set this when listening on 0.0.0.0 or behind NAT [default: derived from --listen-client]";
 const HELP: &str = "\
 Examples:
   quorate edge --join 10.0.0.1:2379 --listen-dns 127.0.0.1:8600 --listen-consul 127.0.0.1:8500
@@ -39,6 +41,8 @@ pub(super) fn command(serve: Command) -> Command {
         "tls-san" => flag.help(TLS_SAN).long_help(None),
         "cert-lifetime" => flag.help(LIFETIME).long_help(None),
         "name" => flag.help(NAME).long_help(None),
+        "zone" => flag.help(ZONE).long_help(None),
+        "advertise-client" => flag.help(ADVERTISE).long_help(None),
         name if edge::SHARED_FLAGS.split(' ').any(|shared| shared == name) => flag,
         _ => flag.hide(true).env(None),
     });

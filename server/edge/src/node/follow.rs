@@ -74,7 +74,7 @@ pub(super) async fn connect(
             rejected();
         }
         if Instant::now() >= warn_at {
-            tracing::warn!("no member accepts this edge node; still trying: {reasons}");
+            tracing::warn!("cannot connect to any member; still trying: {reasons}");
             warn_at = Instant::now() + WARNING_INTERVAL;
         }
         sleep(pause.mul_f64(0.5 + fastrand::f64())).await;
@@ -111,6 +111,7 @@ pub(super) async fn follow(
                     "lost the connection to a member: {}",
                     end.message()
                 );
+                *replica.link.lost_at.lock() = Instant::now();
                 replica.link.current.send_replace(None);
                 replica
                     .status

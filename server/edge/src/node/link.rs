@@ -13,6 +13,7 @@ use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_node::auth::Verifier;
 use quorate_types::ErrorCode;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 
 use super::connection::Connection;
 
@@ -32,6 +33,8 @@ pub(crate) struct Link {
     pub(crate) current: watch::Sender<Option<Arc<Connection>>>,
     /// How connections to members use TLS.
     pub(crate) tls: watch::Receiver<Outgoing>,
+    /// When the last connection ended.
+    pub(super) lost_at: Mutex<Instant>,
     pub(super) identifying: Semaphore,
     /// By user, the oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
@@ -65,10 +68,12 @@ impl Link {
         known.push(client.ticket.clone());
     }
 
-    /// Waits briefly if there is none.
+    /// If there is none, waits until the edge node has had time to move. Then requests fail at once, so that their
+    /// clients know that nothing was sent.
     pub(crate) async fn await_connection(&self) -> Result<Arc<Connection>, ServiceError> {
         let mut changes = self.current.subscribe();
-        drop(tokio::time::timeout(RECONNECT_TIMEOUT, changes.wait_for(Option::is_some)).await);
+        let deadline = *self.lost_at.lock() + RECONNECT_TIMEOUT;
+        drop(tokio::time::timeout_at(deadline, changes.wait_for(Option::is_some)).await);
         self.connection().ok_or_else(cut_off)
     }
 }
@@ -115,6 +120,6 @@ impl Verifier for Link {
 fn cut_off() -> ServiceError {
     from_code(
         ErrorCode::Unavailable,
-        "this edge node cannot reach a member; try again, or use another server",
+        "this edge node cannot reach a member, or the members reject it; see its log, or use another server",
     )
 }

@@ -83,6 +83,7 @@ impl EdgeNode {
         let link = Arc::new(Link {
             current: watch::Sender::new(None),
             tls: options.tls,
+            lost_at: Mutex::new(tokio::time::Instant::now()),
             identifying: tokio::sync::Semaphore::new(link::MAX_IDENTIFYING),
             tickets: Mutex::default(),
         });

@@ -314,7 +314,8 @@ fn rejection(error: AuthError) -> Status {
     Status::unauthenticated(match error {
         AuthError::NotReady => return denied(error).into(),
         AuthError::UserEmpty => {
-            format!("authentication is enabled; give --join-user a user with the role {EDGE_ROLE}")
+            format!("authentication is enabled; give --join-user a user with the role {EDGE_ROLE}, or in a secure cluster \
+            join with a token from 'quorate token create --role edge'")
         }
         AuthError::CertificateRevoked => {
     "the edge node's certificate or join token was revoked; create a new token with 'quorate token create --role edge'".to_owned()

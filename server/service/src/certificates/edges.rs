@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use quorate_auth::{AuthState, Change, EDGE_ROLE};
 use quorate_proto::log::{UserPassword, UserRole};
-use quorate_proto::v1::{EnrollRequest, EnrollResponse};
+use quorate_proto::v1::{EnrollRequest, EnrollResponse, RevokeJoinTokenRequest};
 use quorate_server_base::authority::certificate::requested_key;
-use quorate_server_base::authority::{Holder, MAX_EDGE_LIFETIME, User, canonical_host, now};
+use quorate_server_base::authority::{
+    Holder, MAX_EDGE_LIFETIME, User, canonical_host, now, records,
+};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_base::{address, version};
@@ -29,6 +31,14 @@ impl Service {
         caller: &Caller,
     ) -> Result<(), ServiceError> {
         member.require_version(version::EDGES, "edge nodes").await?;
+        // Deleting the user has locked its edge nodes out, and a new user must not let them back in.
+        if member.auth_state().user(EDGE_ROLE).is_none() {
+            let tokens = records::tokens(&member.catalog(), now());
+            for token in tokens.into_iter().filter(records::is_for_edges) {
+                let request = RevokeJoinTokenRequest { id: token.id };
+                self.revoke_join_token(caller, request).await?;
+            }
+        }
         while let Some(change) = next_change(&member.auth_state()) {
             let changed = self.change_auth(caller, change.clone()).await;
             // Another request may have made the same change.
@@ -72,6 +82,11 @@ pub(super) async fn enroll(
             );
             return Err(from_code(ErrorCode::Unavailable, &why));
         }
+        Err(error) if error.code() == ErrorCode::Unauthenticated => {
+            // The advice for a member would give this host the CA's key.
+            let why = "the join token is invalid: it was revoked, has expired, or is of another cluster; create a new one with 'quorate token create --role edge'";
+            return Err(from_code(error.code(), why));
+        }
         token => token?,
     };
     let Some(created) = member
@@ -80,7 +95,7 @@ pub(super) async fn enroll(
         .map(|user| user.created())
     else {
         let why = format!(
-            "the user {EDGE_ROLE} was deleted; 'quorate token create --role edge' creates it again"
+            "the user {EDGE_ROLE} was deleted; create a new token with 'quorate token create --role edge'"
         );
         return Err(from_code(ErrorCode::Unauthenticated, &why));
     };

@@ -21,7 +21,11 @@ fn root() -> Command {
 
 /// A command's arguments, without `--help` and `--version`.
 fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
-    let all = command.get_arguments();
+    // An edge node rejects its hidden flags.
+    let is_edge = command.get_name() == "edge";
+    let all = command
+        .get_arguments()
+        .filter(move |argument| !(is_edge && argument.is_hide_set()));
     all.filter(|argument| !matches!(argument.get_long(), Some("help" | "version")))
 }
 
