@@ -15,7 +15,7 @@ from servers import until
 
 EDGES = int(os.environ.get("EDGE_NODES", 50))
 INSTANCES = int(os.environ.get("EDGE_INSTANCES", 20_000))
-DATA_NODES = int(os.environ.get("DATA_NODES", 40))
+DATA_NODES = int(os.environ.get("DATA_NODES", 20))
 PER_SERVICE = 100
 TTL = 10
 #: Until the instances of a dead node would have expired.

@@ -12,7 +12,11 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-const SOURCES: [&str; 3] = [
+/// Without a subscriber, the SDK would print these warnings itself.
+const DOUBTFUL_ADDRESS: &str = "quorate::registration::address";
+
+const SOURCES: [&str; 4] = [
+    DOUBTFUL_ADDRESS,
     "quorate::driver::connector",
     "quorate::driver::login",
     "quorate::engine::session::subscriptions",
@@ -41,6 +45,9 @@ impl<S: Subscriber> Layer<S> for Reporter {
                 name => write!(line, " ({name} {value:?})"),
             };
         });
+        if event.metadata().target() == DOUBTFUL_ADDRESS {
+            return warn(format!("warning: {line}"));
+        }
         self.0.spawn(async move {
             tokio::time::sleep(DELAY).await;
             warn(line);

@@ -20,7 +20,7 @@ use crate::monitoring::{grpc_health, metrics};
 
 pub(super) fn is_local(_: &http::Method, path: &str) -> bool {
     matches!(path, "/metrics" | "/livez" | "/readyz" | "/readyz/registry")
-        || path.starts_with("/grpc.health.v1.")
+        || path.split('/').nth(1) == Some(tonic_health::pb::health_server::SERVICE_NAME)
 }
 
 /// An edge node that is cut off stays ready: it serves what it has, and the others may be cut off too.

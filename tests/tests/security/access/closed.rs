@@ -216,6 +216,7 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
 
 /// The operations of the OpenAPI document whose rule is not `Rule::Right`.
 const RULES: &[(&str, Rule)] = &[
+    ("listEdgeNodes", Rule::User),
     ("getPolicySchema", Rule::Anyone),
     ("getReference", Rule::Anyone),
     ("logIn", Rule::Anyone),
