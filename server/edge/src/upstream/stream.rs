@@ -313,14 +313,15 @@ fn description(hello: &EdgeHello) -> EdgeNode {
 fn rejection(error: AuthError) -> Status {
     Status::unauthenticated(match error {
         AuthError::NotReady => return denied(error).into(),
-        AuthError::UserEmpty => {
-            format!("authentication is enabled; give --join-user a user with the role {EDGE_ROLE}, or in a secure cluster \
-            join with a token from 'quorate token create --role edge'")
-        }
+        AuthError::UserEmpty => format!(
+            "authentication is enabled; give --join-user a user with the role {EDGE_ROLE}, or in a secure cluster \
+            join with a token from 'quorate token create --role edge'"
+        ),
         AuthError::CertificateRevoked => {
-    "the edge node's certificate or join token was revoked; create a new token with 'quorate token create --role edge'".to_owned()
-}
-AuthError::PermissionDenied => format!(
+            let why = "the edge node's certificate or join token was revoked";
+            format!("{why}; create a new token with 'quorate token create --role edge'")
+        }
+        AuthError::PermissionDenied => format!(
             "the edge node's user lacks the role {EDGE_ROLE}; grant it with 'quorate user grant-role'"
         ),
         _ => denied(error).message().to_owned(),
