@@ -208,7 +208,9 @@ async fn what_somebody_else_removed_stays_away() {
     drop(again);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+// On one thread, so that the calls are all waiting when the session's task runs. With a thread of its own, that task
+// sends each call as it is made, and the count depends on the scheduler.
+#[tokio::test]
 async fn many_registrations_travel_in_few_messages() {
     let server = Server::start().await;
     let client = server.client();
