@@ -5,6 +5,7 @@
 //! insert while a transaction is under way, and nobody sees half of it.
 
 mod history;
+mod loader;
 mod queues;
 mod search;
 mod summary;
@@ -12,6 +13,7 @@ mod tree;
 
 use bytes::Bytes;
 
+pub(crate) use self::loader::Loader;
 use self::queues::Queues;
 pub(crate) use self::queues::queue_of;
 pub(crate) use self::search::{Found, Query, Rank};
@@ -211,7 +213,7 @@ impl Index {
         self.push(key, revision, |_| None);
     }
 
-    /// Takes a row in as it is, in a rebuild or from a mirror; rows come in the order of their revisions.
+    /// Takes a row in as it is, in a rebuild or from a mirror; the rows of a key come in the order of their revisions.
     pub(crate) fn load(&mut self, key: &[u8], revision: Revision, head: Option<Head>) {
         self.push(key, revision, |_| head);
     }

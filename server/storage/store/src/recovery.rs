@@ -3,12 +3,10 @@
 use redb::{Database, ReadableDatabase, ReadableTable};
 
 use crate::error::{StoreFault, disk};
-use crate::index::{Head, Index, value_bytes};
+use crate::index::{Index, Loader};
 use crate::lease_rows::LeaseRows;
 use crate::lease_table::LeaseTable;
-use crate::record::Record;
 use crate::revision::Revision;
-use crate::store::stored_size;
 use crate::tables::ROWS;
 
 /// Rebuilds the index from the rows, and sums up their sizes.
@@ -19,34 +17,15 @@ pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), Sto
         .map_err(disk(action))?
         .open_table(ROWS)
         .map_err(disk(action))?;
-    let mut index = Index::default();
-    let mut stored_bytes = 0;
+    let mut loader = Loader::default();
     for row in rows.iter().map_err(disk(action))? {
         let (key, row) = row.map_err(disk(action))?;
         let revision = Revision::from_row_key(key.value())
             .filter(|revision| revision.main <= newest)
             .ok_or_else(|| StoreFault::damaged("a row has an invalid revision"))?;
-        stored_bytes += stored_size(row.value());
-        let record = Record::decode(row.value())?;
-        let head = match record {
-            Record::Put {
-                value,
-                create_revision,
-                version,
-                lease,
-                ..
-            } => Some(Head {
-                revision,
-                create_revision,
-                version,
-                lease,
-                value_bytes: value_bytes(value),
-            }),
-            Record::Tombstone { .. } => None,
-        };
-        index.load(record.key(), revision, head);
+        loader.add(revision, row.value())?;
     }
-    Ok((index, stored_bytes))
+    Ok(loader.finish())
 }
 
 /// Reads the leases, and attaches their keys again.

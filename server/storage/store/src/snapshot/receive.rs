@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use quorate_proto::snapshot::part::Part as Kind;
+
 use super::filling::{Filled, Filling};
 use super::parser::{Parser, Problem};
 use crate::apply::AppliedMark;
 use crate::draft::Draft;
 use crate::error::StoreFault;
-use crate::index::Index;
+use crate::index::{Index, Loader};
 use crate::lease_table::LeaseTable;
 use crate::memtable::Layers;
-use crate::recovery::{load_index, load_leases};
+use crate::recovery::load_leases;
+use crate::revision::Revision;
 use crate::store::Store;
 use crate::tables::Standing;
 use crate::view::View;
@@ -21,6 +24,7 @@ use crate::writer::Writer;
 pub struct Incoming {
     parser: Box<Parser>,
     filling: Filling,
+    index: Loader,
 }
 
 /// A state that was received in full, and is durable. Dropped, its file goes; that does not block.
@@ -59,6 +63,7 @@ impl Store {
         Ok(Incoming {
             parser: Box::default(),
             filling: Filling::new(draft),
+            index: Loader::default(),
         })
     }
 
@@ -116,6 +121,12 @@ impl Incoming {
     pub fn write(&mut self, piece: &[u8]) -> Result<(), StoreFault> {
         self.parser.push(piece);
         while let Some(part) = self.parser.next_part()? {
+            if let Kind::Rows(rows) = &part {
+                for row in &rows.rows {
+                    self.index
+                        .add(Revision::new(row.main, row.sub), &row.record)?;
+                }
+            }
             self.filling.take(part)?;
         }
         Ok(())
@@ -128,7 +139,7 @@ impl Incoming {
     pub fn finish(self) -> Result<Received, StoreFault> {
         self.parser.finish()?;
         let Filled { draft, standing } = self.filling.finish(super::RevisionBump::default())?;
-        let (index, stored_bytes) = load_index(draft.db(), standing.revision)?;
+        let (index, stored_bytes) = self.index.finish();
         let leases = load_leases(draft.db(), &index)?;
         Ok(Received {
             draft,
