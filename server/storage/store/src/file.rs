@@ -14,6 +14,7 @@ use redb::{Database, StorageBackend};
 use crate::coalesce::Coalescer;
 use crate::error::{StoreFault, io_fault};
 use crate::integrity::{self, Checksums};
+use crate::read_ahead::ReadAhead;
 
 /// A database that is open.
 pub(crate) struct OpenFile {
@@ -25,6 +26,7 @@ pub(crate) struct OpenFile {
 struct File {
     file: Arc<dyn DiskFile>,
     writes: Coalescer,
+    read_ahead: ReadAhead,
     checksums: Arc<Checksums>,
     /// Its content counts no more.
     abandoned: AtomicBool,
@@ -51,6 +53,7 @@ impl OpenFile {
         let file = Arc::new(File {
             file,
             writes: Coalescer::default(),
+            read_ahead: ReadAhead::default(),
             checksums: Arc::new(Checksums::new(path.clone())),
             abandoned: AtomicBool::new(false),
             closing: AtomicBool::new(false),
@@ -162,7 +165,8 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.writes.read(self.0.file.as_ref(), offset, out)?;
+        let read = |offset, out: &mut [u8]| self.0.writes.read(self.0.file.as_ref(), offset, out);
+        self.0.read_ahead.read(offset, out, read)?;
         self.0.checksums.check(offset, out)
     }
 
@@ -176,6 +180,7 @@ impl StorageBackend for Backend {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.0.writes.write(self.to_write()?, offset, data)?;
+        self.0.read_ahead.invalidate();
         self.0.checksums.record(offset, data);
         Ok(())
     }

@@ -15,6 +15,7 @@ use redb::{DatabaseError, StorageBackend, StorageError};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::{StoreFault, io_fault};
+use crate::read_ahead::ReadAhead;
 
 /// redb's pages are aligned multiples of this size. Block 0 is its header, which is read only at open.
 const BLOCK: usize = 4096;
@@ -103,6 +104,7 @@ pub(crate) fn verify(
     let backend = RepairBackend {
         file: Arc::clone(file),
         checksums: Arc::clone(checksums),
+        read_ahead: ReadAhead::default(),
         header,
     };
     let repaired = redb::Builder::new()
@@ -154,6 +156,7 @@ fn header_for_repair(
 struct RepairBackend {
     file: Arc<dyn DiskFile>,
     checksums: Arc<Checksums>,
+    read_ahead: ReadAhead,
     header: [u8; HEADER_BYTES],
 }
 
@@ -173,7 +176,8 @@ impl StorageBackend for RepairBackend {
             out.copy_from_slice(&self.header[..out.len()]);
             return Ok(());
         }
-        self.file.read_at(offset, out)?;
+        self.read_ahead
+            .read(offset, out, |offset, out| self.file.read_at(offset, out))?;
         self.checksums.check(offset, out)
     }
 

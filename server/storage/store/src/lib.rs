@@ -47,6 +47,7 @@ mod memtable;
 mod oldest_history;
 mod operations;
 mod range;
+mod read_ahead;
 mod record;
 mod recovery;
 mod response_size;

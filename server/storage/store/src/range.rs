@@ -11,6 +11,9 @@ use crate::index::{Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
 use crate::view::{NUMBERS_BYTES, Reader, read_key_value, response_bytes};
 
+/// From this many rows on, a range reads them by revision. Tests use few, so that the model checks that too.
+const MIN_SORTED_ROWS: usize = if cfg!(test) { 4 } else { 256 };
+
 /// A response's header as the store fills it.
 pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader {
@@ -81,7 +84,16 @@ impl Reader<'_> {
             self.fill(first.into_iter().map(Ok), may_cut)?
         } else {
             order.sort_versions(&mut found);
-            self.fill(found.iter().take(limit).map(read), may_cut)?
+            found.truncate(limit);
+            // A chunk has many more versions than fit.
+            match counts
+                .then(|| self.read_many(&found, read))
+                .transpose()?
+                .flatten()
+            {
+                Some(kvs) => self.fill(kvs.into_iter().map(Ok), may_cut)?,
+                None => self.fill(found.iter().map(read), may_cut)?,
+            }
         };
         response.more = response.kvs.len() < matches;
         if request.keys_only && values {
@@ -136,6 +148,29 @@ impl Reader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Reads the rows in the order in which they are stored, and returns them in the order of `found`. `None` if they are
+    /// too few for that to pay, or do not all fit into the response.
+    fn read_many(
+        &self,
+        found: &[Seen],
+        read: impl Fn(&Seen) -> Result<KeyValue, StoreFault>,
+    ) -> Result<Option<Vec<KeyValue>>, StoreFault> {
+        if found.len() < MIN_SORTED_ROWS || found.len() > self.room.get() / NUMBERS_BYTES {
+            return Ok(None);
+        }
+        let mut places = Vec::from_iter(0..found.len());
+        places.sort_unstable_by_key(|&place| found[place].revision);
+        let (mut kvs, mut bytes) = (vec![KeyValue::default(); found.len()], 0);
+        for place in places {
+            kvs[place] = read(&found[place])?;
+            bytes += response_bytes(&kvs[place]);
+            if bytes > self.room.get() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(kvs))
     }
 
     /// Collects rows until the response is full.
