@@ -13,8 +13,18 @@ use crate::{Bucket, Error, HEADER_BYTES, Reader, Writer};
 type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn write(entries: &Entries) -> Vec<u8> {
-    let (mut writer, mut bucket) = (Writer::default(), Bucket::default());
-    let mut pages = Vec::new();
+    let (header, pages) = write_with(&mut Writer::default(), entries);
+    let mut measuring = Writer::measuring();
+    assert_eq!(
+        write_with(&mut measuring, entries),
+        (header.clone(), Vec::new())
+    );
+    assert_eq!(measuring.page_bytes(), pages.len() as u64);
+    [header, pages].concat()
+}
+
+fn write_with(writer: &mut Writer, entries: &Entries) -> (Vec<u8>, Vec<u8>) {
+    let (mut pages, mut bucket) = (Vec::new(), Bucket::default());
     for (key, value) in entries {
         writer.put(&mut bucket, key, value);
         pages.extend(writer.take_pages());
@@ -22,7 +32,7 @@ fn write(entries: &Entries) -> Vec<u8> {
     writer.close(b"full", bucket);
     writer.close(b"empty", Bucket::default());
     let (header, last) = writer.finish();
-    [header, pages, last].concat()
+    (header, [pages, last].concat())
 }
 
 fn read(file: &[u8], bucket: &[u8]) -> Result<Option<Entries>, Error> {

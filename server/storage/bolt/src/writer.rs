@@ -1,7 +1,7 @@
 //! Builds a file from sorted entries, leaves first, as a stream of pages.
 //!
 //! The meta pages come first in the file but are known last. The output depends only on the input, so a caller that
-//! cannot seek runs the writer twice, and keeps only the header of the first run.
+//! cannot seek runs the writer twice, and first only [measures](Writer::measuring) the file.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -11,6 +11,7 @@ use crate::layout::{
 };
 
 const PAGE: usize = 4096;
+const MAX_RESERVED: usize = 1 << 20;
 /// The length of the header that [`Writer::finish`] returns.
 pub const HEADER_BYTES: usize = 2 * PAGE;
 
@@ -20,6 +21,7 @@ pub struct Writer {
     /// Pages that the caller has not taken yet.
     pages: Vec<u8>,
     next_page: u64,
+    only_measures: bool,
     /// The root page of each closed bucket.
     buckets: BTreeMap<Vec<u8>, u64>,
 }
@@ -28,8 +30,9 @@ pub struct Writer {
 #[derive(Debug, Default)]
 pub struct Bucket {
     flags: u32,
-    /// The lengths of the leaf's keys and values, and their bytes.
+    /// The lengths of the leaf's keys and values, their sum, and their bytes.
     lengths: Vec<(usize, usize)>,
+    entry_bytes: usize,
     entries: Vec<u8>,
     /// From the bottom up, the first key and the page of each child.
     branches: Vec<Vec<(Vec<u8>, u64)>>,
@@ -37,7 +40,7 @@ pub struct Bucket {
 
 impl Bucket {
     fn leaf_bytes(&self) -> usize {
-        PAGE_HEADER + self.lengths.len() * ELEMENT + self.entries.len()
+        PAGE_HEADER + self.lengths.len() * ELEMENT + self.entry_bytes
     }
 }
 
@@ -46,24 +49,54 @@ impl Default for Writer {
         Self {
             pages: Vec::new(),
             next_page: (HEADER_BYTES / PAGE) as u64,
+            only_measures: false,
             buckets: BTreeMap::new(),
         }
     }
 }
 
 impl Writer {
+    /// A writer that makes no pages, only the header and the [length](Self::page_bytes) of the file.
+    #[must_use]
+    pub fn measuring() -> Self {
+        Self {
+            only_measures: true,
+            ..Self::default()
+        }
+    }
+
+    /// The bytes of all complete pages after the header, taken or not.
+    #[must_use]
+    pub fn page_bytes(&self) -> u64 {
+        self.next_page * PAGE as u64 - HEADER_BYTES as u64
+    }
+
     /// Adds an entry of less than 2 GiB. Its key must be greater than the bucket's other keys, and not empty.
     pub fn put(&mut self, bucket: &mut Bucket, key: &[u8], value: &[u8]) {
+        self.put_with(bucket, key, value.len(), |out| out.extend_from_slice(value));
+    }
+
+    /// As [`put`](Self::put), for a value of `length` bytes that `append` writes if they are needed.
+    pub fn put_with(
+        &mut self,
+        bucket: &mut Bucket,
+        key: &[u8],
+        length: usize,
+        append: impl FnOnce(&mut Vec<u8>),
+    ) {
         let used = bucket.leaf_bytes();
         let allocated = used.next_multiple_of(PAGE);
-        let fits = used + ELEMENT + key.len() + value.len() <= allocated;
+        let fits = used + ELEMENT + key.len() + length <= allocated;
         // A leaf grows past a page until it wastes at most an eighth.
         if !fits && allocated - used <= allocated / 8 {
             self.end_leaf(bucket);
         }
-        bucket.lengths.push((key.len(), value.len()));
+        bucket.lengths.push((key.len(), length));
+        bucket.entry_bytes += key.len() + length;
         bucket.entries.extend_from_slice(key);
-        bucket.entries.extend_from_slice(value);
+        if !self.only_measures {
+            append(&mut bucket.entries);
+        }
     }
 
     /// Completes a bucket.
@@ -74,12 +107,14 @@ impl Writer {
 
     /// Takes the pages that are complete. In the file they follow the header and the pages taken earlier.
     pub fn take_pages(&mut self) -> Vec<u8> {
-        mem::take(&mut self.pages)
+        // The next pages are about as many.
+        let next = Vec::with_capacity(self.pages.len().min(MAX_RESERVED) * 9 / 8);
+        mem::replace(&mut self.pages, next)
     }
 
     /// Returns the header of the file, and its last pages.
     #[must_use]
-    pub fn finish(mut self) -> (Vec<u8>, Vec<u8>) {
+    pub fn finish(&mut self) -> (Vec<u8>, Vec<u8>) {
         let mut list = Bucket {
             flags: IS_BUCKET,
             ..Bucket::default()
@@ -100,7 +135,7 @@ impl Writer {
             };
             meta.encode(transaction, &mut header);
         }
-        (header, self.pages)
+        (header, self.take_pages())
     }
 
     /// Writes the open nodes, and returns the top one.
@@ -131,6 +166,7 @@ impl Writer {
         let first = bucket.lengths.first().map_or(0, |(key, _)| *key);
         let first = bucket.entries[..first].to_vec();
         bucket.lengths.clear();
+        bucket.entry_bytes = 0;
         bucket.entries.clear();
         self.add_child(bucket, 0, (first, id));
     }
@@ -172,10 +208,12 @@ impl Writer {
         body: impl FnOnce(&mut Vec<u8>),
     ) -> u64 {
         let (id, pages) = (self.next_page, bytes.div_ceil(PAGE));
-        let end = self.pages.len() + pages * PAGE;
-        put_page_header(&mut self.pages, id, kind, count as u16, pages as u32 - 1);
-        body(&mut self.pages);
-        self.pages.resize(end, 0);
+        if !self.only_measures {
+            let end = self.pages.len() + pages * PAGE;
+            put_page_header(&mut self.pages, id, kind, count as u16, pages as u32 - 1);
+            body(&mut self.pages);
+            self.pages.resize(end, 0);
+        }
         self.next_page += pages as u64;
         id
     }

@@ -161,7 +161,12 @@ impl SnapshotSource {
         let mut piece = Vec::new();
         if let Some(export) = &mut self.export {
             for part in parts {
-                piece.extend(export.take(part)?);
+                let pages = export.take(part)?;
+                if piece.is_empty() {
+                    piece = pages;
+                } else {
+                    piece.extend(pages);
+                }
             }
             self.ended = is_last && export.remaining() == Some(0);
             return Ok(piece);
@@ -225,7 +230,10 @@ impl SnapshotSource {
             // What compaction has left to delete counts too: it must not take all the time either.
             bytes += record.len() + size_of::<RowKey>();
             if at.main > self.compacted || self.is_kept(at, record)? {
-                hash::add_row(&mut self.history, &at.row_key(), record);
+                // etcd's format has no hash of the history.
+                if self.export.is_none() {
+                    hash::add_row(&mut self.history, &at.row_key(), record);
+                }
                 rows.push(Row {
                     main: at.main,
                     sub: at.sub,
@@ -320,6 +328,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
 
 fn append(to: &mut Vec<u8>, kind: Kind) {
     let part = Part { part: Some(kind) };
+    to.reserve(part.encoded_len() + BLOCK);
     part.encode_length_delimited(to)
         .expect("a vector grows as needed");
 }

@@ -42,6 +42,10 @@ impl Export {
     pub(in crate::snapshot) fn new(storage_version: Option<&'static str>) -> Self {
         Self {
             storage_version,
+            pass: Pass {
+                writer: Writer::measuring(),
+                ..Pass::default()
+            },
             ..Self::default()
         }
     }
@@ -50,18 +54,20 @@ impl Export {
     /// the head until nothing [remains](Self::remaining).
     pub(in crate::snapshot) fn take(&mut self, part: Kind) -> Result<Vec<u8>, StoreFault> {
         let (header, mut pages) = if let Kind::End(_) = part {
-            let (header, pages) = mem::take(&mut self.pass).finish(self.storage_version)?;
+            let mut writer = mem::take(&mut self.pass).finish(self.storage_version)?;
+            let (header, pages) = writer.finish();
+            if self.header.is_none() {
+                self.remaining = writer.page_bytes();
+                self.checksum.update(&header);
+                return Ok(self.header.insert(header).clone());
+            }
             (Some(header), pages)
         } else {
             self.pass.take(part)?;
             (None, self.pass.writer.take_pages())
         };
         let Some(expected) = &self.header else {
-            self.remaining += pages.len() as u64;
-            self.header.clone_from(&header);
-            let header = header.unwrap_or_default();
-            self.checksum.update(&header);
-            return Ok(header);
+            return Ok(pages);
         };
         self.checksum.update(&pages);
         self.remaining = self.remaining.saturating_sub(pages.len() as u64);
@@ -109,15 +115,21 @@ impl Pass {
                     let at = Revision::new(row.main, row.sub);
                     let record = Record::decode(&row.record)?;
                     let is_delete = matches!(record, Record::Tombstone { .. });
-                    let entry = record.to_key_value(at);
+                    let value = match record {
+                        Record::Put { value, .. } => value,
+                        Record::Tombstone { .. } => &[],
+                    };
+                    let entry = record.without_value().to_key_value(at);
                     let entry = KeyValue {
+                        value: row.record.slice_ref(value),
                         mod_revision: if is_delete { 0 } else { at.main },
                         consul: attributes(&row.record),
                         ..entry
                     };
                     let key = encode_revision(at, is_delete);
+                    let append = |out: &mut Vec<u8>| entry.encode_raw(out);
                     self.writer
-                        .put(&mut self.keys, &key, &entry.encode_to_vec());
+                        .put_with(&mut self.keys, &key, entry.encoded_len(), append);
                     self.last = at.main;
                 }
             }
@@ -126,8 +138,8 @@ impl Pass {
         Ok(())
     }
 
-    /// Writes all that is not history. Returns the file's header and its last pages.
-    fn finish(mut self, storage_version: Option<&str>) -> Result<(Vec<u8>, Vec<u8>), StoreFault> {
+    /// Writes all that is not history.
+    fn finish(mut self, storage_version: Option<&str>) -> Result<Writer, StoreFault> {
         let (head, mut writer) = (self.head, self.writer);
         // etcd takes its revision from the last row. `etcdutl --bump-revision` adds an empty one, too.
         if head.revision > self.last.max(head.compacted_revision).max(1) {
@@ -181,7 +193,7 @@ impl Pass {
         for name in EMPTY_BUCKETS {
             writer.close(name, Bucket::default());
         }
-        Ok(writer.finish())
+        Ok(writer)
     }
 }
 
