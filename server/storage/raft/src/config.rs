@@ -160,7 +160,7 @@ impl Default for Limits {
                 batches_in_flight: 1,
             },
             log: LogLimits {
-                cache_bytes: 32 << 20,
+                cache_bytes: 8 << 20,
                 kept_bytes: 64 << 20,
                 kept_entries: 100_000,
             },

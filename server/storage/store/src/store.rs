@@ -69,7 +69,7 @@ pub struct StoreOptions {
 impl Default for StoreOptions {
     fn default() -> Self {
         Self {
-            cache_bytes: 64 << 20,
+            cache_bytes: 32 << 20,
             memtable_bytes: 32 << 20,
             max_txn_ops: 128,
             most_answer_bytes: 256 << 20,

@@ -11,8 +11,9 @@ use super::queue::ApplyQueue;
 use crate::fault::Fault;
 use crate::log::LogStore;
 
-/// The memtable size from which a flush is worth a transaction.
-pub(super) const FLUSH_BYTES: usize = 512 << 10;
+/// The memtable size at which it is written before its checkpoint. Usually the checkpoint comes first: after a commit
+/// without sync, and until the next with one, redb locks all 131 parts of its write buffer for each page that misses its cache.
+pub(super) const FLUSH_BYTES: usize = 12 << 20;
 
 /// The last entry that a job made durable, if it was a checkpoint.
 type JobResult = Result<Option<AppliedMark>, Fault>;
