@@ -5,7 +5,7 @@ SHELL := bash
 MAKEFLAGS += --no-print-directory
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-console,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-console bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
@@ -20,7 +20,7 @@ CARGO_BUILD := cargo build --locked
 # Clippy runs as the compiler of the workspace's crates, so that nothing is analysed twice; `lint-clippy` then fails on
 # the warnings that cargo has recorded. Cargo keeps a build without Clippy apart. That is for the goals of users, who
 # need not have Clippy and build once, so that incremental compilation only costs time. Recursive makes inherit the choice.
-USER_GOALS := help demo server python node c jvm release dist package bench bench-console clean
+USER_GOALS := help demo server python node c jvm release dist package bench bench-console bench-load clean
 ifeq ($(origin CLIPPY),undefined)
 ifeq ($(filter-out $(USER_GOALS),$(MAKECMDGOALS)),)
 CLIPPY :=
@@ -291,7 +291,7 @@ fuzzer:
 
 # Optimized builds and benchmarks
 
-.PHONY: bench bench-console release dist
+.PHONY: bench bench-console bench-load release dist
 
 # More arguments for the benchmark, such as --only picks,locks,memory.
 BENCH ?=
@@ -310,6 +310,12 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python nod
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
 		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
+	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load))
+
+# More arguments for the load from etcd's Go client, such as -only large.
+LOAD ?=
+bench-load: $(filter target/etcd-%,$(ETCD)) $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
+	$(ETCD_DIR)/go-load -quorate $(QUORATE) -etcd $(ETCD) $(LOAD)
 
 bench-console: chromium server $(VENV)/created
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd $(VENV_PYTHON) tests/console/page_load.py
@@ -480,6 +486,11 @@ target/etcd-%/fixtures: | target/etcd-%/go.sum
 
 target/etcd-%/common.test: | target/etcd-%/fixtures
 	cd $(@D) && go test -mod=mod -c -tags e2e -o common.test go.etcd.io/etcd/tests/v3/common
+
+.PRECIOUS: target/etcd-%/go-load
+target/etcd-%/go-load: $(wildcard tests/bench/go-load/*.go) | target/etcd-%/go.sum
+	rm -rf $(@D)/load && cp -r tests/bench/go-load $(@D)/load
+	cd $(@D) && go build -mod=mod -o go-load ./load
 
 # The tests expect the patch level that the server reports.
 target/etcd-%/e2e.test: | target/etcd-%/fixtures
