@@ -100,7 +100,7 @@ part-alerts: debug python
 	$(call need,unshare --user --map-root-user --mount true,allow unprivileged user namespaces)
 	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_server_alerts.py
 
-# EDGE_NODES, EDGE_INSTANCES and DATA_NODES set the sizes, and QUORATE_BINARY names an optimized server for large ones.
+# EDGE_NODES, EDGE_INSTANCES, EDGE_CLIENTS and DATA_NODES set the sizes, and QUORATE_BINARY names an optimized server for large ones.
 part-edge: debug python
 	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_edge_fleet.py
 

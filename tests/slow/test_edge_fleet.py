@@ -16,7 +16,9 @@ from servers import until
 EDGES = int(os.environ.get("EDGE_NODES", 50))
 INSTANCES = int(os.environ.get("EDGE_INSTANCES", 20_000))
 DATA_NODES = int(os.environ.get("DATA_NODES", 20))
+CLIENTS = int(os.environ.get("EDGE_CLIENTS", 500))
 PER_SERVICE = 100
+PER_CLIENT = 5_000
 TTL = 10
 #: Until the instances of a dead node would have expired.
 EXPIRY = TTL + 15
@@ -39,9 +41,15 @@ def cpu_share(programs, seconds=10):
     return (used() - before) / 1e7 / seconds / len(programs)
 
 
+def report(name, programs):
+    memory = sum(mebibytes(one, "RssAnon") for one in programs) / len(programs)
+    print(f"{name}: {cpu_share(programs):.2f} % CPU, {memory:.1f} MiB anonymous", flush=True)
+
+
 async def provide(endpoints, numbers, stack):
-    client = await stack.enter_async_context(quorate.AsyncClient(endpoints, request_timeout=120))
     for start in range(0, len(numbers), 200):
+        if start % PER_CLIENT == 0:
+            client = await stack.enter_async_context(quorate.AsyncClient(endpoints, request_timeout=120))
         batch = numbers[start : start + 200]
         await asyncio.gather(
             *(client.register(f"s{one // PER_SERVICE}", f"h{one}:80", ttl=TTL, keep=True) for one in batch)
@@ -74,8 +82,12 @@ def test_no_view_shrinks_in_a_fleet(servers):
 
     async def scenario():
         async with contextlib.AsyncExitStack() as stack:
+            began = time.monotonic()
             for number in range(EDGES):
                 await provide(endpoints(number), range(number, INSTANCES, EDGES), stack)
+            print(f"registered in {time.monotonic() - began:.0f} s", flush=True)
+            await asyncio.to_thread(report, "member with the instances", members)
+            await asyncio.to_thread(report, "edge node with the instances", nodes)
             clients = [stack.enter_context(quorate.Client(endpoints(number))) for number in range(EDGES)]
             readers = [(client, f"s{number % (INSTANCES // PER_SERVICE)}") for number, client in enumerate(clients)]
             for client, service in readers:
@@ -96,6 +108,26 @@ def test_no_view_shrinks_in_a_fleet(servers):
     asyncio.run(scenario())
     print(f"{INSTANCES} instances; {len(smallest)} reads while {len(nodes[::5])} edge nodes and a member were killed")
     assert min(smallest) == PER_SERVICE
+
+
+@pytest.mark.timeout(3600)
+def test_an_edge_node_takes_many_clients(servers):
+    """Each client provides one instance, and subscribes to 10 of 100 services."""
+    servers.prints_logs = False
+    member = servers.start("serve", *FLAGS)
+    node = edge(servers, member, "--client-threads", 2)
+    report("\nmember without clients", [member])
+    report("edge node without clients", [node])
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(quorate.Client(node.client)) for _ in range(CLIENTS)]
+        for number, client in enumerate(clients):
+            client.register(f"s{number % 100}", f"h{number}:80", ttl=TTL, keep=True)
+        for number, client in enumerate(clients):
+            for service in range(number % 10, 100, 10):
+                expected = len(range(service, CLIENTS, 100))
+                until("all are seen", lambda c=client, s=service, n=expected: len(c.discover(f"s{s}").instances) == n)
+        report(f"member with {CLIENTS} clients at the edge node", [member])
+        report(f"edge node with {CLIENTS} clients", [node])
 
 
 @pytest.mark.timeout(3600)
