@@ -43,8 +43,11 @@ impl Service {
         caller: &Caller,
         _: v1::TrustBundleRequest,
     ) -> Result<v1::TrustBundleResponse, ServiceError> {
-        let member = self.admit_anyone(caller)?;
-        Ok(authority(&member.catalog()).map_err(from_error)?.bundle())
+        let catalog = self.admit_anyone(caller)?.catalog();
+        Ok(v1::TrustBundleResponse {
+            successions: records::successions(&catalog),
+            ..authority(&catalog).map_err(from_error)?.bundle()
+        })
     }
 
     /// Open to whoever has a join token.

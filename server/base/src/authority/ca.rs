@@ -16,7 +16,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use time::OffsetDateTime;
 
 use super::certificate::{self, Fields, cannot_sign, is_signed_by, new_key};
-use super::{CA_LIFETIME, Holder, hex, invalid, random, serial, sha256};
+use super::{CA_LIFETIME, Holder, hex, invalid, random, serial, sha256, succession};
 
 /// How far another machine's clock may be behind, and still accept a new certificate.
 const BACKDATE: Duration = Duration::from_secs(3600);
@@ -125,7 +125,23 @@ impl Authority {
         v1::TrustBundleResponse {
             certificates: self.trusted(),
             signer: self.0.signer,
+            successions: Vec::new(),
         }
+    }
+
+    /// This signer's statement that the signer of `next` replaces it; `None` if they have the same key.
+    pub(super) fn endorse(&self, next: &Self) -> Option<v1::CaSuccession> {
+        let successor = next.signer_fields().ok()?.pin;
+        if successor == self.signer_fields().ok()?.pin {
+            return None;
+        }
+        let key = SigningKey::of(&self.signer().key).ok()?.signer;
+        Some(v1::CaSuccession {
+            certificate: self.signer().certificate.clone(),
+            scheme: u16::from(key.scheme()).into(),
+            signature: key.sign(&succession::statement(&successor)).ok()?,
+            successor,
+        })
     }
 
     fn signer(&self) -> &CertificateAuthority {

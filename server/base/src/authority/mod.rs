@@ -6,7 +6,7 @@
 //! - `ca`: creating, loading and replacing the CA, and signing with it; `holder`: what a certificate says;
 //! - `certificate`: reading certificates, and key files; `serial`: serial numbers;
 //! - `records`: the CA, join tokens and issued certificates in the catalog; `join_token`: the token as a string;
-//! - `files`: the member's own credentials in its data directory.
+//! - `files`: the member's own credentials in its data directory; `succession`: how one CA vouches for the next.
 
 mod ca;
 pub mod certificate;
@@ -15,6 +15,7 @@ mod holder;
 mod join_token;
 pub mod records;
 pub mod serial;
+pub mod succession;
 #[cfg(test)]
 mod tests;
 

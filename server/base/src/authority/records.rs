@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `authority/state` | the CAs and their keys |
 //! | `authority/switched`, `authority/dropped` | the time of the last switch, and of the one whose old CA is dropped |
+//! | `authority/successions` | each former CA's signature of the next, for edge nodes' join tokens |
 //! | `cluster/token/ID` | a join token's hash; a saved snapshot omits it |
 //! | `certificate/SERIAL`, `revoked/SERIAL` | a client certificate, until it expires |
 //! | `revoked/TOKEN_ID` | all certificates that edge nodes got with a join token, until that would have expired |
@@ -15,16 +16,18 @@ use std::time::Duration;
 use prost::Message;
 use quorate_auth::{EDGE_ROLE, ROOT};
 use quorate_proto::log::{Amendment, Document};
-use quorate_proto::v1::{IssuedCertificate, JoinToken, RotationStep};
+use quorate_proto::v1::{CaSuccession, CaSuccessions, IssuedCertificate, JoinToken, RotationStep};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use subtle::ConstantTimeEq as _;
 
+use super::succession::MAX_SUCCESSIONS;
 use super::{Authority, EDGE_URI_PREFIX, hex, serial, sha256};
 
 const AUTHORITY: &str = "authority/state";
 const SWITCHED: &str = "authority/switched";
 const DROPPED: &str = "authority/dropped";
+const SUCCESSIONS: &str = "authority/successions";
 const TOKENS: &str = "cluster/token/";
 const ISSUED: &str = "certificate/";
 const REVOKED: &str = "revoked/";
@@ -51,14 +54,39 @@ pub fn trust_changed(before: &Catalog, now: &Catalog) -> bool {
 
 /// Also removes the members' join tokens: one that outlived its CA would lead to the key of the next.
 pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
-    let revision = authority(catalog).map_or(0, |old| old.revision()) + 1;
-    let document = Document {
+    let old = authority(catalog);
+    let (of_edges, of_members): (Vec<_>, Vec<_>) =
+        decoded::<JoinToken>(catalog, TOKENS).partition(|(_, token)| is_for_edges(token));
+    let mut put = Vec::new();
+    // Such tokens exist only from cluster version 5 on.
+    if !of_edges.is_empty()
+        && let Some(step) = old.as_ref().and_then(|old| old.endorse(&new))
+    {
+        let mut successions = successions(catalog);
+        successions.retain(|one| {
+            (&one.certificate, &one.successor) != (&step.certificate, &step.successor)
+        });
+        successions.push(step);
+        successions.drain(..successions.len().saturating_sub(MAX_SUCCESSIONS));
+        put.push(document(
+            SUCCESSIONS.to_owned(),
+            &CaSuccessions { successions },
+        ));
+    }
+    put.push(Document {
         name: AUTHORITY.to_owned(),
-        content: new.at_revision(revision).encode(),
-    };
-    let tokens = decoded::<JoinToken>(catalog, TOKENS).filter(|(_, token)| !is_for_edges(token));
-    let tokens = tokens.map(|(name, _)| name.to_owned());
-    amendment(catalog, vec![document], tokens.collect())
+        content: new
+            .at_revision(old.map_or(0, |old| old.revision()) + 1)
+            .encode(),
+    });
+    let tokens = of_members.into_iter().map(|(name, _)| name.to_owned());
+    amendment(catalog, put, tokens.collect())
+}
+
+/// The oldest first.
+pub fn successions(catalog: &Catalog) -> Vec<CaSuccession> {
+    let stored = CaSuccessions::decode(catalog.get(SUCCESSIONS).unwrap_or_default());
+    stored.unwrap_or_default().successions
 }
 
 /// Records which certificates are the old CA's after a step of a rotation.

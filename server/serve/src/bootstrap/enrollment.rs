@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_proto::v1::certificates_client::CertificatesClient;
 use quorate_proto::v1::{EnrollRequest, EnrollResponse, TrustBundleRequest};
 use quorate_server_base::authority::certificate::Fields;
-use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, certificate};
+use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, certificate, succession};
 use quorate_server_base::dial::dial;
 use quorate_tls::{ClientOptions, Connector};
 use secrecy::ExposeSecret as _;
@@ -107,7 +107,13 @@ pub(crate) async fn attempt(
         Err(status) => return Err(unavailable(status)),
     };
     let ca = bundle.certificates.get(bundle.signer as usize);
-    let ca = ca.filter(|der| Fields::of(der).is_ok_and(|ca| ca.pin == token.pin));
+    // A member's token ends with its CA.
+    let successions = match token.role == JoinToken::EDGE {
+        true => &bundle.successions[..],
+        false => &[],
+    };
+    let is_trusted = |ca: Fields| succession::leads(successions, &token.pin, &ca.pin);
+    let ca = ca.filter(|der| Fields::of(der).is_ok_and(is_trusted));
     let ca = certificate::pem([ca.ok_or(Failed::Foreign)?]);
     let pinned = unverified.with_ca_pem(ca.as_bytes());
     let pinned = pinned.map_err(|_| Failed::Foreign)?;

@@ -1,0 +1,44 @@
+//! Lets an edge node's join token outlast the CA that it names: each CA signs the key of the one that replaces it.
+
+use quorate_proto::v1::CaSuccession;
+use rustls::ProtocolVersion;
+
+use super::certificate::Fields;
+
+/// The newest that a cluster keeps.
+pub(super) const MAX_SUCCESSIONS: usize = 16;
+
+/// The bytes to sign. No certificate starts like this.
+pub(super) fn statement(successor: &[u8]) -> Vec<u8> {
+    [b"Quorate CA succession\0", successor].concat()
+}
+
+/// Whether a chain of valid successions leads from one CA's pin to another's.
+pub fn leads(successions: &[CaSuccession], from: &[u8], to: &[u8]) -> bool {
+    let valid = successions.iter().take(MAX_SUCCESSIONS);
+    let mut steps: Vec<_> = valid.filter_map(verified).collect();
+    let mut reached = vec![from];
+    // CAs that come from files can alternate while the members' files differ, so the order means nothing.
+    while let Some(pin) = reached.pop() {
+        if pin == to {
+            return true;
+        }
+        let next = steps.extract_if(.., |(former, _)| former == pin);
+        reached.extend(next.map(|(_, successor)| successor));
+    }
+    false
+}
+
+/// The pins of the former CA and of its successor.
+fn verified(one: &CaSuccession) -> Option<(Vec<u8>, &[u8])> {
+    quorate_tls::verify_signature(
+        // Its rules allow every scheme that a CA signs with.
+        ProtocolVersion::TLSv1_2,
+        &statement(&one.successor),
+        &one.certificate,
+        u16::try_from(one.scheme).ok()?.into(),
+        &one.signature,
+    )
+    .ok()?;
+    Some((Fields::of(&one.certificate).ok()?.pin, &one.successor))
+}
