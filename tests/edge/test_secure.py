@@ -1,9 +1,12 @@
 """Edge nodes in a cluster that runs with --secure, and clients that have certificates."""
 
+import contextlib
 import json
 import socket
 import ssl
 
+import dns.message
+import dns.query
 import pytest
 import quorate
 from certificate_matrix import chain, context_of, write
@@ -145,6 +148,11 @@ def test_it_waits_for_a_member_renews_and_follows_a_new_ca(servers, tmp_path):
     until("root trusts only the new CA", lambda: cluster.root.read_text().count("BEGIN CERTIFICATE") == 2)
     for node in lasting, brief:
         until("it has the new CA", lambda node=node: user(node, tls(cluster.root)) == "root")
+    # The token names a CA that is two generations old.
+    for step in "add", "switch":
+        until(f"the CA's {step} succeeds", lambda step=step: cluster.run(f"cert ca {step}"), ignoring=AssertionError)
+    lasting.kill()
+    lasting.start().wait()
 
 
 def test_a_member_judges_a_clients_certificate_by_its_own_files(servers, tmp_path):
@@ -161,16 +169,31 @@ def test_a_member_judges_a_clients_certificate_by_its_own_files(servers, tmp_pat
     member.quorate = lambda *command, **options: plain(
         *command, "--tls-ca", ca_file, "--tls-cert", cert_file, "--tls-key", key_file, **options
     )
-    enable_auth(member, tmp_path, shop="register,discover web", other="discover web")
     join = "--join-ca-file", ca_file, "--join-cert-file", own["edge"][0], "--join-key-file", key_file
-    node = Edge(servers, member, *flags, *join, scheme="https").start().wait()
+    node = Edge(servers, member, *flags, *join, "--listen-dns", "127.0.0.1:0", scheme="https").start().wait()
 
+    # A handshake from before authentication proves nothing, so the client must connect again.
     shop = context_of(*own["shop"])
-    assert user(node, shop) == "shop"
+    host, port = node.client.split(":")
+    with shop.wrap_socket(socket.create_connection((host, port), TIMEOUT), server_hostname=host) as early:
+
+        def is_open():
+            with contextlib.suppress(OSError):
+                early.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                return early.recv(4096)
+            return False
+
+        assert is_open()
+        enable_auth(member, tmp_path, shop="register,discover web", other="discover web")
+        until("the connection is closed", lambda: not is_open())
+    member.quorate("role", "grant-service", "quorate-edge", "discover", "web")
+    until("the edge node knows the user", lambda: user(node, shop) == "shop")
     assert node.http("/v1/services/web", context=context_of(*own["other"]))[0] == 401
     with quorate.Client(node.client, tls_ca=ca_file, tls_cert=own["shop"][0], tls_key=key_file) as client:
         _held = client.register("web", "10.0.0.1:80")
         expect(member, "web", "10.0.0.1:80")
+        query, port = dns.message.make_query("web.service.quorate", "A"), int(node.ready()["dns"][0].split(":")[1])
+        until("DNS acts as the certificate's user", lambda: dns.query.udp(query, host, TIMEOUT, port).answer)
         (tmp_path / "new").write_text(pem("X509 CRL", revocation_list(ca, leaves["shop"])))
         (tmp_path / "new").replace(crl)
         until("the member rejects the ticket", lambda: user(node, shop) == 401)

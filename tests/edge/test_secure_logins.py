@@ -1,68 +1,33 @@
 """What an edge node gets of the cluster's secrets, and the end of its clients' logins."""
 
-import base64
 import hashlib
-import itertools
 import json
-import queue
 import re
 import ssl
 
 import grpc
 import pytest
+from edge_protocol import Stream, connect, enroll, field, fields
 from edge_support import FLAGS, PASSWORD, addresses, as_root, edge, enable_auth, token
 from issuer import Issuer, person, sign_in
 from servers import QUORATE, TIMEOUT, fetch, run, until
 from test_secure import Cluster, tls, user
 
 
-def field(number, content):
-    """A protobuf field of less than 16 KiB."""
-    return bytes([number << 3 | 2, len(content) & 0x7F | 0x80, len(content) >> 7]) + content
+def der(pem):
+    return ssl.PEM_cert_to_DER_cert(re.search(r"-----BEGIN CERT.*?END CERTIFICATE-----", pem, re.DOTALL)[0])
 
 
-def fields(message):
-    """The fields of a protobuf message that have a length; the last of each number."""
-    found, rest = {}, iter(message)
-
-    def varint(byte):
-        return byte if byte < 0x80 else byte & 0x7F | varint(next(rest)) << 7
-
-    for byte in rest:
-        tag = varint(byte)
-        value = 8 if tag & 7 == 1 else varint(next(rest))
-        if tag & 7:
-            found[tag >> 3] = bytes(itertools.islice(rest, value))
-    return found
-
-
-def connect(cluster, address, identity=None):
-    trust = grpc.ssl_channel_credentials((cluster.first.data / "tls/ca.pem").read_bytes(), identity, identity)
-    return cluster.servers.enter_context(grpc.secure_channel(address, trust))
-
-
-def attach(cluster, identity):
-    """An edge node's stream: the queue of its requests, and its responses."""
-    requests = queue.SimpleQueue()
-    requests.put(field(3, field(1, b"secret")))
-    cluster.servers.callback(requests.put, None)
-    call = connect(cluster, cluster.first.client, identity).stream_stream("/quorate.v1.Edges/Attach")
-    return requests, call(iter(requests.get, None), timeout=TIMEOUT)
+def sized(content):
+    return len(content).to_bytes(3, "big") + content
 
 
 def test_an_edge_nodes_certificate_and_tickets_give_it_no_more(servers, tmp_path):
     cluster = Cluster(servers)
     cluster.run("user add shop", stdin=PASSWORD)
-    key, csr = tmp_path / "key", tmp_path / "csr"
-    new_key = "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key
-    run("openssl", "req", "-new", *new_key, "-subj", "/CN=root", "-outform", "DER", "-out", csr)
-
-    def enroll(token, role):
-        token_id, data = token.split("-", 3)[2:]
-        parts = token_id.encode(), base64.urlsafe_b64decode(data[:24])[:16], role, csr.read_bytes()
-        request = b"".join(field(number, part) for number, part in enumerate(parts, 1)) + b"\x38\x7f"
-        call = connect(cluster, cluster.first.client).unary_unary("/quorate.v1.Certificates/Enroll")
-        return key.read_bytes() + ssl.DER_cert_to_PEM_cert(fields(call(request, timeout=TIMEOUT))[1]).encode()
+    cluster.run("role add shop")
+    cluster.run("role grant-service shop discover db")
+    cluster.run("user grant-role shop shop")
 
     def identify_peer(identity):
         call = connect(cluster, cluster.first.peer, identity).unary_unary("/quorate.v1.Peer/Identify")
@@ -71,44 +36,79 @@ def test_an_edge_nodes_certificate_and_tickets_give_it_no_more(servers, tmp_path
     of_edges, of_members = cluster.run("token create --role edge"), cluster.run("token create")
     for token_, role in (of_edges, b"voter"), (of_members, b"edge"):
         with pytest.raises(grpc.RpcError, match="only for the role"):
-            enroll(token_, role)
-    own = enroll(of_edges, b"edge")
-    assert identify_peer(own) == grpc.StatusCode.UNAVAILABLE != identify_peer(enroll(of_members, b"voter"))
+            enroll(cluster, token_, role)
+    own = enroll(cluster, of_edges)
+    assert identify_peer(own) == grpc.StatusCode.UNAVAILABLE != identify_peer(enroll(cluster, of_members, b"voter"))
 
-    requests, responses = attach(cluster, own)
-
-    def identify(credentials):
-        requests.put(field(1, b"\x08\x01" + field(3, credentials)))
-        return fields(next(fields(one)[2] for one in responses if 2 in fields(one))).get(3)
-
-    ticket = fields(identify(field(2, field(1, b"shop") + field(2, PASSWORD.encode()))))[6].decode()
-    edge_key = base64.urlsafe_b64encode(hashlib.sha256(b"ticket:secret").digest()).decode().rstrip("=")
+    channel = connect(cluster, cluster.first.client, own)
+    stream, other = Stream(servers, channel, b"secret"), Stream(servers, channel, b"other")
+    ticket = stream.identify(field(2, field(1, b"shop") + field(2, PASSWORD.encode())))
     anonymous = tls(cluster.root, identity=False)
-    assert user(cluster.first, anonymous, token=f"ticket:.{edge_key}") == 503
-    for text in ticket, f"{ticket}.{edge_key}", f"ticket:{ticket}.{edge_key}":
+    assert user(cluster.first, anonymous, token=f"ticket:.{stream.key}") == 503
+    for text in ticket, f"{ticket}.{stream.key}", f"ticket:{ticket}.{stream.key}":
         assert user(cluster.first, anonymous, token=text) == 401
 
-    # A certificate is proven only by what its holder has signed as a client.
-    def prove(side, holder, signer=None):
-        text = re.search(r"-----BEGIN CERT.*?END CERTIFICATE-----", holder.read_text(), re.DOTALL)[0]
-        (signed := tmp_path / "signed").write_bytes(b" " * 64 + b"TLS 1.3, %s CertificateVerify\0" % side + bytes(32))
-        run("openssl", "dgst", "-sha256", "-sign", signer or holder, "-out", tmp_path / "signature", signed)
-        proof = field(1, ssl.PEM_cert_to_DER_cert(text)) + b"\x10\x01\x18\x83\x08" + field(4, signed.read_bytes())
-        identity = identify(field(3, proof + field(5, (tmp_path / "signature").read_bytes())))
-        return identity and fields(identity)[6].decode()
+    # A ticket gives its user's rights only to the edge node that got it.
+    assert cluster.first.http("/v1/services/db/instances/10.0.0.1:80", '{"ttl_ms": 600000}', method="PUT")[0] == 200
+    follow = field(8, field(1, field(1, field(1, b"default") + field(2, b"db"))))
+    for secret, is_shown in (b"secret", True), (b"thief", False):
+        assert (b"10.0.0.1:80" in Stream(servers, channel, secret, ticket).registry(follow)) == is_shown
 
-    web = cluster.issue("web")
-    assert prove(b"server", web) is None and prove(b"client", web, key) is None
-    ticket = prove(b"client", web)
-    assert user(cluster.first, anonymous, token=f"{ticket}.{edge_key}") == "web"
-    assert user(cluster.first, anonymous, token=ticket) == user(cluster.first, anonymous, token=f"{ticket}.x") == 401
+    # A certificate is proven only by what its holder has signed as a client of this edge node.
+    web, challenge, foreign = cluster.issue("web"), stream.status.get(21, b""), other.status.get(21, b"")
+
+    def prove(holder=web, *, signer=None, side=b"client", server=None, signed=challenge, sent=None, named=challenge):
+        def transcript(challenge):
+            certificates = b"\0" + sized(sized(der(server or own.decode())))
+            return b"\x0d" + sized(fields(challenge).get(2, b"")) + b"\x0b" + sized(certificates)
+
+        message = b" " * 64 + b"TLS 1.3, %s CertificateVerify\0" % side + hashlib.sha256(transcript(signed)).digest()
+        (tmp_path / "signed").write_bytes(message)
+        run("openssl", "dgst", "-sha256", "-sign", signer or holder, "-out", tmp_path / "out", tmp_path / "signed")
+        proof = field(1, der(holder.read_text())) + b"\x10\x01\x18\x83\x08" + field(4, message)
+        proof += field(5, (tmp_path / "out").read_bytes()) + field(6, transcript(sent or signed)) + field(7, named)
+        return stream.identify(field(3, proof))
+
+    assert prove(side=b"server") is None and prove(signer=cluster.root) is None
+    assert prove(signed=b"") is None and prove(signed=foreign) is None and prove(signed=foreign, named=foreign) is None
+    assert prove(signed=foreign, sent=challenge) is None
+    assert prove(named=challenge + b"\x08\xff\xff\xff\xff\x7f") is None, "it has a later time"
+    assert prove(server=web.read_text()) is None, "the client has connected to a service"
+    ticket = prove()
+    assert user(cluster.first, anonymous, token=f"{ticket}.{stream.key}") == "web"
+    for text in ticket, f"{ticket}.x", f"{ticket}.{other.key}":
+        assert user(cluster.first, anonymous, token=text) == 401
     # A stalled machine may let it expire before its proof.
-    brief = until("it is proven", lambda: prove(b"client", cluster.issue("web", "brief", "1s")))
-    until("it has expired", lambda: user(cluster.first, anonymous, token=f"{brief}.{edge_key}") == 401)
+    brief = until("it is proven", lambda: prove(cluster.issue("web", "brief", "1s")))
+    until("it has expired", lambda: user(cluster.first, anonymous, token=f"{brief}.{stream.key}") == 401)
     cluster.run(f"token revoke {of_edges}")
     with pytest.raises(grpc.RpcError, match="was revoked"):
-        list(responses)
-    until("the ticket has ended", lambda: user(cluster.first, anonymous, token=f"{ticket}.{edge_key}") == 401)
+        list(stream.messages)
+    until("the ticket has ended", lambda: user(cluster.first, anonymous, token=f"{ticket}.{stream.key}") == 401)
+
+
+def test_an_edge_node_takes_only_its_share_of_a_member(servers):
+    cluster = Cluster(servers, "--max-connections", "16")
+    greedy, modest = (cluster.run("token create --role edge") for _ in range(2))
+    channel = connect(cluster, cluster.first.client, enroll(cluster, greedy))
+    first, *_, twin = (Stream(servers, channel, b"%d" % (number % 15)) for number in range(16))
+    with pytest.raises(grpc.RpcError, match="too many edge nodes with this user or join token"):
+        Stream(servers, channel, b"one more")
+    Stream(servers, connect(cluster, cluster.first.client, enroll(cluster, modest)), b"modest")
+
+    # An edge node stays connected when the newer of its two streams ends.
+    twin.requests.put(None)
+    with pytest.raises(grpc.RpcError, match="has left"):
+        list(twin.messages)
+    assert f"{first.id:x}" in cluster.first.http("/v1/cluster/edges")[1]
+
+    def changes(name, instances):
+        return field(2, field(2, field(1, field(1, b"default") + field(2, name)) + field(2, b"") * instances))
+
+    # Each rejected instance would repeat the name, and each epoch be remembered.
+    assert first.registry(changes(b"web", 10)) is not None
+    assert first.registry(changes(b"w" * 10_000, 10)) is None and first.registry(changes(b"web", 70_000)) is None
+    assert first.registry(changes(b"web", 10), epoch=2) is None
 
 
 def test_the_stream_has_no_secret(servers, tmp_path):
@@ -123,7 +123,8 @@ def test_the_stream_has_no_secret(servers, tmp_path):
     cluster.run(f"snapshot save {tmp_path / 'snapshot'}")
     stored = (tmp_path / "snapshot").read_bytes()
 
-    stream, sent = attach(cluster, cluster.root.read_bytes())[1], b""
+    channel = connect(cluster, cluster.first.client, cluster.root.read_bytes())
+    stream, sent = Stream(servers, channel, b"secret").messages, b""
     while b"auth/settings" not in sent:
         sent += next(stream)
     assert b"auth/user/shop" in sent and b"probed" in sent

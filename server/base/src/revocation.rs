@@ -13,6 +13,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::future::MaybeDone;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use quorate_tls::{Reloading, pem, read_file};
@@ -114,7 +115,10 @@ pub struct Revocable<S> {
     stream: S,
     connection: Option<Arc<Connection>>,
     expiry: Option<Pin<Box<Sleep>>>,
+    end: Option<MaybeDone<End>>,
 }
+
+type End = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
 impl<S> Revocable<S> {
     /// `chain` returns the certificates of the other side.
@@ -139,6 +143,7 @@ impl<S> Revocable<S> {
             stream,
             connection,
             expiry: None,
+            end: None,
         }
     }
 
@@ -148,6 +153,12 @@ impl<S> Revocable<S> {
             let end = Duration::from_secs(last_second.unsigned_abs().saturating_add(1));
             Box::pin(sleep(end.saturating_sub(crate::authority::now())))
         });
+        self
+    }
+
+    /// Also fails once `end` has resolved.
+    pub fn until_done(mut self, end: impl Future<Output = ()> + Send + Sync + 'static) -> Self {
+        self.end = Some(MaybeDone::Future(Box::pin(end)));
         self
     }
 
@@ -176,6 +187,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Revocable<S> {
         {
             let why = "the other side's certificate has expired";
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, why)));
+        }
+        if let Some(end) = &mut self.end
+            && Pin::new(end).poll(context).is_ready()
+        {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         if let Some(connection) = &self.connection {
             connection.reader.register(context.waker());

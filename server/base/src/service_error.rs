@@ -156,7 +156,7 @@ pub fn refused(error: EtcdError) -> ServiceError {
 /// A rejected login or a missing right, with etcd's code and exact text.
 pub fn denied(error: AuthError) -> ServiceError {
     let rejection = refused(EtcdError::Auth(error));
-    if error == AuthError::NotReady {
+    if error.is_unavailable() {
         return nothing_done(rejection);
     }
     rejection

@@ -237,7 +237,12 @@ impl Server {
         );
         let monitored = base.clone().into_axum_router().merge(monitoring);
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
-        let edges = Upstream::new(member.clone(), registry.clone(), auth.clone());
+        let edges = Upstream::new(
+            member.clone(),
+            registry.clone(),
+            auth.clone(),
+            connections.limit(),
+        );
         let (service, server) = Service::new(
             member.clone(),
             registry.clone(),

@@ -41,7 +41,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn connect(
     dialer: &Dialer,
     known: &Known,
-    rejected: impl Fn(),
+    rejected: impl Fn(&Status),
 ) -> Result<Opened, Failure> {
     let (mut pause, mut warn_at) = (MIN_RETRY, Instant::now());
     loop {
@@ -67,11 +67,11 @@ pub(super) async fn connect(
                 format!("cannot join: {reasons}"),
             ));
         }
-        if errors
+        if let Some((_, status)) = errors
             .iter()
-            .any(|(_, status)| status.code() == Code::Unauthenticated)
+            .find(|(_, status)| status.code() == Code::Unauthenticated)
         {
-            rejected();
+            rejected(status);
         }
         if Instant::now() >= warn_at {
             tracing::warn!("cannot connect to any member; still trying: {reasons}");
@@ -117,9 +117,9 @@ pub(super) async fn follow(
                     .status
                     .send_modify(|status| status.has_leader = false);
                 // It would not learn of any further change of rights.
-                let distrust = || replica.auth.distrust_copy();
+                let distrust = |why: &Status| replica.auth.distrust_copy(why.message());
                 if matches!(end.code(), Code::Unauthenticated | Code::DataLoss) {
-                    distrust();
+                    distrust(&end);
                 }
                 // The member's other edge nodes move too, and a stream may fail again at once.
                 sleep(MIN_RETRY.mul_f64(fastrand::f64())).await;

@@ -97,7 +97,11 @@ impl EdgeNode {
         let opened = first_connection(&dialer).await?;
         let status = opened.0.status.clone();
         let user = Some(status.user.clone()).filter(|user| !user.is_empty());
-        let user = user.or_else(|| Some(dialer.login.as_ref()?.user.clone()));
+        let user = dialer
+            .login
+            .as_ref()
+            .map(|login| login.user.clone())
+            .or(user);
         (options.registry.cluster_id, options.registry.member_id) = (status.cluster_id, id);
         let registry = Registry::new(options.registry, Arc::new(SystemClock::new()));
         let feed = AuthFeed::default();
@@ -204,7 +208,7 @@ impl EdgeNode {
 
 /// A fleet that joins through one address still spreads over the members.
 async fn first_connection(dialer: &Dialer) -> Result<connection::Opened, Failure> {
-    let first = follow::connect(dialer, &Known::default(), || ()).await?;
+    let first = follow::connect(dialer, &Known::default(), |_| ()).await?;
     let known = Known {
         status: first.0.status.clone(),
         catalog_version: 0,

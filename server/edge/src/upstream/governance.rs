@@ -24,6 +24,7 @@ use quorate_types::ServiceKey;
 use tokio::sync::Notify;
 
 use super::Inner;
+use super::shares::{Held, Pool};
 use super::stream::Connection;
 use crate::MAX_SUBSCRIBERS;
 
@@ -38,7 +39,7 @@ pub(super) struct Governed {
     unsent: Mutex<Decisions>,
     has_unsent: Notify,
     ended_sessions: Mutex<HashSet<u64>>,
-    subscribers: Mutex<Vec<TrafficSubscribers>>,
+    subscribers: Mutex<Option<(Vec<TrafficSubscribers>, Held)>>,
 }
 
 /// A newer one replaces an unsent one, so a slow edge node delays nobody.
@@ -90,7 +91,7 @@ impl Connection {
         traffic.take(&client, body);
     }
 
-    pub(super) fn take_subscribers(&self, all: Vec<TrafficSubscribers>) {
+    pub(super) fn take_subscribers(&self, pool: &Pool, all: Vec<TrafficSubscribers>) {
         let checked = all.into_iter().take(MAX_SUBSCRIBERS).filter_map(|one| {
             let service =
                 service_key(one.service.as_ref()).filter(|key| self.users.may_discover(key))?;
@@ -100,8 +101,18 @@ impl Connection {
                 sessions: one.sessions,
             })
         });
-        let checked = checked.collect();
-        *self.governed.subscribers.lock() = checked;
+        let mut checked: Vec<_> = checked.collect();
+        // It may have kept the allocation of the whole message.
+        checked.shrink_to_fit();
+        let bytes = checked
+            .iter()
+            .map(|one| size_of_val(one) + one.encoded_len())
+            .sum();
+        let mut kept = self.governed.subscribers.lock();
+        *kept = None;
+        *kept = pool
+            .take(&self.credential, bytes)
+            .map(|held| (checked, held));
     }
 
     /// Sends ejections and shares until the future is dropped.
@@ -202,7 +213,8 @@ impl ConnectedEdges for Inner {
         let edges = Vec::from_iter(self.connections.lock().values().cloned());
         edges
             .iter()
-            .flat_map(|edge| edge.governed.subscribers.lock().clone())
+            .filter_map(|edge| Some(edge.governed.subscribers.lock().as_ref()?.0.clone()))
+            .flatten()
             .collect()
     }
 

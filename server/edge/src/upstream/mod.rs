@@ -1,17 +1,19 @@
 //! A member's side: it is the upstream of the edge nodes that connect to it, and a data node for those of all members.
 //!
 //! - `stream`: serves one edge node; `users`: the rights that it has through its clients;
+//! - `connections`: all streams; `shares`: their limits;
 //! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster;
 //! - `governance`: their clients' reports, and the decisions for them.
 
+mod connections;
 mod forwarding;
 mod governance;
 mod relay;
+mod shares;
 mod status;
 mod stream;
 mod users;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -28,11 +30,17 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
+use self::connections::Connections;
 use self::relay::Replicators;
+use self::shares::{Pool, Queues};
 use self::stream::Connection;
 
 /// Of an edge node. The registry's requests are about 1 MiB at most.
 const MAX_MESSAGE_BYTES: usize = 8 << 20;
+/// Of all edge nodes' requests in flight and unsent responses.
+const MAX_BUFFERED_BYTES: usize = 512 << 20;
+/// Of all edge nodes' lists of subscribers.
+const MAX_SUBSCRIBER_BYTES: usize = 128 << 20;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -42,8 +50,12 @@ struct Inner {
     member: Member,
     registry: Registry,
     auth: Auth,
-    /// By the edge node's id. `--max-connections` bounds them.
-    connections: Mutex<HashMap<u64, Arc<Connection>>>,
+    connections: Mutex<Connections>,
+    /// One connection can carry many.
+    streams: Pool,
+    buffered: Pool,
+    subscribers: Pool,
+    queues: Queues,
     replicators: Replicators,
     /// Kept current only while it has receivers.
     status: watch::Sender<UpstreamStatus>,
@@ -52,12 +64,16 @@ struct Inner {
 
 impl Upstream {
     /// Call it on the background runtime.
-    pub fn new(member: Member, registry: Registry, auth: Auth) -> Self {
+    pub fn new(member: Member, registry: Registry, auth: Auth, max_streams: usize) -> Self {
         let inner = Arc::new(Inner {
             member,
             registry,
             auth,
             connections: Mutex::default(),
+            streams: Pool::new(max_streams),
+            buffered: Pool::new(MAX_BUFFERED_BYTES),
+            subscribers: Pool::new(MAX_SUBSCRIBER_BYTES),
+            queues: Queues::default(),
             replicators: Replicators::default(),
             status: watch::Sender::default(),
             background: Handle::current(),

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Upstream;
+use super::shares::{Credential, Held, Pool};
 use super::stream::Connection;
 
 /// The edge nodes that one data node serves.
@@ -26,14 +27,29 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const PEER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// This data node's replicator toward each edge node that has sent it a request lately.
-#[derive(Default)]
-pub(super) struct Replicators(Mutex<HashMap<u64, Replicating>>);
+pub(super) struct Replicators {
+    by_edge: Mutex<HashMap<u64, Replicating>>,
+    slots: Pool,
+    /// The last one that has got no slot since the last warning.
+    rejected: Mutex<Option<Credential>>,
+}
+
+impl Default for Replicators {
+    fn default() -> Self {
+        Self {
+            by_edge: Mutex::default(),
+            slots: Pool::new(MAX_EDGES),
+            rejected: Mutex::default(),
+        }
+    }
+}
 
 struct Replicating {
     /// The member through which the last request came.
     upstream: Arc<AtomicU64>,
     heard: Instant,
     task: AbortOnDropHandle<()>,
+    _slot: Held,
 }
 
 impl Upstream {
@@ -44,6 +60,10 @@ impl Upstream {
         to: u64,
         mut request: RegistryRequest,
     ) -> Option<RegistryAnswer> {
+        // A data node keeps state for each epoch, and an edge node has one.
+        if *edge.epoch.get_or_init(|| request.epoch) != request.epoch {
+            return None;
+        }
         let screening = screen(edge.node.id, &mut request, &edge.users)?;
         let detour = RegistryDetour {
             from: edge.node.id,
@@ -51,8 +71,13 @@ impl Upstream {
             request: Some(request),
             is_from_edge: true,
             is_to_edge: false,
+            edge_credential: edge.credential.to_string(),
         };
-        let mut answer = self.send(to, detour).await?;
+        let sending = self
+            .0
+            .queues
+            .run(&edge.credential, to, Box::pin(self.send(to, detour)));
+        let mut answer = timeout(PEER_TIMEOUT, sending).await.ok()??;
         screening.apply(&mut answer, &edge.users);
         Some(answer)
     }
@@ -75,25 +100,30 @@ impl Upstream {
     }
 
     /// Responds as a data node.
-    fn answer(&self, upstream: u64, edge: u64, request: RegistryRequest) -> Option<RegistryAnswer> {
-        let mut all = self.0.replicators.0.lock();
-        if all.len() >= MAX_EDGES && !all.contains_key(&edge) {
-            tracing::warn!("a data node serves at most {MAX_EDGES} edge nodes; rejected another");
-            return None;
+    fn answer(&self, upstream: u64, detour: RegistryDetour) -> Option<RegistryAnswer> {
+        let (edge, replicators) = (detour.from, &self.0.replicators);
+        let mut all = replicators.by_edge.lock();
+        if all.get(&edge).is_none_or(|known| known.task.is_finished()) {
+            all.remove(&edge);
+            let credential = Credential::from(detour.edge_credential);
+            let Some(slot) = replicators.slots.take(&credential, 1) else {
+                *replicators.rejected.lock() = Some(credential);
+                return None;
+            };
+            all.insert(edge, self.start_replicator(edge, slot));
         }
-        let known = all
-            .entry(edge)
-            .or_insert_with(|| self.start_replicator(edge));
-        if known.task.is_finished() {
-            *known = self.start_replicator(edge);
-        }
+        let known = all.get_mut(&edge)?;
         known.upstream.store(upstream, Ordering::Relaxed);
         known.heard = Instant::now();
         drop(all);
-        Some(self.0.registry.answer(edge, request))
+        Some(
+            self.0
+                .registry
+                .answer(edge, detour.request.unwrap_or_default()),
+        )
     }
 
-    fn start_replicator(&self, edge: u64) -> Replicating {
+    fn start_replicator(&self, edge: u64, slot: Held) -> Replicating {
         let upstream = Arc::new(AtomicU64::new(0));
         let (this, via) = (self.clone(), Arc::clone(&upstream));
         let replicator = self.0.registry.edge_replicator(edge);
@@ -103,8 +133,8 @@ impl Upstream {
                     from: this.0.member.options().member_id,
                     to: edge,
                     request: Some(request),
-                    is_from_edge: false,
                     is_to_edge: true,
+                    ..RegistryDetour::default()
                 };
                 this.send(via.load(Ordering::Relaxed), detour)
             };
@@ -114,13 +144,20 @@ impl Upstream {
             upstream,
             heard: Instant::now(),
             task: AbortOnDropHandle::new(self.0.background.spawn(replicating)),
+            _slot: slot,
         }
     }
 
     pub(super) async fn expire_replicators(&self) {
         loop {
             sleep(IDLE_TIMEOUT / 6).await;
-            let mut all = self.0.replicators.0.lock();
+            if let Some(credential) = self.0.replicators.rejected.lock().take() {
+                tracing::warn!(
+                    ?credential,
+                    "a data node serves at most {MAX_EDGES} edge nodes; rejected more with this credential"
+                );
+            }
+            let mut all = self.0.replicators.by_edge.lock();
             // An entry stays until its replicator is dropped, which would otherwise close its successor's queue.
             all.retain(|_, one| !one.task.is_finished());
             let idle = all
@@ -138,7 +175,7 @@ impl EdgeRelay for Upstream {
         mut detour: RegistryDetour,
     ) -> BoxFuture<'static, Option<RegistryAnswer>> {
         if detour.is_from_edge {
-            let answer = self.answer(via, detour.from, detour.request.unwrap_or_default());
+            let answer = self.answer(via, detour);
             return Box::pin(std::future::ready(answer));
         }
         let edge = self.0.connections.lock().get(&detour.to).cloned();

@@ -1,19 +1,22 @@
 //! Serves the stream of one edge node.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::future::poll_fn;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::stream::{self, BoxStream, FuturesUnordered};
 use futures::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
+use prost::Message as _;
 use quorate_auth::{AuthError, EDGE_ROLE};
 use quorate_proto::v1::edge_message::Body;
 use quorate_proto::v1::{
     EdgeHello, EdgeLoad, EdgeMessage, EdgeNode, EdgeRequest, UpstreamStatus, client_credentials,
     edge_request, edge_response,
 };
-use quorate_scheduler::Lane;
+use quorate_scheduler::{Lane, poll_turn};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{denied, server_stopped};
 use quorate_server_base::{address, version};
@@ -26,7 +29,8 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Status, Streaming};
 
 use super::governance::Governed;
-use super::users::Users;
+use super::shares::{Credential, Held, Pool};
+use super::users::{Users, may_be_edge};
 use super::{Inner, Upstream};
 use crate::outbox::Outbox;
 
@@ -35,6 +39,10 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Requests of one edge node that are handled at a time. Further ones fail.
 const MAX_IN_FLIGHT: usize = 512;
+/// Of one edge node's requests in flight and unsent responses. Further ones fail.
+const MAX_BUFFERED_BYTES: usize = 128 << 20;
+/// Between two looks for a new challenge.
+const CHALLENGE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ADDRESSES: usize = 8;
 const MAX_TEXT: usize = 300;
 
@@ -46,6 +54,12 @@ pub(super) struct Connection {
     pub(super) outbox: Outbox,
     pub(super) governed: Governed,
     pub(super) forwarding_key: String,
+    pub(super) credential: Credential,
+    /// Of its first request to the registry.
+    pub(super) epoch: OnceLock<u64>,
+    buffered: Pool,
+    /// One for each queued response that has a body.
+    unsent: Arc<Mutex<VecDeque<[Held; 2]>>>,
     caller: Caller,
     since: Instant,
 }
@@ -70,13 +84,7 @@ impl Drop for Listed {
     fn drop(&mut self) {
         let Self(upstream, edge) = self;
         edge.outbox.close();
-        let mut all = upstream.0.connections.lock();
-        if all
-            .get(&edge.node.id)
-            .is_some_and(|one| Arc::ptr_eq(one, edge))
-        {
-            all.remove(&edge.node.id);
-        }
+        upstream.0.connections.lock().remove(edge);
     }
 }
 
@@ -88,13 +96,26 @@ impl Upstream {
     ) -> Result<BoxStream<'static, Result<EdgeMessage, Status>>, Status> {
         let Inner { member, auth, .. } = &*self.0;
         let admit = || {
-            let users = Users::new(auth.clone(), auth.require_user(&caller.credentials)?);
-            users.check().map(|()| users)
+            let own = auth.require_user(&caller.credentials)?;
+            may_be_edge(auth, &own).map(|()| own)
         };
         if admit().is_err() {
             member.catch_up().await;
         }
-        let mut users = admit().map_err(rejection)?;
+        let own = admit().map_err(rejection)?;
+        let credential: Credential = match (own.holder(), caller.login_source.address) {
+            (Some(holder), _) => holder.into(),
+            (None, address) => address
+                .map(|one| one.to_string())
+                .unwrap_or_default()
+                .into(),
+        };
+        let stream = self.0.streams.take(&credential, 1).ok_or_else(|| {
+            Status::resource_exhausted(
+                "this member has too many edge nodes with this user or join token; raise its --max-connections, or add \
+                 members",
+            )
+        })?;
         if member.options().cluster_version.get() < version::EDGES {
             member.require_version(version::EDGES, "edge nodes").await?;
         }
@@ -116,13 +137,12 @@ impl Upstream {
         {
             return Err(Status::unavailable("this member is behind the others"));
         }
-        users.attach(&hello.secret);
-        for identity in hello
-            .tickets
-            .iter()
-            .filter_map(|ticket| auth.redeem(ticket))
-        {
-            users.add(identity);
+        let users = Users::new(auth.clone(), own, &hello.secret);
+        for ticket in &hello.tickets {
+            poll_fn(poll_turn).await;
+            if let Some(identity) = users.attached.redeem(ticket) {
+                users.add(identity);
+            }
         }
         quorate_scheduler::prioritize();
         let (outbox, outgoing) = Outbox::new();
@@ -133,13 +153,23 @@ impl Upstream {
             outbox,
             governed: Governed::default(),
             forwarding_key: random_text()?,
+            credential,
+            epoch: OnceLock::new(),
+            buffered: Pool::new(MAX_BUFFERED_BYTES),
+            unsent: Arc::default(),
             caller,
             since: Instant::now(),
         });
-        self.0
-            .connections
-            .lock()
-            .insert(edge.node.id, Arc::clone(&edge));
+        self.0.connections.lock().add(Arc::clone(&edge));
+        let unsent = Arc::clone(&edge.unsent);
+        let outgoing = ReceiverStream::new(outgoing).map(move |message| {
+            // The queue can outlast the task, if the edge node does not read.
+            let _kept = &stream;
+            if matches!(&message.body, Some(Body::Response(response)) if response.body.is_some()) {
+                unsent.lock().pop_front();
+            }
+            Ok(message)
+        });
         let serving = Box::pin(Listed(self.clone(), edge).serve(messages, hello.catalog_version));
         let serving = AbortOnDropHandle::new(tokio::spawn(quorate_scheduler::inherit(
             Lane::Streams,
@@ -147,7 +177,7 @@ impl Upstream {
         )));
         let end = serving
             .map(|end| Err(end.unwrap_or_else(|_| Status::internal("the stream's task failed"))));
-        Ok(stream::select(ReceiverStream::new(outgoing).map(Ok), end.into_stream()).boxed())
+        Ok(stream::select(outgoing, end.into_stream()).boxed())
     }
 }
 
@@ -187,16 +217,25 @@ impl Listed {
     async fn send_status(&self) -> Infallible {
         let Self(upstream, edge) = self;
         let mut changes = upstream.0.status.subscribe();
+        let (mut rights, mut sent) = (upstream.0.auth.changes(), None);
         upstream.update_status();
         loop {
             let status = UpstreamStatus {
                 forwarding_key: edge.forwarding_key.clone(),
                 user: edge.users.own_name().to_owned(),
+                challenge: edge.users.attached.challenge(),
                 ..changes.borrow_and_update().clone()
             };
-            edge.outbox.send(Body::Status(status)).await;
-            // The sender lives as long as `upstream`.
-            drop(changes.changed().await);
+            if sent.as_ref() != Some(&status) {
+                sent = Some(status.clone());
+                edge.outbox.send(Body::Status(status)).await;
+            }
+            // The senders live as long as `upstream`.
+            tokio::select! {
+                _ = changes.changed() => {}
+                _ = rights.changed() => {}
+                () = tokio::time::sleep(CHALLENGE_POLL_INTERVAL) => {}
+            }
         }
     }
 
@@ -221,6 +260,7 @@ impl Listed {
         let edge = &self.1;
         let mut in_flight = FuturesUnordered::new();
         loop {
+            poll_fn(poll_turn).await;
             let message = tokio::select! {
                 Some(()) = in_flight.next() => continue,
                 message = tokio::time::timeout(SILENCE_TIMEOUT, messages.message()) => message,
@@ -232,20 +272,43 @@ impl Listed {
                 Err(_) => return Status::unavailable("the edge node has missed its heartbeats"),
             };
             match body {
-                Some(Body::Request(request)) if in_flight.len() < MAX_IN_FLIGHT => {
-                    in_flight.push(self.handle(*request))
+                Some(Body::Request(request)) => {
+                    let room = self.reserve(request.encoded_len());
+                    if let Some(room) = room.filter(|_| in_flight.len() < MAX_IN_FLIGHT) {
+                        in_flight.push(self.handle(*request, room));
+                        continue;
+                    }
+                    // The requests in flight may be ahead in the queue, so they must go on.
+                    let others = async {
+                        while in_flight.next().await.is_some() {}
+                        std::future::pending::<()>().await;
+                    };
+                    tokio::select! {
+                        biased;
+                        () = edge.outbox.respond(request.number, None) => {}
+                        _ = tokio::time::timeout(SILENCE_TIMEOUT, others) => {
+                            return Status::unavailable("the edge node does not read its responses");
+                        }
+                    }
                 }
-                Some(Body::Request(request)) => edge.outbox.respond(request.number, None).await,
                 Some(Body::Response(response)) => edge.outbox.complete(*response),
                 Some(Body::Load(load)) => *edge.load.lock() = load,
                 Some(Body::Report(report)) => edge.take_report(self.0.0.member.traffic(), report),
-                Some(Body::Subscribers(all)) => edge.take_subscribers(all.subscribers),
+                Some(Body::Subscribers(all)) => {
+                    edge.take_subscribers(&self.0.0.subscribers, all.subscribers)
+                }
                 _ => {}
             }
         }
     }
 
-    async fn handle(&self, request: EdgeRequest) {
+    fn reserve(&self, bytes: usize) -> Option<[Held; 2]> {
+        let Self(upstream, edge) = self;
+        let own = edge.buffered.take(&edge.credential, bytes)?;
+        Some([own, upstream.0.buffered.take(&edge.credential, bytes)?])
+    }
+
+    async fn handle(&self, request: EdgeRequest, room: [Held; 2]) {
         let Self(upstream, edge) = self;
         let response = match request.body {
             Some(edge_request::Body::Registry(detour)) => {
@@ -259,12 +322,23 @@ impl Listed {
             },
             _ => None,
         };
+        drop(room);
+        // The edge node treats one without room as lost.
+        let response = response.filter(|body| {
+            let room = self.reserve(body.encoded_len());
+            room.map(|room| edge.unsent.lock().push_back(room))
+                .is_some()
+        });
         edge.outbox.respond(request.number, response).await;
     }
 
     async fn identify(&self, credentials: client_credentials::Kind) -> edge_response::Body {
         let (Inner { member, auth, .. }, edge) = (&*self.0.0, &self.1);
-        let check = || auth.identify_client(edge.caller.login_source, credentials.clone());
+        let check = || {
+            edge.users
+                .attached
+                .identify_client(edge.caller.login_source, credentials.clone())
+        };
         let epoch = auth.epoch();
         let mut checked = check().await;
         // The user may have been added through another member a moment ago.

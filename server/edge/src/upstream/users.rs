@@ -17,29 +17,21 @@ pub(super) struct Users {
     /// By name, the oldest first: one certificate or session may end before another. Only valid ones are added, and
     /// [`check`](Self::check) removes the others.
     proven: RwLock<HashMap<String, Vec<Identity>>>,
-    attached: Option<AttachedEdge>,
+    pub(super) attached: AttachedEdge,
 }
 
 impl Users {
-    pub(super) fn new(auth: Auth, own: Identity) -> Self {
+    pub(super) fn new(auth: Auth, own: Identity, secret: &[u8]) -> Self {
         Self {
+            attached: AttachedEdge::new(auth.clone(), &own, secret),
             auth,
             own,
             proven: RwLock::default(),
-            attached: None,
         }
     }
 
-    /// Lets the edge node with this secret forward requests as the users whose certificates it has proven.
-    pub(super) fn attach(&mut self, secret: &[u8]) {
-        self.attached = Some(self.auth.attach_edge(secret));
-    }
-
     pub(super) fn own_name(&self) -> &str {
-        self.own
-            .name()
-            .filter(|_| self.is_enforced())
-            .unwrap_or_default()
+        self.own.name().unwrap_or_default()
     }
 
     pub(super) fn add(&self, identity: Identity) {
@@ -61,15 +53,7 @@ impl Users {
             known.retain(|identity| self.is_valid(identity));
             !known.is_empty()
         });
-        self.auth.recheck(&self.own, |_| true)?;
-        let state = self.auth.state();
-        let user = self.own.name().and_then(|name| state.user(name));
-        if !state.is_enabled()
-            || user.is_some_and(|user| user.has_role(EDGE_ROLE) || user.has_role(ROOT))
-        {
-            return Ok(());
-        }
-        Err(AuthError::PermissionDenied)
+        may_be_edge(&self.auth, &self.own)
     }
 
     fn is_valid(&self, identity: &Identity) -> bool {
@@ -103,6 +87,18 @@ impl Users {
     }
 }
 
+pub(super) fn may_be_edge(auth: &Auth, own: &Identity) -> Result<(), AuthError> {
+    auth.recheck(own, |_| true)?;
+    let state = auth.state();
+    let user = own.name().and_then(|name| state.user(name));
+    if !state.is_enabled()
+        || user.is_some_and(|user| user.has_role(EDGE_ROLE) || user.has_role(ROOT))
+    {
+        return Ok(());
+    }
+    Err(AuthError::PermissionDenied)
+}
+
 /// Whether a valid identity makes another of the same user redundant.
 fn outlasts(new: &Identity, old: &Identity) -> bool {
     match (new, old) {
@@ -123,6 +119,10 @@ fn outlasts(new: &Identity, old: &Identity) -> bool {
 impl EdgeRights for Users {
     fn is_enforced(&self) -> bool {
         self.auth.is_enabled()
+    }
+
+    fn revision(&self) -> u32 {
+        self.auth.state().revision().try_into().unwrap_or(0)
     }
 
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool {

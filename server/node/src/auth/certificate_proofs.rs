@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_proto::v1::CertificateProof;
 use quorate_proto::v1::client_credentials::Kind;
+use quorate_proto::v1::{CertificateProof, EdgeChallenge};
 use quorate_server_base::printable::printable;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -22,9 +22,16 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// While no member responds. Each try also waits for a connection.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A chain and a challenge.
+type Key = (Vec<Vec<u8>>, Option<EdgeChallenge>);
+
+fn key(proof: &CertificateProof) -> Key {
+    (proof.chain.clone(), proof.challenge.clone())
+}
+
 pub(super) struct Proofs {
-    /// By chain: those that a connection has, or has had since the last check. Each has a task.
-    verdicts: Mutex<HashMap<Vec<Vec<u8>>, Arc<Verdict>>>,
+    /// Those that a connection has, or has had since the last check. Each has a task.
+    verdicts: Mutex<HashMap<Key, Arc<Verdict>>>,
     runtime: Handle,
 }
 
@@ -44,7 +51,7 @@ impl Auth {
         let (delegate, proof) = self.0.delegate.as_ref().zip(certificate.proof.as_ref())?;
         let verdict = certificate.verdict.get_or_init(|| {
             let mut all = delegate.proofs.verdicts.lock();
-            let verdict = all.entry(proof.chain.clone()).or_insert_with(|| {
+            let verdict = all.entry(key(proof)).or_insert_with(|| {
                 let verdict = Arc::<Verdict>::default();
                 let proving = self.clone().keep_proven(
                     certificate.user.clone(),
@@ -89,7 +96,7 @@ impl Auth {
             let mut all = delegate.proofs.verdicts.lock();
             // The map's and this task's.
             if Arc::strong_count(&verdict) <= 2 {
-                all.remove(&proof.chain);
+                all.remove(&key(&proof));
                 return;
             }
         }

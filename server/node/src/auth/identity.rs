@@ -58,6 +58,14 @@ impl Identity {
         }
     }
 
+    /// Whose share of a server the sender uses: its user's, but an edge node that has a join token uses the token's.
+    pub fn holder(&self) -> Option<&str> {
+        match self {
+            Self::Certificate(certificate) => certificate.token_uri.as_deref().or(self.name()),
+            _ => self.name(),
+        }
+    }
+
     /// The sender as the log records it.
     pub fn actor(&self) -> Actor<'_> {
         match self {

@@ -7,10 +7,11 @@
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
 //! - `passwords`: bcrypt on a small pool;
 //! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`, `saved_keys`: its keys;
-//! - `delegation`: how members check the credentials of edge nodes' clients;
+//! - `delegation`, `attached_edge`: how an edge node has its clients' credentials checked, and how a member does it;
 //! - `certificate_proofs`, `certificate_tickets`: the same for certificates, on an edge node and on a member;
 //! - `session_ends`: ends the streams of a person whose session has expired.
 
+mod attached_edge;
 mod certificate_proofs;
 mod certificate_tickets;
 mod delegation;
@@ -45,7 +46,7 @@ use quorate_store::AuthFeed;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::certificate_tickets::{AttachedEdge, ticket_key};
+pub use self::attached_edge::{AttachedEdge, ticket_key};
 pub use self::delegation::Verifier;
 pub use self::identity::{Credentials, Identity};
 use self::issuer::Issuer;
@@ -128,13 +129,6 @@ impl Auth {
     /// From now on, requests are judged by the local copy.
     pub fn set_has_copy(&self) {
         if !self.0.has_copy.swap(true, Ordering::AcqRel) {
-            self.0.feed.signal();
-        }
-    }
-
-    /// Rejects every request again, and ends all streams: the local copy may grant too much.
-    pub fn distrust_copy(&self) {
-        if self.0.has_copy.swap(false, Ordering::AcqRel) {
             self.0.feed.signal();
         }
     }
@@ -228,7 +222,7 @@ impl Auth {
     ) -> Result<Identity, AuthError> {
         self.with_state(|state| {
             let identity = credentials.identify(state, &self.0.tokens)?;
-            if let Some(user) = identity.name() {
+            if let Some(user) = identity.holder() {
                 let is_root = || {
                     state.is_enabled() && self.rights(state, &identity).is_ok_and(|it| it.is_root())
                 };
@@ -414,7 +408,10 @@ impl Auth {
         look: impl FnOnce(&AuthState) -> Result<T, AuthError>,
     ) -> Result<T, AuthError> {
         if !self.0.has_copy.load(Ordering::Acquire) {
-            return Err(AuthError::NotReady);
+            return Err(match self.0.delegate {
+                Some(_) => AuthError::EdgeRejected,
+                None => AuthError::NotReady,
+            });
         }
         self.0.feed.with(look)
     }

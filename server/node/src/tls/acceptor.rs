@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_proto::v1::CertificateProof;
+use quorate_proto::v1::{CertificateProof, EdgeChallenge};
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::{Revocable, Revocations};
 use quorate_server_config::{Issued, PortTls};
@@ -17,9 +17,11 @@ use rustls::server::StoresServerSessions;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use super::challenge::Binding;
 use super::failures::Failures;
 use super::protocol::Protocol;
 use super::verifier::Verifier;
@@ -27,6 +29,9 @@ use super::{Session, Side, UserCertificate, slow_keys, source};
 
 /// How long the names of a member are resolved while plaintext is allowed: well below the dialler's timeout.
 const LENIENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// For the requests in flight on a connection whose proof is outdated.
+const OUTDATED_GRACE: Duration = Duration::from_secs(1);
 
 /// Accepts the TLS connections of the client port or the peer port.
 #[derive(Debug)]
@@ -37,6 +42,8 @@ pub struct Acceptor {
     pub(super) authorities: Option<Reloading<Authorities>>,
     pub(super) revocations: Option<Arc<Revocations>>,
     pub(super) failures: Failures,
+    /// Only on an edge node.
+    challenge: watch::Sender<EdgeChallenge>,
     protocol: Protocol,
 }
 
@@ -71,6 +78,7 @@ impl Acceptor {
             },
             revocations: settings.crl.as_deref().map(Revocations::load).transpose()?,
             failures: Failures::default(),
+            challenge: watch::Sender::default(),
             protocol,
         })
     }
@@ -85,6 +93,13 @@ impl Acceptor {
             authorities.set(Authorities::of(issued));
         }
         Ok(())
+    }
+
+    /// Sets the challenge that an edge node's clients sign from now on, and closes the connections that it outdates.
+    pub fn set_challenge(&self, new: EdgeChallenge) {
+        if *self.challenge.borrow() != new {
+            self.challenge.send_replace(new);
+        }
     }
 
     /// The DNS names and IP addresses in this server's certificate.
@@ -106,6 +121,8 @@ impl Acceptor {
             revocations: self.revocations.clone(),
             rejection: OnceLock::new(),
             signed: OnceLock::new(),
+            binding: None,
+            hints: None,
         })
     }
 
@@ -126,7 +143,12 @@ impl Acceptor {
         from: IpAddr,
         allows_plaintext: bool,
     ) -> Option<Handshake<S>> {
-        let verifier = self.verifier().map(Arc::new);
+        let verifier = self.verifier().map(|mut verifier| {
+            if self.settings.keeps_proofs {
+                verifier.bind(Binding::new(self.challenge.subscribe()));
+            }
+            Arc::new(verifier)
+        });
         let config = self.config(verifier.clone());
         let config = config.inspect_err(|error| self.rejected(from, &error.to_string()));
         let accepting = TlsAcceptor::from(Arc::new(config.ok()?)).accept(socket);
@@ -150,8 +172,8 @@ impl Acceptor {
             .and_then(|der| Certificate::parse(der));
         let not_after = leaf.as_ref().map(|leaf| leaf.not_after);
         let not_after = not_after.filter(|_| self.settings.closes_at_expiry);
-        let signed = verifier.and_then(|verifier| verifier.signed.get().cloned());
-        let certificate = self.user(chain(&stream), signed).map(Arc::new);
+        let certificate = self.user(chain(&stream), verifier.as_deref()).map(Arc::new);
+        let binding = certificate.as_ref().and_then(|one| one.binding.clone());
         let session = async {
             self.check_source(leaf, from).await?;
             Ok::<_, String>(Session { certificate })
@@ -171,9 +193,17 @@ impl Acceptor {
         } else {
             session.await
         };
+        let mut stream =
+            Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after);
+        if let Some(binding) = binding {
+            stream = stream.until_done(async move {
+                binding.until_outdated().await;
+                tokio::time::sleep(OUTDATED_GRACE).await;
+            });
+        }
         Some(Handshake {
             session: session.inspect_err(|why| self.rejected(from, why)),
-            stream: Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after),
+            stream,
         })
     }
 
@@ -219,12 +249,14 @@ impl Acceptor {
     pub(super) fn user(
         &self,
         chain: &[CertificateDer<'_>],
-        signed: Option<CertificateProof>,
+        handshake: Option<&Verifier>,
     ) -> Option<UserCertificate> {
         let leaf = chain
             .first()
             .filter(|_| self.side == Side::Client && self.settings.cert_auth)?;
+        let signed = handshake.and_then(|one| one.signed.get().cloned());
         Some(UserCertificate {
+            binding: handshake.and_then(|one| one.binding.clone()),
             proof: signed.map(|signed| CertificateProof {
                 chain: chain.iter().map(|der| der.to_vec()).collect(),
                 ..signed

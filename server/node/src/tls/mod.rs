@@ -2,12 +2,12 @@
 //!
 //! - `setup`: from the settings to the loaded files, with the checks and warnings of the start;
 //! - `acceptor`, `verifier`, `source`: a handshake, and who is admitted; `failures`: the log of those who are not;
-//! - `proof`: how an edge node shows a member that a client has a certificate;
+//! - `proof`, `challenge`, `transcript`: how an edge node shows a member that a client has a certificate;
 //! - `revocation`: CRLs; `protocol`: versions and cipher suites; `self_signed`: auto-TLS;
 //! - `certificate`: the fields of a certificate; `status`: expiry and reload errors, for metrics and `doctor`.
 
 mod acceptor;
-
+pub(crate) mod challenge;
 mod failures;
 mod proof;
 mod protocol;
@@ -17,6 +17,7 @@ mod setup;
 mod slow_keys;
 mod source;
 mod status;
+mod transcript;
 mod verifier;
 
 use std::sync::atomic::AtomicBool;
@@ -55,6 +56,21 @@ pub struct Session {
     pub certificate: Option<Arc<UserCertificate>>,
 }
 
+impl Session {
+    /// Resolves when an edge node needs a new proof of the certificate. The connection fails a second later.
+    pub fn until_outdated(&self) -> impl Future<Output = ()> + use<> {
+        let certificate = self.certificate.as_ref();
+        let binding = certificate.and_then(|one| one.binding.clone());
+        async move {
+            match binding {
+                // Most connections have none.
+                Some(binding) => Box::pin(binding.until_outdated()).await,
+                None => std::future::pending().await,
+            }
+        }
+    }
+}
+
 /// A verified client certificate that stands for a user.
 #[derive(Debug, Default)]
 pub struct UserCertificate {
@@ -64,8 +80,11 @@ pub struct UserCertificate {
     pub(crate) serial: Vec<u8>,
     /// Of an edge node's own certificate: the serial number under which its join token is revoked.
     pub(crate) token_serial: Option<Vec<u8>>,
+    /// Of the same: the URI that names the token.
+    pub(crate) token_uri: Option<String>,
     /// Only on an edge node.
     pub(crate) proof: Option<CertificateProof>,
+    pub(crate) binding: Option<Arc<challenge::Binding>>,
     /// Only if its holder is a client of an edge node.
     pub(crate) verdict: OnceLock<Arc<Verdict>>,
 }
@@ -98,6 +117,7 @@ impl UserCertificate {
             user: leaf.common_name.clone(),
             serial: leaf.serial.to_vec(),
             token_serial: token.map(records::token_serial),
+            token_uri: token.map(|id| format!("{EDGE_URI_PREFIX}{id}")),
             ..Self::default()
         })
     }

@@ -1,12 +1,14 @@
 //! Verifies that a client of an edge node has the key of a certificate, by what it has signed in its handshake.
 //!
 //! Anybody can get the signature of a server, and a service's certificate is for both sides. So the signed message must
-//! be one that only a client signs.
+//! be one that only a client signs. It must also cover the challenge of the edge node that presents it.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use quorate_proto::v1::CertificateProof;
+use quorate_server_base::authority::EDGE_URI_PREFIX;
+use ring::digest::{SHA256, SHA384, digest};
 use rustls::ProtocolVersion;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
@@ -19,10 +21,13 @@ const CLIENT_CONTEXT: &[u8] = b"TLS 1.3, client CertificateVerify\0";
 const CLIENT_HELLO: u8 = 1;
 const CERTIFICATE: u8 = 11;
 const CLIENT_KEY_EXCHANGE: u8 = 16;
+/// rustls limits each message to 64 KiB, and only three can be that large.
+const MAX_TRANSCRIPT_BYTES: usize = 256 << 10;
 
 impl Acceptor {
-    /// Whether the holder of the chain's first certificate has signed the message, as a TLS client.
-    pub(crate) fn is_signed(proof: &CertificateProof) -> bool {
+    /// Whether the holder of the chain's first certificate has signed the message, as a TLS client, in a handshake that has
+    /// `challenge`. With `is_enrolled`, its server must have had the certificate of an edge node.
+    pub(crate) fn is_signed(proof: &CertificateProof, challenge: &str, is_enrolled: bool) -> bool {
         let (Some(leaf), Ok(scheme)) = (proof.chain.first(), u16::try_from(proof.scheme)) else {
             return false;
         };
@@ -30,11 +35,18 @@ impl Acceptor {
             true => ProtocolVersion::TLSv1_3,
             false => ProtocolVersion::TLSv1_2,
         };
-        let message = &proof.message;
-        is_of_client(proof.is_tls13, message, leaf)
+        let Some(transcript) = signed_by_client(proof, leaf) else {
+            return false;
+        };
+        // Its place does not matter: nobody knew it before it was issued.
+        let mut parts = transcript.windows(challenge.len().max(1));
+        let is_edge =
+            |der| quorate_tls::has_uri_prefix(&CertificateDer::from(der), EDGE_URI_PREFIX);
+        parts.any(|part| part == challenge.as_bytes())
+            && (!is_enrolled || server_certificate(proof.is_tls13, transcript).is_some_and(is_edge))
             && quorate_tls::verify_signature(
                 version,
-                message,
+                &proof.message,
                 leaf,
                 scheme.into(),
                 &proof.signature,
@@ -69,35 +81,64 @@ impl Acceptor {
     }
 }
 
-fn is_of_client(is_tls13: bool, message: &[u8], leaf: &[u8]) -> bool {
-    if is_tls13 {
-        let context = message.strip_prefix(&[b' '; 64]);
-        return context.is_some_and(|context| context.starts_with(CLIENT_CONTEXT));
+/// The handshake messages that a proof's message covers, unless a server could have signed it.
+fn signed_by_client<'a>(proof: &'a CertificateProof, leaf: &[u8]) -> Option<&'a [u8]> {
+    let CertificateProof {
+        message,
+        transcript,
+        ..
+    } = proof;
+    if message.len().max(transcript.len()) > MAX_TRANSCRIPT_BYTES {
+        return None;
+    }
+    if proof.is_tls13 {
+        let hash = message
+            .strip_prefix(&[b' '; 64])?
+            .strip_prefix(CLIENT_CONTEXT)?;
+        let algorithm = [&SHA256, &SHA384]
+            .into_iter()
+            .find(|one| one.output_len() == hash.len())?;
+        return (digest(algorithm, transcript).as_ref() == hash).then_some(transcript);
     }
     // In TLS 1.2 a client signs all messages so far, and a server two random numbers and its key share.
-    match handshake_messages(message).as_deref() {
-        Some(
-            [
-                (CLIENT_HELLO, _),
-                ..,
-                (CERTIFICATE, chain),
-                (CLIENT_KEY_EXCHANGE, _),
-            ],
-        ) => {
-            // After the lengths of the list and of its first item.
-            chain.get(6..).is_some_and(|first| first.starts_with(leaf))
-        }
-        _ => false,
+    match handshake_messages(message)?[..] {
+        [
+            (CLIENT_HELLO, _),
+            ..,
+            (CERTIFICATE, chain),
+            (CLIENT_KEY_EXCHANGE, _),
+        ] => (first_certificate(false, chain)? == leaf).then_some(message),
+        _ => None,
     }
+}
+
+/// The client has verified it, and that the server has its key.
+fn server_certificate(is_tls13: bool, transcript: &[u8]) -> Option<&[u8]> {
+    let mut messages = handshake_messages(transcript)?.into_iter();
+    first_certificate(is_tls13, messages.find(|(kind, _)| *kind == CERTIFICATE)?.1)
+}
+
+fn first_certificate(is_tls13: bool, body: &[u8]) -> Option<&[u8]> {
+    // TLS 1.3 starts with a context, which is empty in a handshake.
+    let list = if is_tls13 {
+        body.strip_prefix(&[0])?
+    } else {
+        body
+    };
+    Some(split_item(split_item(list)?.0)?.0)
+}
+
+/// An item that follows its length of three bytes, and the rest.
+fn split_item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (&[high, middle, low], rest) = bytes.split_first_chunk()?;
+    rest.split_at_checked(u32::from_be_bytes([0, high, middle, low]) as usize)
 }
 
 /// Their types and bodies.
 fn handshake_messages(mut transcript: &[u8]) -> Option<Vec<(u8, &[u8])>> {
     let mut all = Vec::new();
-    while !transcript.is_empty() {
-        let (&[kind, high, middle, low], rest) = transcript.split_first_chunk()?;
-        let length = u32::from_be_bytes([0, high, middle, low]);
-        let (body, rest) = rest.split_at_checked(length as usize)?;
+    while let Some((&kind, rest)) = transcript.split_first() {
+        let (body, rest) = split_item(rest)?;
         all.push((kind, body));
         transcript = rest;
     }
@@ -110,7 +151,15 @@ mod tests {
 
     #[test]
     fn what_a_server_signs_proves_no_client() {
-        let tls13 = |context: &[u8]| [&[b' '; 64], context, &[7; 32]].concat();
+        let is_of_client = |is_tls13, message: &[u8], leaf: &[u8]| {
+            let proof = CertificateProof {
+                is_tls13,
+                message: message.to_vec(),
+                ..CertificateProof::default()
+            };
+            signed_by_client(&proof, leaf).is_some()
+        };
+        let tls13 = |context: &[u8]| [&[b' '; 64], context, digest(&SHA256, b"").as_ref()].concat();
         let server = tls13(b"TLS 1.3, server CertificateVerify\0");
         assert!(is_of_client(true, &tls13(CLIENT_CONTEXT), b"leaf"));
         assert!(!is_of_client(true, &server, b"leaf") && !is_of_client(false, &server, b"leaf"));

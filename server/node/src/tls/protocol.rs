@@ -44,6 +44,9 @@ impl Protocol {
                 || suite.tls13().is_some()
                 || listed.contains(&CipherSuite::Tls12(suite.suite()))
         });
+        if settings.client.keeps_proofs {
+            super::transcript::record(&mut provider);
+        }
         let has_tls12 = settings.min_version == TlsVersion::Tls12
             && provider
                 .cipher_suites

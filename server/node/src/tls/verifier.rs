@@ -15,7 +15,8 @@ use rustls::{
     SignatureScheme,
 };
 
-use super::Side;
+use super::challenge::Binding;
+use super::{Side, transcript};
 
 /// The verifier of one handshake.
 #[derive(Debug)]
@@ -26,11 +27,20 @@ pub(super) struct Verifier {
     pub(super) revocations: Option<Arc<Revocations>>,
     /// Why the certificate was rejected, for the log. The other side gets only an alert.
     pub(super) rejection: OnceLock<String>,
-    /// What the client has signed, without its chain; only under `keeps_proofs`.
+    /// What the client has signed, without its chain; only with a `binding`.
     pub(super) signed: OnceLock<CertificateProof>,
+    pub(super) binding: Option<Arc<Binding>>,
+    /// The names of the CAs and of the challenge, if there is one.
+    pub(super) hints: Option<Vec<DistinguishedName>>,
 }
 
 impl Verifier {
+    /// Has the client sign a challenge, and keeps the proof.
+    pub(super) fn bind(&mut self, binding: Binding) {
+        let cas = self.roots.subjects();
+        self.hints = binding.name().map(|name| [cas, &[name]].concat());
+        self.binding = Some(Arc::new(binding));
+    }
     fn verify_signed(
         &self,
         version: ProtocolVersion,
@@ -38,13 +48,20 @@ impl Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if self.settings.keeps_proofs {
+        if let Some(binding) = &self.binding {
+            let is_tls13 = version == ProtocolVersion::TLSv1_3;
             self.signed.get_or_init(|| CertificateProof {
                 chain: Vec::new(),
-                is_tls13: version == ProtocolVersion::TLSv1_3,
+                is_tls13,
                 scheme: u16::from(signature.scheme).into(),
                 message: message.to_vec(),
                 signature: signature.signature().to_vec(),
+                transcript: if is_tls13 {
+                    transcript::take()
+                } else {
+                    Vec::new()
+                },
+                challenge: Some(binding.challenge.clone()),
             });
         }
         verify_handshake(version, message, certificate, signature)
@@ -118,7 +135,7 @@ impl ClientCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.roots.subjects()
+        self.hints.as_deref().unwrap_or(self.roots.subjects())
     }
 
     fn verify_client_cert(

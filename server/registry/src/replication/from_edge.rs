@@ -79,8 +79,8 @@ impl Plane {
         !self.nodes.routes().of(slot).is_whole_elsewhere && !self.slots.lock_number(slot).is_whole()
     }
 
-    /// Takes out the updates that this node has no room for, and returns the instances among them. Binds the others to
-    /// their users' rights.
+    /// Takes out the updates that this node has no room for, or whose user has just lost the right, and returns the
+    /// instances among them.
     fn admit(
         &self,
         of: &mut v1::RegistryServiceFacts,
@@ -107,8 +107,13 @@ impl Plane {
             let requester = user
                 .as_deref()
                 .map_or::<&dyn Requester, _>(&Anonymous, |user| user);
-            // This node's copy of the users may be older than the upstream's.
-            one.bound_at = self.bind(requester, &key).unwrap_or(one.bound_at);
+            // This node's copy of the users may be newer than the upstream's.
+            if let Some((rights, name)) = self.users.get().zip(name)
+                && one.bound_at > 0
+                && rights.has_lapsed(name, &key, one.bound_at)
+            {
+                return true;
+            }
             if let Some((known, _)) =
                 service.and_then(|service| service.get(packed_id(&one.packed)))
             {

@@ -13,10 +13,16 @@ use super::relay::MAX_NOTES;
 use super::replicator::SERVICES_AT_A_TIME;
 use crate::record::packed_id;
 
+/// Instances in one request. An honest edge sends about 1 MiB, and each rejection repeats the service's name.
+const MAX_INSTANCES: usize = 1 << 16;
+
 /// The rights of the users that are connected through one edge.
 pub trait EdgeRights {
     /// Whether authentication is on. The other methods are called only then.
     fn is_enforced(&self) -> bool;
+
+    /// The auth revision by which the rights are judged.
+    fn revision(&self) -> u32;
 
     /// Whether this user of the edge may register the service; with `None`, whether any of them may.
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool;
@@ -50,9 +56,9 @@ pub fn screen(
     };
     match request.body.as_mut()? {
         Body::Pulse(_) | Body::List(_) | Body::ListMore(_) => {}
-        Body::Changes(facts) => screening.screen_updates(run, facts, rights),
+        Body::Changes(facts) => screening.screen_updates(run, facts, rights)?,
         Body::Part(part) => {
-            screening.screen_updates(run, part.facts.get_or_insert_default(), rights)
+            screening.screen_updates(run, part.facts.get_or_insert_default(), rights)?;
         }
         Body::Digests(digests) => {
             digests.heard.clear();
@@ -138,7 +144,19 @@ impl Screening {
         run: v1::RegistryRun,
         facts: &mut v1::RegistryFacts,
         rights: &dyn EdgeRights,
-    ) {
+    ) -> Option<()> {
+        let instances: usize = facts.services.iter().map(|of| of.instances.len()).sum();
+        let is_named =
+            |of: &v1::RegistryServiceFacts| convert::service_key(of.service.as_ref()).is_ok();
+        if instances > MAX_INSTANCES || !facts.services.iter().all(is_named) {
+            return None;
+        }
+        // Before the checks, so that a change during them counts as later.
+        let revision = if rights.is_enforced() {
+            rights.revision()
+        } else {
+            0
+        };
         let runs = std::mem::replace(&mut facts.runs, vec![run]);
         let is_own = |index: u32| {
             runs.get(index as usize)
@@ -159,6 +177,8 @@ impl Screening {
                 })
             };
             of.instances.retain_mut(|instance| {
+                // An edge could keep any instance alive, so each goes with its user, also an operator's.
+                instance.bound_at = revision;
                 let is_allowed =
                     is_own(std::mem::take(&mut instance.run)) && may_register(instance.user);
                 if !is_allowed {
@@ -175,6 +195,7 @@ impl Screening {
             !of.instances.is_empty() || !of.removals.is_empty()
         });
         drop_unused(facts);
+        Some(())
     }
 }
 

@@ -20,6 +20,10 @@ impl EdgeRights for Grants {
         self.0.is_some()
     }
 
+    fn revision(&self) -> u32 {
+        1
+    }
+
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool {
         user.is_none_or(|user| user == "shop") && service.name().starts_with(self.0.unwrap()[0])
     }
@@ -153,12 +157,12 @@ fn a_replica_applies_its_limits_to_an_edge() {
     assert!(world.ids("api").is_empty());
 }
 
-/// Users whose rights have all gone since revision 1.
+/// Operators whose rights have all gone since revision 1.
 struct Revoked;
 
 impl Users for Revoked {
     fn bind(&self, _: &str, _: &ServiceKey) -> Result<u32, Error> {
-        Ok(1)
+        Ok(0)
     }
 
     fn has_lapsed(&self, _: &str, _: &ServiceKey, bound_at: u32) -> bool {
@@ -169,10 +173,12 @@ impl Users for Revoked {
 #[test]
 fn a_replica_removes_an_edges_instances_when_their_user_loses_the_right() {
     let mut cluster = cluster();
-    cluster.world(0).registry.set_users(Revoked);
     cluster.deliver(EDGE, 0, changes(id(EDGE), "web", "i", Some("shop")));
     assert_eq!(cluster.world(0).ids("web"), ["i"]);
+    cluster.world(0).registry.set_users(Revoked);
     cluster.world(0).registry.enforce_rights();
+    // From an upstream that is behind.
+    cluster.deliver(EDGE, 0, changes(id(EDGE), "web", "j", Some("shop")));
     assert!(cluster.world(0).ids("web").is_empty());
 }
 

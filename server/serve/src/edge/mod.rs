@@ -16,6 +16,7 @@ use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config::{Config, Origin};
 use quorate_server_edge::gate;
 use quorate_server_edge::node::{EdgeNode, Options};
+use quorate_server_node::tls::Acceptor;
 use quorate_server_service::Service;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -69,10 +70,14 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             config.tls.client.issued = Some(issued);
         }
         let listeners = bound.secure(&config)?;
-        let node = tokio::select! {
+        let mut node = tokio::select! {
             node = EdgeNode::join(options, CancellationToken::new()) => node?,
             _ = signals.next() => return Ok(()),
         };
+        node.user = node.user.take().or_else(|| arguments.certificate_user());
+        if let Some(port) = listeners.tls.client.clone() {
+            tokio::spawn(follow_challenges(node.edge.status.clone(), port));
+        }
         if let Some(enrollment) = enrollment {
             tokio::spawn(enrollment.keep(&node, listeners.tls.client.clone()));
         }
@@ -80,6 +85,22 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     }));
     runtime.shutdown_timeout(CHORES_WITHIN);
     ended
+}
+
+/// Gives the port the upstream's challenge at once, and each later one until the future is dropped.
+fn follow_challenges(
+    mut status: watch::Receiver<v1::UpstreamStatus>,
+    port: Arc<Acceptor>,
+) -> impl Future<Output = ()> {
+    let set = move |status: &v1::UpstreamStatus| {
+        port.set_challenge(status.challenge.clone().unwrap_or_default())
+    };
+    set(&status.borrow_and_update());
+    async move {
+        while status.changed().await.is_ok() {
+            set(&status.borrow_and_update());
+        }
+    }
 }
 
 fn options(

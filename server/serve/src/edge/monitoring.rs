@@ -43,11 +43,11 @@ pub(super) async fn report_health(
 pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Router {
     let auth = node.auth.clone();
     let ready = move || {
-        std::future::ready(match is_ready(&auth) {
-            true => (StatusCode::OK, "ok\n"),
-            false => (
+        std::future::ready(match auth.rejection() {
+            None => (StatusCode::OK, "ok\n".to_owned()),
+            Some(why) => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                "the members reject this edge node's credentials\n",
+                format!("this edge node has stopped serving: {why}\n"),
             ),
         })
     };

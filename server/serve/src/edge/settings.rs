@@ -107,6 +107,13 @@ impl EdgeArguments {
         }))
     }
 
+    /// The user that --join-cert-file names, also while the members ignore that.
+    pub(super) fn certificate_user(&self) -> Option<String> {
+        let chain = quorate_tls::read_certificates(self.join_cert_file.as_ref()?).ok()?;
+        let name = quorate_tls::Certificate::parse(chain.first()?)?.common_name;
+        Some(name).filter(|name| !name.is_empty())
+    }
+
     /// Rejects other credentials beside a join token.
     pub(super) fn check(&self, config: &Config) -> Result<(), Failure> {
         let files = [

@@ -106,6 +106,11 @@ impl HttpServer {
             if let Some(session) = socket.session() {
                 opened.tls.get_or_init(|| session.clone());
             }
+            let outdated = socket
+                .session()
+                .cloned()
+                .unwrap_or_default()
+                .until_outdated();
             // Pinned inside the task, its state would be stored twice.
             let mut connection = Box::pin(
                 protocol
@@ -115,7 +120,13 @@ impl HttpServer {
             let ended = tokio::select! {
                 biased;
                 ended = &mut connection => ended,
-                () = ending.cancelled() => {
+                () = async {
+                    tokio::select! {
+                        biased;
+                        () = ending.cancelled() => {}
+                        () = outdated => {}
+                    }
+                } => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }

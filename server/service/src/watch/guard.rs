@@ -57,7 +57,7 @@ impl Guard {
                 Ok(None) => {}
                 Ok(identity) => self.identity = identity,
                 // Clients try another member after this, but not after a rejected watch.
-                Err(error @ AuthError::NotReady) => return Err(denied(error)),
+                Err(error) if error.is_unavailable() => return Err(denied(error)),
                 Err(error) => return watches.reject(&reason(error)).map_err(overrun),
             }
             let by = self

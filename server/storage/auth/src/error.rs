@@ -44,6 +44,10 @@ errors! {
     PermissionDenied = PermissionDenied, "permission denied";
     /// This member cannot know yet whether authentication is enabled.
     NotReady = Unavailable, "this member has not received the cluster's state yet; use another member, or try again";
+    /// An edge node no longer learns of changes of rights.
+    EdgeRejected = Unavailable, "this edge node has stopped serving, because the members reject its credentials or it needs an upgrade; use another server, and see its /readyz for the fix";
+    /// A request was forwarded before a member has checked its client's certificate.
+    EdgeUnproven = Unavailable, "the edge node has not yet proven this client's certificate to a member; try again";
     /// A server asks to be added over a peer port that does not authenticate it.
     JoinNeedsRoot = PermissionDenied, "authentication is enabled and the peer port requires no certificate, so only root can add a member; run 'quorate member add PEER_URL', then start the member with an empty directory";
     /// A login while authentication is disabled.
@@ -80,6 +84,14 @@ errors! {
     TooManyPermissions = ResourceExhausted, "a role can have at most 1000 permissions; use prefixes, or a second role";
     /// See [`MAX_BYTES`](crate::MAX_BYTES).
     TooLarge = ResourceExhausted, "users and roles have reached their size limit (16 MiB); delete some";
+}
+
+impl AuthError {
+    /// Whether the server cannot judge the request at the moment, so that another may accept it.
+    #[must_use]
+    pub const fn is_unavailable(self) -> bool {
+        matches!(self.error_code(), ErrorCode::Unavailable)
+    }
 }
 
 impl std::fmt::Display for AuthError {
