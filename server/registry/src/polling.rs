@@ -32,6 +32,13 @@ impl Registry {
         mirror.is_some_and(|mirror| mirror.is_stale)
     }
 
+    /// The factor by which to lengthen the period of a message to every member, so that this node's total does not grow
+    /// with the cluster. `None` in a cluster of up to 16.
+    #[must_use]
+    pub fn slowdown(&self) -> Option<f64> {
+        self.plane.cadence().slowdown()
+    }
+
     /// Whether this node knows the name from a registration, and not just from reads.
     #[must_use]
     pub fn was_registered(&self, key: &ServiceKey) -> bool {

@@ -163,7 +163,11 @@ impl Server {
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(lock_delays::end(member.clone()));
         keepers.spawn(v2_upkeep::keep(member.clone()));
-        keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
+        keepers.spawn(traffic::exchange(
+            traffic.clone(),
+            registry.clone(),
+            member.options().cluster_version.clone(),
+        ));
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(Box::pin(rollouts::advance(

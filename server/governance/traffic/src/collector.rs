@@ -97,6 +97,17 @@ pub struct NodeState {
     pub subscribers: Vec<TrafficSubscribers>,
     /// Those that it has [decided](crate::Replica::decided).
     pub ejections: Vec<FleetEjections>,
+    /// In a large cluster whose members all read `pause_ms`: the factor by which idle links lengthen their pauses.
+    pub slowdown: Option<f64>,
+}
+
+impl NodeState {
+    /// Changes when an ejection begins or ends, but not with the time that it has left.
+    fn digest_of_ejections(&self) -> u64 {
+        let all = self.ejections.iter().flat_map(|list| &list.instances);
+        all.map(|one| xxh3_64_with_seed(one.id.as_bytes(), one.since_ms))
+            .fold(0, u64::wrapping_add)
+    }
 }
 
 /// Collects from the clients of one node.
@@ -220,16 +231,12 @@ impl Collector {
     pub fn flush(
         &self,
         now: u64,
-        state: NodeState,
+        mut state: NodeState,
         nodes: &[u64],
         replicas: impl Fn(u16) -> Vec<u64>,
     ) -> BTreeMap<u64, TrafficBatch> {
-        let common = TrafficBatch {
-            ejections: state.ejections,
-            ..TrafficBatch::default()
-        };
-        let mut batches: BTreeMap<_, _> =
-            nodes.iter().map(|node| (*node, common.clone())).collect();
+        let empty = |node: &u64| (*node, TrafficBatch::default());
+        let mut batches: BTreeMap<_, _> = nodes.iter().map(empty).collect();
         let mut address = |key: &ServiceKey, add: &dyn Fn(&mut TrafficBatch)| {
             for node in replicas(key.slot().number()) {
                 batches.entry(node).and_modify(add);
@@ -272,7 +279,7 @@ impl Collector {
             }
         }
         let mut bytes = 0;
-        let subscribers = in_fair_order(state.subscribers, |one| {
+        let subscribers = in_fair_order(std::mem::take(&mut state.subscribers), |one| {
             let key = service_key(one.service.as_ref());
             let holder = key.map_or(Holder::READERS, |key| self.names.holder(&key));
             (holder, one.encoded_len())
@@ -291,13 +298,24 @@ impl Collector {
         }
         let mut links = self.links.lock();
         links.retain(|node, _| nodes.contains(node));
+        let ejections = state.digest_of_ejections();
         batches.retain(|node, batch| {
             let link = links.entry(*node).or_default();
-            let is_sent = link.admit(now, batch, state.has_sessions, self.timing);
-            batch.epoch = self.epoch;
+            let is_sent = link.admit(now, batch, (&state, ejections), self.timing);
+            if is_sent {
+                batch.epoch = self.epoch;
+                batch.ejections.clone_from(&state.ejections);
+            }
             is_sent
         });
         batches
+    }
+
+    /// Notes that a batch may not have reached a node, so that the next tick has one for it.
+    pub fn failed(&self, node: u64) {
+        if let Some(link) = self.links.lock().get_mut(&node) {
+            link.has_failed = true;
+        }
     }
 
     /// Hands out a primary's shares: `send` gets each session's shares of one service. If it returns false, the

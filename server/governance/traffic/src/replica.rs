@@ -21,7 +21,8 @@ use crate::timing::{Offset, Timing};
 /// Fetched history is shifted by multiples of at least so many milliseconds: twice the time that a page may take.
 const MIN_CLOCK_UNIT: u64 = 10_000;
 
-/// A node with sessions that sends no batch for this many milliseconds does not reach this one.
+/// A node with sessions that sends no batch for this many milliseconds does not reach this one. If it has announced
+/// a longer pause, it gets two and a half of those.
 const SILENCE: u64 = 10_000;
 
 /// Every node has one, also if it keeps no slot: it holds the copy of the ejections.
@@ -36,6 +37,8 @@ pub struct Replica {
     senders: HashMap<u64, (u64, u64)>,
     /// By session node: the ticks without a batch, which a stall of this node does not add to.
     silent_ticks: HashMap<u64, u64>,
+    /// By session node: the `pause_ms` of its last batch.
+    pauses: HashMap<u64, u64>,
 }
 
 impl Replica {
@@ -51,6 +54,7 @@ impl Replica {
             quotas: Quotas::default(),
             senders: HashMap::new(),
             silent_ticks: HashMap::new(),
+            pauses: HashMap::new(),
         }
     }
 
@@ -74,6 +78,7 @@ impl Replica {
     /// Takes on the slots that `is_kept`, and forgets the others and the nodes that are not among `nodes`.
     pub fn keep(&mut self, nodes: &[u64], is_kept: impl Fn(u16) -> bool) {
         self.senders.retain(|node, _| nodes.contains(node));
+        self.pauses.retain(|node, _| nodes.contains(node));
         self.graph.keep(self.now, is_kept);
     }
 
@@ -84,7 +89,8 @@ impl Replica {
         for node in nodes {
             let ticks = self.silent_ticks.entry(*node).or_default();
             *ticks += 1;
-            if *ticks * self.timing.tick > SILENCE {
+            let pause = self.pauses.get(node).copied().unwrap_or(0);
+            if *ticks * self.timing.tick > SILENCE.max(pause.saturating_mul(5) / 2) {
                 self.graph.missed(self.now);
             }
         }
@@ -102,6 +108,7 @@ impl Replica {
         let now = self.now;
         if !batch.newcomers_only {
             self.silent_ticks.remove(&from);
+            self.pauses.insert(from, batch.pause_ms);
             let sent = batch.sent_before + u64::from(!batch.services.is_empty());
             let known = self.senders.insert(from, (batch.epoch, sent));
             let known = known.filter(|(epoch, _)| *epoch == batch.epoch);

@@ -10,6 +10,7 @@ use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubs
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
 use quorate_server_base::clock::steady_ms;
+use quorate_server_base::version::{self, ClusterVersion};
 use quorate_traffic::{NodeState, Replica, traffic_name};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -30,7 +31,7 @@ const NEWCOMER_PAUSE: Duration = Duration::from_millis(50);
 type Queues = HashMap<u64, mpsc::Sender<TrafficBatch>>;
 
 /// Runs until its future is dropped.
-pub async fn exchange(traffic: Traffic, registry: Registry) {
+pub async fn exchange(traffic: Traffic, registry: Registry, cluster_version: ClusterVersion) {
     let (mut queues, mut senders) = (Queues::new(), JoinSet::new());
     let mut last_interval = 0;
     loop {
@@ -44,6 +45,7 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
             review(&traffic, &registry).await;
         }
         let local = registry.clone();
+        let may_pause = cluster_version.get() >= version::TRAFFIC_PAUSES;
         let batches = traffic.blocking(move |traffic| {
             traffic.announce(begins_interval);
             let (nodes, has_sessions) = traffic.update_slots();
@@ -52,6 +54,7 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
                 has_sessions,
                 subscribers: subscribers.unwrap_or_default(),
                 ejections: traffic.with_replica(|replica| replica.decided(|key| local.leads(key))),
+                slowdown: local.slowdown().filter(|_| may_pause),
             };
             let replicas = |slot| local.replicas(slot);
             let batches = traffic
@@ -70,8 +73,11 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
             });
         }
         for (node, batch) in batches {
-            if let Some(queue) = queues.get(&node) {
-                drop(queue.try_send(batch));
+            if queues
+                .get(&node)
+                .is_some_and(|queue| queue.try_send(batch).is_err())
+            {
+                traffic.collector().failed(node);
             }
         }
     }
@@ -138,6 +144,7 @@ async fn send(
     while let Some(batch) = batches.recv().await {
         let answer = traffic.call(node, PeerRequest::TrafficBatch(batch), TIMEOUT);
         let Some(PeerAnswer::TrafficDecisions(decisions)) = answer.await else {
+            traffic.collector().failed(node);
             continue;
         };
         if decisions.shares.is_empty() {

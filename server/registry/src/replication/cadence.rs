@@ -56,6 +56,11 @@ impl Cadence {
         }
     }
 
+    /// The factor by which a member of a large cluster lengthens its periods.
+    pub(crate) fn slowdown(self) -> Option<f64> {
+        (self.others > SMALL).then(|| self.others as f64 / SMALL as f64)
+    }
+
     fn stretch(self, period: u64) -> u64 {
         period * self.others.max(SMALL) / SMALL
     }

@@ -73,6 +73,93 @@ fn an_idle_node_sends_batches_only_while_they_are_awaited() {
 }
 
 #[test]
+fn keepalives_and_unchanged_ejections_do_not_grow_with_the_cluster() {
+    let per_second = |size: u64| {
+        let (nodes, start) = (Vec::from_iter(0..size), World::new().now);
+        let collector = Collector::new(timing(), start);
+        let flush = |now| collector.flush(now, large(size, &["a"]), &nodes, |_| vec![0]);
+        assert_eq!(flush(start).len(), nodes.len());
+        let ticks = (1..=600).map(|tick| flush(start + tick * 1_000).len());
+        ticks.sum::<usize>() / 600
+    };
+    assert_eq!([20, 50, 100].map(per_second), [4, 3, 3]);
+}
+
+/// The state of a node of a large cluster that has sessions, and has ejected these instances.
+fn large(size: u64, ejected: &[&str]) -> NodeState {
+    let ejection = |id: &&str| quorate_proto::v1::FleetEjection {
+        id: (*id).to_owned(),
+        ..Default::default()
+    };
+    NodeState {
+        has_sessions: true,
+        ejections: vec![quorate_proto::v1::FleetEjections {
+            service: Some(traffic_name(&key("orders"))),
+            instances: ejected.iter().map(ejection).collect(),
+        }],
+        slowdown: Some((size - 1) as f64 / 15.0),
+        ..NodeState::default()
+    }
+}
+
+#[test]
+fn in_a_large_cluster_a_change_or_a_failure_ends_the_pause() {
+    let mut ticks = (World::new().now..).step_by(1_000);
+    let collector = Collector::new(timing(), 1);
+    let mut receivers = |ejected| {
+        let (now, state) = (ticks.next().unwrap(), large(100, ejected));
+        Vec::from_iter(
+            collector
+                .flush(now, state, &[0, 1], |_| vec![0])
+                .into_keys(),
+        )
+    };
+    assert_eq!(receivers(&["a"]), [0, 1]);
+    assert!(receivers(&["a"]).is_empty());
+    assert_eq!(receivers(&[]), [0, 1]);
+    collector.failed(1);
+    assert_eq!(receivers(&[]), [1]);
+    assert!(receivers(&[]).is_empty());
+}
+
+#[test]
+fn a_replica_waits_as_long_as_the_last_batch_has_announced() {
+    let mut world = World::new();
+    let collector = Collector::new(timing(), world.now);
+    let is_complete_after = |world: &mut World, seconds, arrives: bool| {
+        for _ in 0..seconds {
+            world.now += 1_000;
+            let replica = world.nodes[0].replica.at(world.now);
+            replica.await_batches(&[7]);
+            let batches = collector.flush(world.now, large(100, &[]), &[0], |_| vec![0]);
+            for batch in batches.into_values().filter(|_| arrives) {
+                replica.receive(7, batch, |_| true, true);
+            }
+        }
+        let query = Query::new(query("orders")).unwrap();
+        let mut gather = Gather::new(&query);
+        let slots: Vec<_> = gather.incomplete().collect();
+        let selected = world.nodes[0].replica.select(&query, &slots, world.now);
+        gather.add(&slots, selected.answer());
+        gather.finish().unwrap().partial.is_empty()
+    };
+    assert!(is_complete_after(&mut world, 200, true));
+    assert!(!is_complete_after(&mut world, 70, false));
+    assert!(is_complete_after(&mut world, 200, true));
+
+    // A link that carries statistics is watched as closely as in a small cluster.
+    let services = vec![calls_to("orders", "", counts(1, 0, 1))];
+    let report = TrafficReport {
+        number: 1,
+        services,
+    };
+    let report = Report::check(report, None, timing(), |_: &ServiceKey, _| true);
+    collector.report(world.now, source(0), report);
+    assert!(is_complete_after(&mut world, 30, true));
+    assert!(!is_complete_after(&mut world, 11, false));
+}
+
+#[test]
 fn absurd_numbers_and_names_do_no_harm() {
     let mut random = fastrand::Rng::with_seed(1);
     let mut world = World::new();
