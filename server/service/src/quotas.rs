@@ -47,7 +47,7 @@ impl Service {
         let member = self.admit_anyone(caller)?.clone();
         let (admin, user) = self.admit_operator(caller)?;
         self.catch_up().await;
-        let collecting = collect(member.clone(), admin.registry.clone());
+        let collecting = collect(member.clone());
         let reports = admin
             .quota_use
             .get(MAX_REPORT_AGE, Box::pin(collecting))

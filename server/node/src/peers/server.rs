@@ -353,12 +353,7 @@ impl PeerDoor {
                 .await
             }
             Some(Body::QuotaReport(request)) => {
-                Box::pin(crate::quotas::answer(
-                    self.member.clone(),
-                    self.registry.clone(),
-                    request,
-                ))
-                .await
+                Box::pin(crate::quotas::answer(self.member.clone(), from, request)).await
             }
             Some(Body::Registry(request)) => self.answer_registry(from, request).await,
             Some(

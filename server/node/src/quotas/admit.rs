@@ -23,7 +23,7 @@ use quorate_v2::{Path, V2Action, V2Write, layout};
 use tokio::time::Instant;
 
 use super::table::{Account, Table};
-use super::{Quotas, report};
+use super::{Quotas, exchange, report};
 use crate::member::Member;
 
 /// A part of a quota for a proposal in flight, until this is dropped.
@@ -210,7 +210,7 @@ impl Member {
         let full = || table.of_user(Some(user)).iter().find(is_full);
         // The client may come from a member that no longer has its watches.
         if full().is_some_and(|account| account.counts.elsewhere[Watches].load(Relaxed) > 0) {
-            Box::pin(report::exchange(self, arrived)).await;
+            Box::pin(exchange::update(self, arrived)).await;
         }
         full().map_or(Ok(()), |account| Err(account.reject(Watches)))
     }

@@ -13,7 +13,8 @@ use tokio::time::sleep;
 
 use super::Quotas;
 use super::admit::live_instances;
-use super::report::{self, ClusterUse, EXCHANGE_INTERVAL, EXCHANGE_TIMEOUT};
+use super::exchange::{EXCHANGE_INTERVAL, EXCHANGE_TIMEOUT};
+use super::report::{self, ClusterUse};
 use crate::edge::Edge;
 use crate::member::Member;
 

@@ -2,11 +2,12 @@
 //!
 //! - `table`: an account for each quota; `admit`: the checks; `rate`: the token bucket and the meter of requests;
 //! - `earlier`: the instances that may return beyond a quota;
-//! - `report`: the use at this member, and its exchange with the others; `edges`: the same with edge nodes.
+//! - `report`: the use at this member; `exchange`: that at the others; `edges`: that at edge nodes.
 
 mod admit;
 mod earlier;
 pub mod edges;
+mod exchange;
 mod rate;
 mod report;
 mod table;
@@ -24,9 +25,9 @@ use quorate_store::{Catalog, Store};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub(crate) use self::exchange::answer;
 use self::rate::Meter;
-pub(crate) use self::report::answer;
-pub use self::report::{ClusterUse, collect, current, stored_use};
+pub use self::report::{ClusterUse, CurrentUse, collect, current, stored_use};
 use self::table::Table;
 use crate::member::Member;
 
@@ -46,8 +47,7 @@ struct Shared {
     /// Whether a quota that appears now is new, and not one that this member had yet to learn of at its start.
     has_caught_up: AtomicBool,
     meter: Meter,
-    /// When the other members were last asked for their use.
-    exchanged: tokio::sync::Mutex<Option<Instant>>,
+    exchange: exchange::Exchange,
     origin: Origin,
 }
 
@@ -137,7 +137,7 @@ pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + u
         tokio::join!(
             following,
             catching_up,
-            Box::pin(report::exchange_regularly(&member)),
+            Box::pin(exchange::exchange_regularly(&member)),
             Box::pin(edges::exchange_regularly(&member, &registry)),
         );
     }

@@ -16,20 +16,16 @@ use quorate_server_base::quota_terms::Resource::{
 use quorate_server_base::quota_terms::{Resource, Subject};
 use quorate_server_catalog::quotas::{Coverage, KeyRanges};
 use quorate_store::Store;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::admit::live_instances;
+use super::exchange::EXCHANGE_INTERVAL;
 use super::table::Account;
 use super::{Quotas, edges};
 use crate::member::Member;
 
 /// How long clients have at least to resume their watches and instances, after a member has started or the watches have ended.
 const RESUME_PERIOD: Duration = Duration::from_secs(60);
-pub(super) const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
-/// Between exchanges that rejected watches ask for.
-const MIN_EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
-/// A member that takes longer counts as having no clients.
-pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member may first have to measure a second's requests.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -160,25 +156,28 @@ fn local_use(
     }
 }
 
-/// Each quota's limits, use and rejections, without asking another member. Requests and rejections are this member's.
-pub fn current(
-    member: &Member,
-    registry: &Registry,
-) -> Vec<(Subject, [Option<v1::QuotaAmounts>; 3])> {
-    let table = member.quotas().0.table.load();
+/// A quota's limits, use and rejections.
+pub type CurrentUse = (Subject, [Option<v1::QuotaAmounts>; 3]);
+
+/// Each quota's figures, without asking another node. Requests and rejections are this node's. An edge node has only
+/// the resources that it checks itself.
+pub fn current(quotas: &Quotas, member: Option<&Member>, registry: &Registry) -> Vec<CurrentUse> {
+    let table = quotas.0.table.load();
+    let checked = |amounts: Option<v1::QuotaAmounts>| {
+        Some(Resource::amounts(|resource| {
+            let is_checked = member.is_some() || matches!(resource, Instances | Requests);
+            resource.of(amounts).filter(|_| is_checked)
+        }))
+    };
     let all = table.accounts.iter().map(|(subject, account)| {
-        let local = local_use(
-            member.quotas(),
-            Some(member),
-            registry,
-            subject,
-            &account.users,
-        );
+        let local = local_use(quotas, member, registry, subject, &account.users);
         let used = Resource::amounts(|resource| {
             if resource == Instances {
                 return Some(live_instances(registry.kept_instances(), account));
             }
-            let stored = stored_use(member.store(), &account.users, &account.keys, resource);
+            let stored = member.and_then(|member| {
+                stored_use(member.store(), &account.users, &account.keys, resource)
+            });
             Some(
                 stored.or(resource.of(local.used))?
                     + account.counts.elsewhere[resource].load(Relaxed),
@@ -186,30 +185,26 @@ pub fn current(
         });
         (
             subject.clone(),
-            [account.limits, Some(used), local.rejections],
+            [account.limits, Some(used), local.rejections].map(checked),
         )
     });
     all.collect()
 }
 
 /// This member's report, with the use at its edge nodes: for a listing the current one, else their last instances.
-pub(crate) async fn answer(
-    member: Member,
-    registry: Registry,
-    request: v1::QuotaReportRequest,
-) -> PeerAnswer {
+pub(super) async fn of_member(member: &Member, request: v1::QuotaReportRequest) -> v1::QuotaReport {
     let own = of_node(
         member.quotas().clone(),
         Some(member.clone()),
-        registry,
+        member.traffic().registry().clone(),
         request,
     );
     if member.traffic().edges().is_none() {
-        return PeerAnswer::QuotaReport(own.await);
+        return own.await;
     }
-    let (own, mut total) = tokio::join!(own, edges::current_use(&member, request));
+    let (own, mut total) = tokio::join!(own, edges::current_use(member, request));
     total.add(own);
-    PeerAnswer::QuotaReport(total.into_report())
+    total.into_report()
 }
 
 /// The use at this node. It may look at every user, so it is not built on the thread that sends heartbeats.
@@ -258,11 +253,29 @@ pub(super) async fn of_node(
     report.await.unwrap_or_default()
 }
 
-async fn ask_others(
+/// The responses of the other members.
+#[derive(Default)]
+pub(super) struct Reports {
+    by_member: Vec<(u64, v1::QuotaReport)>,
+    unreachable: Vec<String>,
+}
+
+impl Reports {
+    pub(super) fn total_without(&self, member: u64) -> ClusterUse {
+        let mut total = ClusterUse::default();
+        total.unreachable.clone_from(&self.unreachable);
+        for (_, report) in self.by_member.iter().filter(|(id, _)| *id != member) {
+            total.add(report.clone());
+        }
+        total
+    }
+}
+
+pub(super) async fn ask_others(
     member: &Member,
     request: v1::QuotaReportRequest,
     limit: Duration,
-) -> ClusterUse {
+) -> Reports {
     let members = member.node().status().members.into_iter();
     let others = members.filter(|known| known.id != member.options().member_id);
     let answers = join_all(others.map(|known| async move {
@@ -271,10 +284,10 @@ async fn ask_others(
             .call(known.id, PeerRequest::QuotaReport(request));
         (timeout(limit, call).await, known)
     }));
-    let mut total = ClusterUse::default();
+    let mut total = Reports::default();
     for (answer, known) in answers.await {
         match answer {
-            Ok(Ok(PeerAnswer::QuotaReport(report))) => total.add(report),
+            Ok(Ok(PeerAnswer::QuotaReport(report))) => total.by_member.push((known.id, report)),
             _ if known.member.name.is_empty() => total.unreachable.push(format!("{:x}", known.id)),
             _ => total.unreachable.push(known.member.name),
         }
@@ -283,40 +296,16 @@ async fn ask_others(
 }
 
 /// The use of all users and namespaces at all members.
-pub async fn collect(member: Member, registry: Registry) -> ClusterUse {
-    let request = v1::QuotaReportRequest { all: true };
-    let own = answer(member.clone(), registry, request);
-    let (mut total, own) = tokio::join!(ask_others(&member, request, LISTING_TIMEOUT), own);
-    if let PeerAnswer::QuotaReport(report) = own {
-        total.add(report);
-    }
+pub async fn collect(member: Member) -> ClusterUse {
+    let request = v1::QuotaReportRequest {
+        all: true,
+        max_age_ms: None,
+    };
+    let others = ask_others(&member, request, LISTING_TIMEOUT);
+    let (others, own) = tokio::join!(others, of_member(&member, request));
+    let mut total = others.total_without(member.options().member_id);
+    total.add(own);
     total
-}
-
-/// Updates the use at the other members, unless they have been asked `since` then.
-pub(super) async fn exchange(member: &Member, since: Instant) {
-    let shared = &member.quotas().0;
-    let mut exchanged = shared.exchanged.lock().await;
-    match *exchanged {
-        Some(at) if at >= since => return,
-        Some(at) => sleep_until(at + MIN_EXCHANGE_INTERVAL).await,
-        None => {}
-    }
-    let began = Instant::now();
-    let others = ask_others(
-        member,
-        v1::QuotaReportRequest { all: false },
-        EXCHANGE_TIMEOUT,
-    )
-    .await;
-    *exchanged = Some(began);
-    for (subject, account) in &shared.table.load().accounts {
-        let used = others.subjects.get(subject).map(|[used, _]| *used);
-        for resource in [Instances, Watches] {
-            account.counts.elsewhere[resource].store(resource.of(used).unwrap_or(0), Relaxed);
-        }
-        account.counts.peak_watches[0].fetch_max(cluster_watches(member, account), Relaxed);
-    }
 }
 
 /// Keeps the numbers of instances and watches that may be resumed beyond a quota.
@@ -337,15 +326,5 @@ pub(super) async fn note_peaks(quotas: &Quotas, registry: &Registry) {
             }
         }
         sleep(EXCHANGE_INTERVAL).await;
-    }
-}
-
-pub(super) async fn exchange_regularly(member: &Member) {
-    loop {
-        let next = sleep(EXCHANGE_INTERVAL);
-        if !member.quotas().0.table.load().accounts.is_empty() {
-            exchange(member, Instant::now()).await;
-        }
-        next.await;
     }
 }

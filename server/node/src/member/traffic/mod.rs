@@ -125,6 +125,10 @@ impl Traffic {
         self.0.id
     }
 
+    pub(crate) fn registry(&self) -> &Registry {
+        &self.0.registry
+    }
+
     pub(crate) fn timing(&self) -> Timing {
         self.0.timing
     }

@@ -10,7 +10,7 @@ mod cluster;
 mod etcd;
 mod etcd_operations;
 mod process;
-mod quotas;
+pub(crate) mod quotas;
 mod registry;
 
 mod standby;
