@@ -102,7 +102,7 @@ part-alerts: debug python
 
 # EDGE_NODES, EDGE_INSTANCES and DATA_NODES set the sizes, and QUORATE_BINARY names an optimized server for large ones.
 part-edge: debug python
-	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_edge_fleet.py
+	$(VENV_PYTHON) -m pytest -q -s tests/slow/test_edge_fleet.py tests/slow/test_large_cluster.py tests/slow/test_scaling.py
 
 CHURN_SECONDS ?= 3600
 part-churn: debug python

@@ -121,6 +121,8 @@ resize:
   enabled: true
   # Keep it at least a minute below the --timeout of helm, which is 5m by default.
   timeoutSeconds: 240
+  # Also follow `kubectl scale`. The members' pods and a Deployment then get a token that can read the replica counts.
+  followReplicas: false
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 

@@ -16,7 +16,7 @@ use quorate_server_cli::With;
 
 #[derive(Debug, Subcommand)]
 pub enum AgentCommand {
-    /// Register the endpoints of a Kubernetes cluster as instances
+    /// Register the endpoints of a Kubernetes cluster as instances, or follow its replica counts
     #[command(after_help = sync::EXAMPLES)]
     Sync(Box<With<sync::SyncArguments>>),
     /// Configure Envoy as a gateway, or run it as a program's sidecar

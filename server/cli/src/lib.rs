@@ -42,7 +42,7 @@ mod quota;
 pub mod reach;
 pub mod register;
 mod registry_calls;
-mod resize;
+pub mod resize;
 mod retries;
 mod role;
 mod rollout;

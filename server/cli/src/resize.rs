@@ -95,6 +95,26 @@ pub(super) async fn run(arguments: ResizeArguments) -> Ending {
     }
 }
 
+/// Resizes groups for a supervisor, however long that takes. Safe to cancel. `deployed` is as `--from`.
+///
+/// # Errors
+/// The sizes would leave the cluster unusable, no group exists, or the user lacks the rights.
+pub async fn to_sizes(
+    connection: &Connection,
+    sizes: BTreeMap<String, u32>,
+    deployed: BTreeMap<String, u32>,
+    signature: Signature,
+) -> Result<(), Failure> {
+    let mut resize = Resize {
+        sizes,
+        deployed,
+        connection: connection.clone(),
+        signature,
+        progress: String::new(),
+    };
+    Box::pin(resize.finish()).await
+}
+
 struct Resize {
     sizes: BTreeMap<String, u32>,
     deployed: BTreeMap<String, u32>,

@@ -1,9 +1,13 @@
 {{/* The pods. A template takes (list $ GROUP), unless its comment says otherwise. */}}
 
-{{/* The fields that all pods share. */}}
+{{/* The fields that all pods share. With (list $ "scaler" GROUP), the pod may read the replica counts. */}}
 {{- define "quorate.podSettings" -}}
 {{- $values := (first .).Values -}}
-automountServiceAccountToken: {{ eq (last .) "sync" }}
+{{- $isScaler := eq (index . 1) "scaler" -}}
+automountServiceAccountToken: {{ or $isScaler (eq (last .) "sync") }}
+{{- if $isScaler }}
+serviceAccountName: {{ include "quorate.groupName" (list (first .) "scaler") }}
+{{- end }}
 # The variables of a Service named quorate-* would look like settings.
 enableServiceLinks: false
 securityContext: {{ toJson $values.podSecurityContext }}
@@ -47,6 +51,40 @@ topologySpreadConstraints:
 {{- end }}
 {{- end -}}
 
+{{/* The arguments that the scaler and the members' hooks share. Takes $. */}}
+{{- define "quorate.syncMembers" -}}
+- sync
+- members
+{{- range list "voters" "data" "session" }}
+- {{ include "quorate.groupName" (list $ .) }}
+{{- end }}
+- --namespace={{ .Release.Namespace }}
+{{- end -}}
+
+{{/* The volumes and the init container that write /run/quorate/root.pem. Takes $. */}}
+{{- define "quorate.rootCredentials" -}}
+volumes:
+  - name: run
+    emptyDir: {medium: Memory}
+  - {{ include "quorate.caVolume" . | indent 4 | trim }}
+initContainers:
+  - name: credentials
+    image: {{ include "quorate.image" . | quote }}
+    imagePullPolicy: {{ .Values.image.pullPolicy }}
+    args:
+      - cert
+      - root
+      - --ca-cert-file=/run/quorate-ca/tls.crt
+      - --ca-key-file=/run/quorate-ca/tls.key
+      - --out=/run/quorate/root.pem
+    resources: {{ toJson .Values.resize.resources }}
+    securityContext: {{ toJson .Values.securityContext }}
+    terminationMessagePolicy: FallbackToLogsOnError
+    volumeMounts:
+      - {name: run, mountPath: /run/quorate}
+      - {name: ca, mountPath: /run/quorate-ca, readOnly: true}
+{{- end -}}
+
 {{/* A member. Nothing in it may depend on a replica count, or scaling would restart every pod. */}}
 {{- define "quorate.pod" -}}
 {{- $root := first . -}}
@@ -71,8 +109,13 @@ metadata:
   annotations: {{ toJson . }}
   {{- end }}
 spec:
+  {{- if $values.resize.followReplicas }}
+  {{- include "quorate.podSettings" (list $root "scaler" $group) | nindent 2 }}
+  terminationGracePeriodSeconds: {{ add $values.terminationGracePeriodSeconds $values.resize.timeoutSeconds }}
+  {{- else }}
   {{- include "quorate.podSettings" . | nindent 2 }}
   terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
+  {{- end }}
   {{- with $own.affinity }}
   affinity: {{ toJson . }}
   {{- end }}
@@ -147,6 +190,17 @@ spec:
         periodSeconds: 10
         timeoutSeconds: 5
         failureThreshold: 6
+      {{- if $values.resize.followReplicas }}
+      # After a scale-down, the pod runs until its member is removed. Any other stop is not delayed.
+      lifecycle:
+        preStop:
+          exec:
+            command:
+              - /usr/bin/quorate
+              {{- include "quorate.syncMembers" $root | nindent 14 }}
+              - --endpoints=127.0.0.1:2379,{{ include "quorate.name" $root }}-0.{{ include "quorate.domain" $root }}:2379
+              - --pre-stop
+      {{- end }}
       resources: {{ toJson $own.resources }}
       securityContext: {{ toJson $values.securityContext }}
       terminationMessagePolicy: FallbackToLogsOnError

@@ -26,26 +26,7 @@ spec:
       {{- include "quorate.podSettings" (list . "voters") | nindent 6 }}
       restartPolicy: Never
       {{- if .Values.secure.enabled }}
-      volumes:
-        - name: run
-          emptyDir: {medium: Memory}
-        - {{ include "quorate.caVolume" . | indent 10 | trim }}
-      initContainers:
-        - name: credentials
-          image: {{ include "quorate.image" . | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args:
-            - cert
-            - root
-            - --ca-cert-file=/run/quorate-ca/tls.crt
-            - --ca-key-file=/run/quorate-ca/tls.key
-            - --out=/run/quorate/root.pem
-          resources: {{ toJson .Values.resize.resources }}
-          securityContext: {{ toJson .Values.securityContext }}
-          terminationMessagePolicy: FallbackToLogsOnError
-          volumeMounts:
-            - {name: run, mountPath: /run/quorate}
-            - {name: ca, mountPath: /run/quorate-ca, readOnly: true}
+      {{- include "quorate.rootCredentials" . | nindent 6 }}
       {{- end }}
       containers:
         - name: resize

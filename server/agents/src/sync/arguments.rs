@@ -10,6 +10,8 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_cli::seconds;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
 
+use super::members;
+
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   quorate sync kubernetes --cluster east --namespace shop,billing
@@ -39,7 +41,10 @@ pub struct SyncArguments {
 pub(super) enum Source {
     /// Register a Kubernetes cluster's EndpointSlices as instances, until interrupted
     #[command(after_help = EXAMPLES)]
-    Kubernetes(KubernetesArguments),
+    Kubernetes(Box<KubernetesArguments>),
+    /// Add and remove members as their StatefulSets are scaled, until interrupted
+    #[command(after_help = members::EXAMPLES)]
+    Members(members::MembersArguments),
 }
 
 #[derive(Args, Debug)]

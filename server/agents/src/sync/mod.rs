@@ -5,7 +5,8 @@
 //!
 //! - `arguments`: the flags; `kubeconfig`, `kubeconfig_file`: the settings for Kubernetes;
 //! - `credentials`, `exec_plugin`, `oidc`: the login; `transport`, `api_server`: the requests;
-//! - `reflector`: one list and watch; `writer`: the changes in Quorate; `health`: problems and metrics.
+//! - `reflector`: one list and watch; `writer`: the changes in Quorate; `health`: problems and metrics;
+//! - `members`: `quorate sync members`, which shares the client for Kubernetes.
 //!
 //! `quorate_kubernetes` decides what changes.
 
@@ -16,6 +17,7 @@ mod exec_plugin;
 mod health;
 mod kubeconfig;
 mod kubeconfig_file;
+mod members;
 mod oidc;
 mod reflector;
 mod transport;
@@ -95,11 +97,25 @@ impl Backoff {
     }
 }
 
-pub(super) async fn run(mut with: With<SyncArguments>) -> Ending {
+pub(super) async fn run(with: With<SyncArguments>) -> Ending {
+    let connection = with.connection;
+    match with.arguments.source {
+        Source::Members(arguments) => Box::pin(members::run(&arguments, &connection)).await,
+        Source::Kubernetes(arguments) => {
+            let arguments = *arguments;
+            Box::pin(sync_endpoints(With {
+                arguments,
+                connection,
+            }))
+            .await
+        }
+    }
+}
+
+async fn sync_endpoints(mut with: With<KubernetesArguments>) -> Ending {
     // Here the flag may be a list, which the client would reject.
     let namespaces = std::mem::replace(&mut with.connection.namespace, DEFAULT_NAMESPACE.into());
-    let command = async |context: &Context, arguments: SyncArguments| {
-        let Source::Kubernetes(arguments) = arguments.source;
+    let command = async |context: &Context, arguments: KubernetesArguments| {
         let name = format!("{ELECTIONS}{}", arguments.cluster);
         let election = context.client.election(name).ttl(arguments.ttl);
         if arguments.remove {
