@@ -2,6 +2,8 @@
 
 import json
 
+import dns.message
+import dns.query
 import pytest
 import quorate
 from edge_support import FLAGS, PASSWORD, Edge, addresses, as_root, edge, enable_auth, expect, token, upstream
@@ -58,8 +60,12 @@ def test_an_edge_node_serves_only_while_its_user_has_the_role(servers, tmp_path)
         node = Edge(servers, member, *flags).start()
         assert (node.process.wait(TIMEOUT), text in node.output()) == (1, True)
 
-    node, reader = edge(servers, member, *login), token(member, "reader")
+    node, reader = edge(servers, member, *login, "--listen-dns", "127.0.0.1:0"), token(member, "reader")
     expect(node, "web", token=reader)
+    host, port = node.ready()["dns"][0].split(":")
+    refusal = dns.query.udp(dns.message.make_query("web.service.quorate", "A", use_edns=0), host, TIMEOUT, int(port))
+    assert "this edge node's user lacks the discover right" in refusal.to_text()
+    node.until("it logs the next step", lambda: "role grant-service quorate-edge discover" in node.output())
     as_root(member, "user revoke-role edge quorate-edge")
     until("it stops serving", lambda: addresses(node, "web", reader) is None)
     as_root(member, "user grant-role edge quorate-edge")

@@ -56,8 +56,15 @@ impl FrontEnd for Dns {
             );
             return Err(Failure::new(Exit::Usage, why));
         }
-        let caller = host.server.caller_named(self.settings.user().or(own));
-        let responder = Responder::new(&self.settings, host.service.registry().clone(), caller);
+        let (user, is_edge) = (self.settings.user().or(own), host.server.is_edge());
+        let caller = host.server.caller_named(user);
+        let responder = Responder::new(
+            &self.settings,
+            host.service.registry().clone(),
+            caller,
+            user,
+            is_edge,
+        );
         let sockets = std::mem::take(&mut self.sockets);
         let threads = sockets
             .serve(

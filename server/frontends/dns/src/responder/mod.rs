@@ -33,11 +33,18 @@ pub(crate) struct Responder {
     cache: Cache,
     resolver: Resolver,
     user: Option<String>,
+    is_edge: bool,
     last_warning: Mutex<Option<Instant>>,
 }
 
 impl Responder {
-    pub(crate) fn new(settings: &DnsArguments, registry: RegistryService, caller: Caller) -> Self {
+    pub(crate) fn new(
+        settings: &DnsArguments,
+        registry: RegistryService,
+        caller: Caller,
+        user: Option<&str>,
+        is_edge: bool,
+    ) -> Self {
         Self {
             zone: settings.zone(),
             spellings: Spellings::new(registry.clone(), caller.clone()),
@@ -45,7 +52,8 @@ impl Responder {
             caller,
             cache: Cache::default(),
             resolver: Resolver::new(settings.resolver()),
-            user: settings.user().map(str::to_owned),
+            user: user.map(str::to_owned),
+            is_edge,
             last_warning: Mutex::new(None),
         }
     }
@@ -138,6 +146,17 @@ impl Responder {
             }
             is_due
         };
+        if self.is_edge {
+            if is_due {
+                tracing::warn!(
+                    %service,
+                    user = self.user.as_deref(),
+                    "refused a DNS query: this edge node's user lacks the discover right, or the members reject it; \
+                     grant the right with 'quorate role grant-service quorate-edge discover SERVICE'"
+                );
+            }
+            return Rejection::DeniedAtEdge;
+        }
         let Some(user) = &self.user else {
             if is_due {
                 tracing::warn!(%service, "refused a DNS query: authentication is enabled; start the server with --dns-user");

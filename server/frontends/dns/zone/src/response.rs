@@ -54,6 +54,8 @@ pub enum Rejection {
     NoUser,
     /// The user may not discover the service.
     Denied,
+    /// An edge node's own user may not discover the service.
+    DeniedAtEdge,
     /// The server's view is incomplete.
     Incomplete,
     /// The lookup of an instance's host name failed.
@@ -113,6 +115,7 @@ impl Rejection {
             Self::Unsupported => (Code::Refused, 21, "only class IN is served, without zone transfers"),
             Self::NoUser => (Code::Refused, 18, "authentication is enabled; start the server with --dns-user"),
             Self::Denied => (Code::Refused, 18, "the user of --dns-user does not exist, or lacks the discover right"),
+            Self::DeniedAtEdge => (Code::Refused, 18, "this edge node's user lacks the discover right, or the members reject it"),
             Self::Incomplete => (Code::ServFail, 14, "this server's view is incomplete; try again, or use another server"),
             Self::Unresolved => (Code::ServFail, 0, "cannot resolve the host names of the instances; check --dns-resolver"),
             Self::Overloaded => (Code::ServFail, 0, "this server is at one of its limits; try again, or use another server"),
