@@ -80,6 +80,24 @@ def test_policies_overrides_and_persistent_instances_reach_every_front_end(serve
     assert node.http("/version")[0] == 503
     failure = node.quorate("put", "key", "value", "--request-timeout", "1500ms", check=False).stderr
     assert "cannot reach a member" in failure
+    cut_off = f"edge node {node.name} at {node.url} has been cut off from the members for"
+    listed, explained = node.quorate("instances", "db"), node.quorate("why", "10.0.0.1:5432", check=False)
+    assert "10.0.0.1:5432" in listed.stdout and f"may be stale or incomplete: {cut_off}" in listed.stderr
+    assert (explained.returncode, cut_off in explained.stderr) == (7, True)
+
+
+def test_commands_and_logs_tell_an_edge_node_from_its_upstream(servers):
+    member = servers.start("serve", *FLAGS, "--consul-datacenter", "east")
+    node, other = (
+        edge(servers, member, "--listen-consul", "127.0.0.1:0", "--consul-datacenter", name)
+        for name in ("west", "east")
+    )
+    node.http("/v1/services/web/instances/h:1", '{"ttl_ms": 600000}', method="PUT")
+    assert node.quorate("instances", "web").stderr == ""
+    assert f"with heartbeats, at edge node {node.name}; up" in other.quorate("why", "h:1").stdout
+    assert node.quorate("status").stdout.splitlines()[1].split()[0] == member.client
+    node.until("it warns", lambda: '--consul-datacenter is "west" here, but "east" at the member' in node.output())
+    assert "--consul-datacenter" not in other.output()
 
 
 def test_it_waits_for_a_member_and_stops_cleanly(servers):

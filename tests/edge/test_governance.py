@@ -128,6 +128,19 @@ def test_the_census_counts_their_clients_and_names_one_that_does_not_respond(mem
     assert "1 of 2 callers" in done.stdout and f": edge node {edges[0].name}" in done.stdout
 
 
+def test_the_census_names_an_edge_node_that_has_lost_its_upstream_but_not_one_that_has_stopped(servers, members):
+    stopped, lost = (edge(servers, members[0]) for _ in range(2))
+    assert stopped.stop() == 0
+    lost.kill()
+
+    def status():
+        return request(members[1], "/v1/policies/census/status")
+
+    until("it is no longer connected", lambda: status().get("disconnected_edges"))
+    assert status()["disconnected_edges"] == [lost.name]
+    assert f"cut off or killed: {lost.name} (" in members[2].quorate("policy", "status", "census", "--wait").stdout
+
+
 def test_quotas_count_and_limit_the_instances_and_requests_at_edge_nodes(members, edges):
     def register(server, port):
         path = f"/v1/services/job/instances/h:{port}?namespace=team"
@@ -146,6 +159,8 @@ def test_quotas_count_and_limit_the_instances_and_requests_at_edge_nodes(members
 
     for server in (*edges, members[2]):
         until(f"{server.name} rejects a fourth", lambda server=server: is_rejected(server))
+    rejections = 'quorate_quota_rejections_total{subject="namespace",name="team",resource="instances"}'
+    assert f"{rejections} 1" in edges[0].http("/metrics")[1] and "leases" not in edges[0].http("/metrics")[1]
     (team,) = (one for one in json.loads(members[1].quorate("quota", "--output=json").stdout) if one["name"] == "team")
     assert team["used"]["instances"] == 3
     members[0].quorate("quota", "set", "namespace", "team", "--instances", 4)

@@ -19,6 +19,7 @@ pub mod certificate;
 pub mod clock;
 pub mod commit;
 pub mod dial;
+pub mod edge_json;
 pub mod extensions;
 pub mod failure;
 pub mod group;

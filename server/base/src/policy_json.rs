@@ -149,6 +149,8 @@ pub struct PolicyStatus {
     partial: Vec<PolicyPartialClient>,
     /// Members whose clients are not counted.
     unreachable: Vec<String>,
+    /// At most 100 edge nodes that were cut off or killed in the last hour. Their clients are not counted.
+    disconnected_edges: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -363,6 +365,11 @@ pub fn status(service: &v1::ServiceKey, status: &v1::PolicyStatusResponse) -> Po
         providers: count(status.providers.unwrap_or_default()),
         laggards: status.laggards.iter().map(laggard).collect(),
         unreachable: status.unreachable.clone(),
+        disconnected_edges: status
+            .disconnected_edges
+            .iter()
+            .map(|one| one.name.clone())
+            .collect(),
     }
 }
 

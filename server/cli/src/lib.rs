@@ -18,6 +18,7 @@ mod date;
 mod defrag;
 mod deregister;
 mod doctor;
+mod edge_state;
 pub mod elect;
 
 pub mod gateway;

@@ -7,7 +7,7 @@ use futures::StreamExt;
 use quorate::{Instance, ServiceEvent, ServiceView};
 use quorate_proto::v1::{ListServicesRequest, ListServicesResponse, ServiceKey};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_diagnosis::problems_of;
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ use super::auth::warn_if_filtered;
 use super::command::Signals;
 use super::registry_calls::{discover, key, out_of_service};
 use super::traffic::{ejected, failing};
-use super::{Connection, Context, Ending, With};
+use super::{Connection, Context, Ending, With, edge_state};
 
 #[derive(Args, Debug)]
 pub struct ServicesArguments {
@@ -139,6 +139,9 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
                 return watch(context, &service).await;
             }
             let view = context.call(context.client.discover(&service)).await?;
+            if !view.freshness.complete {
+                warn(Box::pin(staleness(&connection)).await);
+            }
             let mut rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
             if rows.is_empty() {
                 return Err(no_instances(&connection, &service, &selector).await);
@@ -155,6 +158,17 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
         },
     )
     .await
+}
+
+/// The warning for a view that no replica has confirmed.
+async fn staleness(connection: &Connection) -> String {
+    let why = edge_state::cut_off(connection).await;
+    let why = why
+        .as_deref()
+        .unwrap_or("the server has just started, or reaches no replica");
+    format!(
+        "this list may be stale or incomplete: {why}; retry, or query another server with --endpoints"
+    )
 }
 
 /// The failure for an empty list, with what the selector and the overrides have left out.

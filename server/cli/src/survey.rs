@@ -13,11 +13,11 @@ use quorate_server_admin::Admin;
 use quorate_server_base::address;
 use quorate_server_base::failure::Failure;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_diagnosis::{ClusterView, Observation, Probe, authority};
+use quorate_server_diagnosis::{ClusterView, MemberView, Observation, Probe, authority};
 use tokio::time::{Instant, timeout_at};
 
 use super::reach::{connect, requiring_leader};
-use super::{Context, failure};
+use super::{Context, edge_state, failure};
 
 /// The most client addresses that are tried for one member.
 const MAX_ADDRESSES: usize = 4;
@@ -79,9 +79,33 @@ pub(super) async fn survey(context: &Context, direct: Direct) -> Survey {
     // An advertised address may lead to a server of an unrelated cluster.
     let mut clusters = ClusterView::all(&probes);
     clusters.retain(|cluster| known.iter().any(|known| known.id == cluster.id));
+    let members = clusters.iter_mut().flat_map(|cluster| &mut cluster.members);
+    join_all(members.map(|member| replace_edge_address(context, member))).await;
     Survey {
         endpoints,
         clusters,
+    }
+}
+
+/// An edge node forwards the queries, so its upstream seems to respond at the edge node's address.
+async fn replace_edge_address(context: &Context, member: &mut MemberView) {
+    let Some(address) = member
+        .address
+        .as_deref()
+        .filter(|_| member.report.is_some())
+    else {
+        return;
+    };
+    if member
+        .client_urls
+        .iter()
+        .all(|url| authority(url) != address)
+        && edge_state::at(&context.connection, address).await.is_some()
+    {
+        member.address = member
+            .client_urls
+            .first()
+            .map(|url| authority(url).to_owned());
     }
 }
 

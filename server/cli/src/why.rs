@@ -6,8 +6,8 @@ use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{
-    FleetEjection, Instance, InstanceEvent, InstanceOwner, InstanceStatus, InstanceStory,
-    ProbeFailure, Signature,
+    EdgeNode, FleetEjection, Instance, InstanceEvent, InstanceOwner, InstanceStatus, InstanceStory,
+    ListEdgesRequest, ProbeFailure, Signature,
 };
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::instance_event;
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::output::Printer;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
-use super::{Connection, Ending};
+use super::{Connection, Ending, admin, edge_state};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -60,7 +60,10 @@ const COLUMNS: [&str; 8] = [
 
 pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let connection = arguments.connection;
-    let answer = explain(&connection, &arguments.service, &arguments.id).await?;
+    let answer = match explain(&connection, &arguments.service, &arguments.id).await {
+        Ok(answer) => answer,
+        Err(failure) => return Err(Box::pin(name_cut_off_edges(&connection, failure)).await),
+    };
     super::auth::warn_if_filtered(answer.filtered);
     if answer.stories.is_empty() {
         let but = if answer.complete {
@@ -78,9 +81,40 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_millis() as u64);
     let services = answer.stories.chunk_by(|a, b| a.service == b.service);
-    let rows = services.flat_map(|stories| rows(stories, now));
+    let edges = Box::pin(owning_edges(&connection, &answer.stories))
+        .await
+        .unwrap_or_default();
+    let rows = services.flat_map(|stories| rows(stories, &edges, now));
     Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
     Ok(0.into())
+}
+
+async fn name_cut_off_edges(connection: &Connection, failure: Failure) -> Failure {
+    if failure.exit() != Exit::Unavailable {
+        return failure;
+    }
+    edge_state::cut_off(connection).await.map_or(failure, |clause| {
+        let why = format!(
+            "{clause}, and only they have the history (unavailable); 'quorate instances SERVICE' shows its stale view"
+        );
+        Failure::new(Exit::Unavailable, why)
+    })
+}
+
+/// The connected edge nodes, if the owner node of an instance is no member. The stories are valid without them.
+async fn owning_edges(connection: &Connection, stories: &[InstanceStory]) -> Option<Vec<EdgeNode>> {
+    let owners = || {
+        stories
+            .iter()
+            .map(|one| one.owner_member_id)
+            .filter(|id| *id != 0)
+    };
+    owners().next()?;
+    let (server, slots) = admin::reach(connection).await.ok()?;
+    owners().find(|id| slots.members.iter().all(|member| member.id != *id))?;
+    let listing = server.list(ListEdgesRequest {});
+    let listed = tokio::time::timeout(connection.request_timeout, listing).await;
+    Some(listed.ok()?.ok()?.edges)
 }
 
 /// An event or a state of one instance.
@@ -94,7 +128,7 @@ struct Entry {
 }
 
 /// What happened to the instances of one service, and how they are now.
-fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
+fn rows(stories: &[InstanceStory], edges: &[EdgeNode], now: u64) -> Vec<Vec<Value>> {
     let mut entries: Vec<(&InstanceStory, Entry)> = Vec::new();
     for story in stories {
         entries.extend(story.events.iter().map(|event| (story, past(event))));
@@ -106,7 +140,7 @@ fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
     };
     let any_exists = stories.iter().any(exists);
     for story in stories.iter().filter(|one| exists(one) || !any_exists) {
-        entries.push((story, present(story, now)));
+        entries.push((story, present(story, edges, now)));
         entries.extend(story.ejection.iter().map(|one| (story, ejection(one))));
         entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
         entries.extend(overrides(story).map(|entry| (story, entry)));
@@ -137,7 +171,7 @@ fn past(event: &InstanceEvent) -> Entry {
     }
 }
 
-fn present(story: &InstanceStory, now: u64) -> Entry {
+fn present(story: &InstanceStory, edges: &[EdgeNode], now: u64) -> Entry {
     let (event, status, meaning) = match &story.instance {
         None if story.owner() == InstanceOwner::Persistent => {
             let meaning = "persistent, but not registered now; it awaits its first probe, or a heartbeat of its Consul TTL check";
@@ -156,7 +190,10 @@ fn present(story: &InstanceStory, now: u64) -> Entry {
                 (_, InstanceOwner::Persistent) => ("present", "registered now, as persistent"),
                 (_, InstanceOwner::Unspecified) => ("present", "registered now"),
             };
-            (event, Some(status), format!("{state}; {effect}"))
+            let edge = edges.iter().find(|edge| edge.id == story.owner_member_id);
+            let place =
+                edge.map_or_else(String::new, |edge| format!(", at edge node {}", edge.name));
+            (event, Some(status), format!("{state}{place}; {effect}"))
         }
     };
     Entry {
@@ -272,7 +309,7 @@ mod tests {
             events: vec![removed],
             ..Default::default()
         };
-        let rows = rows(&[story], 8_500);
+        let rows = rows(&[story], &[], 8_500);
         assert_eq!(rows.len(), 2);
         assert!(rows.iter().all(|row| row.len() == COLUMNS.len()));
         assert_eq!(rows[0][1], 3);

@@ -364,6 +364,21 @@ impl Permitted {
         self.site.member().is_err()
     }
 
+    /// At a member, sets the datacenter that its edge nodes compare theirs with.
+    pub fn set_consul_datacenter(&self, name: &str) {
+        if let Ok(member) = self.site.member() {
+            member.consul_datacenter().get_or_init(|| name.to_owned());
+        }
+    }
+
+    /// At an edge node, the datacenter of its last upstream.
+    pub fn upstream_consul_datacenter(&self) -> Option<String> {
+        let Site::Edge(edge, _) = &*self.site else {
+            return None;
+        };
+        Some(edge.status.borrow().consul_datacenter.clone()).filter(|name| !name.is_empty())
+    }
+
     pub fn is_on_one_host(&self) -> bool {
         let Ok(member) = self.site.member() else {
             return false;

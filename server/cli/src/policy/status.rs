@@ -25,6 +25,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_POLL: Duration = Duration::from_millis(25);
 const LONGEST_POLL: Duration = Duration::from_millis(500);
 const CONCURRENT_QUERIES: usize = 16;
+const NAMED_EDGES: usize = 5;
 
 #[derive(Args, Debug)]
 pub(super) struct Waiting {
@@ -218,6 +219,18 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
         let names = status.unreachable.join(", ");
         text.push_str(&format!(
             "; not counted are the clients of unreachable members: {names}"
+        ));
+    }
+    let edges = &status.disconnected_edges;
+    if !edges.is_empty() {
+        let named = edges.iter().take(NAMED_EDGES).map(|one| {
+            let ago = duration(Duration::from_millis(one.ago_ms));
+            format!("{} ({ago} ago)", one.name)
+        });
+        let more = (edges.len() > NAMED_EDGES).then(|| "and more".to_owned());
+        let names = Vec::from_iter(named.chain(more)).join(", ");
+        text.push_str(&format!(
+            "; not counted are the clients of edge nodes that were cut off or killed: {names}"
         ));
     }
     text

@@ -46,6 +46,7 @@ const PREFERRED_TIMEOUT: Duration = Duration::from_millis(400);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the start waits for the data nodes to respond.
 const DATA_NODES_TIMEOUT: Duration = Duration::from_millis(500);
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Options {
     /// The URLs of `--join`.
@@ -194,6 +195,24 @@ impl EdgeNode {
         move || {
             link.connection()
                 .map(|one| (one.status.member_id, one.url.clone()))
+        }
+    }
+
+    /// Returns for how long it has had no upstream, while it has none.
+    pub fn cut_off_for(&self) -> impl Fn() -> Option<Duration> + Send + Sync + use<> {
+        let link = Arc::clone(&self.link);
+        move || {
+            link.connection()
+                .is_none()
+                .then(|| link.lost_at.lock().elapsed())
+        }
+    }
+
+    /// Notifies its upstream that it stops, so that it is not reported as disconnected.
+    pub async fn leave(&self) {
+        if let Some(connection) = self.link.connection() {
+            let request = v1::edge_request::Body::IsLeaving(true);
+            connection.outbox.call(request, LEAVE_TIMEOUT).await;
         }
     }
 

@@ -53,6 +53,11 @@ impl Upstream {
             members: members.collect(),
             traffic_interval_ms: member.traffic().interval().as_millis() as u32,
             is_upgraded: member.is_upgraded(),
+            consul_datacenter: member
+                .consul_datacenter()
+                .get()
+                .cloned()
+                .unwrap_or_default(),
             max_request_bytes: options.max_request_bytes as u64,
             max_response_bytes: options.max_answer_bytes as u64,
             authority_revision: records::authority(&member.catalog())

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::stream::{self, BoxStream, FuturesUnordered};
@@ -47,6 +48,7 @@ pub(super) struct Connection {
     pub(super) governed: Governed,
     pub(super) forwarding_key: String,
     caller: Caller,
+    is_leaving: AtomicBool,
     since: Instant,
 }
 
@@ -76,6 +78,8 @@ impl Drop for Listed {
             .is_some_and(|one| Arc::ptr_eq(one, edge))
         {
             all.remove(&edge.node.id);
+            let is_lost = !edge.is_leaving.load(Ordering::Relaxed);
+            upstream.0.member.former_edges().add(&edge.node, is_lost);
         }
     }
 }
@@ -134,6 +138,7 @@ impl Upstream {
             governed: Governed::default(),
             forwarding_key: random_text()?,
             caller,
+            is_leaving: AtomicBool::new(false),
             since: Instant::now(),
         });
         self.0
@@ -252,6 +257,10 @@ impl Listed {
                 let relayed =
                     upstream.relay_from(edge, detour.to, detour.request.unwrap_or_default());
                 relayed.await.map(edge_response::Body::Registry)
+            }
+            Some(edge_request::Body::IsLeaving(_)) => {
+                edge.is_leaving.store(true, Ordering::Relaxed);
+                Some(edge_response::Body::IsLeaving(true))
             }
             Some(edge_request::Body::Identify(credentials)) => match credentials.kind {
                 Some(credentials) => Some(Box::pin(self.identify(credentials)).await),

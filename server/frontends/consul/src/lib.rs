@@ -90,8 +90,10 @@ impl FrontEnd for Consul {
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
         let (service, server) = (host.service.clone(), host.server.clone());
         let first_use = Arc::new(Notify::new());
+        let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
+        server.set_consul_datacenter(datacenter);
         let consul = if server.is_edge() {
-            let (consul, task) = ConsulService::on_edge(service, server);
+            let (consul, task) = ConsulService::on_edge(service, server, datacenter.to_owned());
             if !self.0.listen_consul.is_empty() {
                 host.tasks.spawn(task);
             }
@@ -110,7 +112,6 @@ impl FrontEnd for Consul {
             });
             consul
         };
-        let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
         let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
         let routes = api::kv::with_service(routes, host.service.clone()).into_axum_router();
         let routes = routes.layer(map_request(move |request: Request| {

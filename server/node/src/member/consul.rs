@@ -17,6 +17,11 @@ use super::{Member, mismatch};
 const MAX_SESSIONS: usize = 65_536;
 
 impl Member {
+    /// The value of `--consul-datacenter`, once the front end has started.
+    pub fn consul_datacenter(&self) -> &std::sync::OnceLock<String> {
+        &self.0.consul_datacenter
+    }
+
     pub async fn write_consul(
         &self,
         by: Actor<'_>,

@@ -6,6 +6,7 @@ mod consul;
 
 pub(crate) mod disk;
 mod downgrade;
+pub mod former_edges;
 
 pub(crate) mod hash_check;
 mod leases;
@@ -151,6 +152,9 @@ struct Inner {
     stopwatches: parking_lot::Mutex<Stopwatches>,
     catalog_writers: catalog_turn::Writers,
     quotas: Quotas,
+    former_edges: former_edges::FormerEdges,
+    /// Set by the Consul front end, for edge nodes.
+    consul_datacenter: std::sync::OnceLock<String>,
     backups: Arc<parking_lot::Mutex<quorate_alert::Backups>>,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
@@ -206,6 +210,8 @@ impl Member {
             stopwatches: parking_lot::Mutex::default(),
             catalog_writers: catalog_turn::Writers::default(),
             quotas: Quotas::default(),
+            former_edges: former_edges::FormerEdges::default(),
+            consul_datacenter: std::sync::OnceLock::new(),
             backups: Arc::default(),
             options,
             stopping,

@@ -10,7 +10,7 @@ use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::policies;
 
-use super::Member;
+use super::{Member, former_edges};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves a member the time to respond without the edge node.
@@ -46,13 +46,20 @@ pub(crate) async fn answer(
     let (own, replies) = tokio::join!(count(registry, request), OptionFuture::from(calls));
     match own {
         Ok(mut census) => {
+            let mut contacts = member.former_edges().list();
             for reply in replies.unwrap_or_default() {
+                contacts.push(v1::EdgeContact {
+                    id: reply.id,
+                    ..Default::default()
+                });
                 let part = match reply.response {
                     Some(edge_response::Body::Census(part)) => Some(part),
                     _ => None,
                 };
                 add_part(&mut census, format!("edge node {}", reply.name), part);
             }
+            // This also drops those that an edge node has sent.
+            census.disconnected_edges = contacts;
             PeerAnswer::PolicyCensus(census)
         }
         Err(status) => PeerAnswer::Refused(Refusal {
@@ -92,6 +99,7 @@ pub async fn collect(
         };
         add_part(&mut total, name, part);
     }
+    former_edges::keep_lost(&mut total.disconnected_edges);
     total
 }
 
@@ -117,6 +125,7 @@ fn add_part(
         client.member.clone_from(&name);
     }
     total.unreachable.extend(part.unreachable);
+    total.disconnected_edges.extend(part.disconnected_edges);
     total.laggards.extend(part.laggards);
     total.partial.extend(part.partial);
     total.laggards.sort_by_key(|laggard| laggard.unsupported);

@@ -259,6 +259,34 @@ fn a_session_that_arrives_just_after_the_cut_gets_an_incomplete_snapshot() {
 }
 
 #[test]
+fn after_a_cut_an_edge_calls_a_snapshot_complete_no_longer_than_a_member_does() {
+    let mut pair = Pair::new();
+    let holders = pair.cluster.holders("web");
+    let mirror = (0..).find(|n| !holders.contains(n)).unwrap();
+    assert_eq!(pair.ids(mirror), ["i"]);
+    pair.cluster.upstreams.remove(&pair.consumer);
+    pair.cluster.isolated.extend([mirror, holders[0]]);
+    let mut complete_for = [0; 3];
+    for second in 0..12 {
+        for (n, count) in [pair.consumer, mirror, holders[0]]
+            .into_iter()
+            .zip(&mut complete_for)
+        {
+            let session = pair.cluster.world(n).open(&format!("late-{second}"));
+            session.ok(subscribe("web", None));
+            let is_complete = |event: &Event| matches!(event, Event::Snapshot(all) if all.complete);
+            *count += usize::from(session.take().iter().any(is_complete));
+        }
+        pair.pass(1);
+    }
+    let [edge, mirror, replica] = complete_for;
+    assert!(
+        edge <= 4 && (7..=10).contains(&mirror) && replica == 12,
+        "{complete_for:?}"
+    );
+}
+
+#[test]
 fn an_edge_does_not_believe_what_a_replica_presumed_while_it_was_cut_off() {
     let mut pair = Pair::new();
     let source = pair.source();

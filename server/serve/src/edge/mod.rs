@@ -239,6 +239,7 @@ async fn serve(
     node.registry
         .drain(RECONNECT_WITHIN, "the server is stopping");
     node.registry.stop();
+    node.leave().await;
     stopping.cancel();
     let joined = tokio::task::spawn_blocking(move || threads.join()).await;
     joined.map_err(|error| Failure::new(Exit::Failed, error))

@@ -10,8 +10,11 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use quorate_server_api::caller::Calling;
 use quorate_server_api::sheet::Sheet;
+use quorate_server_base::edge_json::{self, EdgeState};
 use quorate_server_edge::node::EdgeNode;
 use quorate_server_node::auth::Auth;
+use quorate_server_node::edge::Edge;
+use quorate_server_node::quotas;
 use quorate_server_service::User;
 use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
@@ -19,8 +22,10 @@ use tonic_health::server::HealthReporter;
 use crate::monitoring::{grpc_health, metrics};
 
 pub(super) fn is_local(_: &http::Method, path: &str) -> bool {
-    matches!(path, "/metrics" | "/livez" | "/readyz" | "/readyz/registry")
-        || path.split('/').nth(1) == Some(tonic_health::pb::health_server::SERVICE_NAME)
+    matches!(
+        path,
+        "/metrics" | "/livez" | "/readyz" | "/readyz/registry" | edge_json::PATH
+    ) || path.split('/').nth(1) == Some(tonic_health::pb::health_server::SERVICE_NAME)
 }
 
 /// An edge node that is cut off stays ready: it serves what it has, and the others may be cut off too.
@@ -57,15 +62,25 @@ pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Rout
         ("cluster_id", format!("{:x}", node.status().cluster_id)),
     ];
     let (auth, upstream) = (node.auth.clone(), Arc::new(node.upstream()));
+    let edge = node.edge.clone();
     let scrape = move |Calling(caller): Calling| {
         std::future::ready(metrics::respond(Scrape {
             common: common.clone(),
+            edge: edge.clone(),
             user: User::of(&auth, &caller).ok(),
             identity: identity.clone(),
             upstream: upstream(),
         }))
     };
+    let (name, cut_off_for) = (name.to_owned(), Arc::new(node.cut_off_for()));
+    let state = move || {
+        std::future::ready(axum::Json(EdgeState {
+            name: name.clone(),
+            cut_off_ms: cut_off_for().map(|time| time.as_millis() as u64),
+        }))
+    };
     Router::new()
+        .route(edge_json::PATH, get(state))
         .route("/metrics", get(scrape))
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(ready.clone()))
@@ -75,6 +90,7 @@ pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Rout
 /// One request for the metrics.
 struct Scrape {
     common: metrics::Node,
+    edge: Edge,
     user: Option<User>,
     identity: [(&'static str, String); 3],
     upstream: Option<(u64, String)>,
@@ -84,6 +100,9 @@ impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut to = Sheet(encoder);
         self.common.write(self.user.as_ref(), &mut to)?;
+        let catalog = self.edge.catalog.borrow().clone();
+        let current = || quotas::current(&self.edge.quotas, None, &self.common.registry);
+        metrics::quotas::write(self.user.as_ref(), &catalog, current, &mut to)?;
         to.gauges(
             "quorate_edge_info",
             "Always 1; the labels identify this edge node",

@@ -14,12 +14,30 @@ const STALE_AFTER: Duration = Duration::from_secs(3);
 
 impl ConsulService {
     /// Also returns the background task, which runs until it is dropped.
-    pub(crate) fn on_edge(service: Service, server: Trusted) -> (Self, impl Future<Output = ()>) {
+    pub(crate) fn on_edge(
+        service: Service,
+        server: Trusted,
+        datacenter: String,
+    ) -> (Self, impl Future<Output = ()>) {
         let state = State::new(server, Journal::default(), batch::Queue::new().0);
         *state.last_contact.lock() = Some(Instant::now());
         let observed = Arc::clone(&state);
         let task = async move {
+            let mut compared = None;
             loop {
+                let upstream = observed.server.upstream_consul_datacenter();
+                if upstream != compared {
+                    compared = upstream;
+                    if let Some(other) = compared
+                        .as_ref()
+                        .filter(|other| !other.eq_ignore_ascii_case(&datacenter))
+                    {
+                        tracing::warn!(
+                            "--consul-datacenter is {datacenter:?} here, but {other:?} at the member that serves the \
+                             forwarded requests; set the same value on members and edge nodes"
+                        );
+                    }
+                }
                 tokio::time::sleep(CONTACT_INTERVAL).await;
                 if observed.server.has_leader() {
                     *observed.last_contact.lock() = Some(Instant::now());
