@@ -18,6 +18,7 @@ mod date;
 mod defrag;
 mod deregister;
 mod doctor;
+mod edge_state;
 pub mod elect;
 
 pub mod gateway;
@@ -42,7 +43,7 @@ mod quota;
 pub mod reach;
 pub mod register;
 mod registry_calls;
-mod resize;
+pub mod resize;
 mod retries;
 mod role;
 mod rollout;

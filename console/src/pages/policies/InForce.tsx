@@ -45,7 +45,7 @@ function Cause({ laggard }: { laggard: Schema<'PolicyLaggard'> }) {
 }
 
 export function InForce({ scope, status }: { scope: Scope; status: Status }) {
-  const { callers, providers, unreachable, laggards, partial } = status;
+  const { callers, providers, unreachable, disconnected_edges, laggards, partial } = status;
   const behind = missing(callers) + missing(providers);
   const partly = callers.partial + providers.partial;
   const clientColumns: Column<Schema<'PolicyLaggard'>>[] = [
@@ -72,6 +72,12 @@ export function InForce({ scope, status }: { scope: Scope; status: Status }) {
       {unreachable.length > 0 && (
         <Notice tone="warn" title="Some clients are not counted">
           These members do not respond: <Text>{unreachable.join(', ')}</Text>
+        </Notice>
+      )}
+      {disconnected_edges.length > 0 && (
+        <Notice tone="warn" title="Some edge nodes are disconnected">
+          These were cut off or killed in the last hour, and their clients are not counted:{' '}
+          <Text>{disconnected_edges.join(', ')}</Text>
         </Notice>
       )}
       <Card

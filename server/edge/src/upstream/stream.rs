@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -61,6 +62,7 @@ pub(super) struct Connection {
     /// One for each queued response that has a body.
     unsent: Arc<Mutex<VecDeque<[Held; 2]>>>,
     caller: Caller,
+    is_leaving: AtomicBool,
     since: Instant,
 }
 
@@ -84,7 +86,12 @@ impl Drop for Listed {
     fn drop(&mut self) {
         let Self(upstream, edge) = self;
         edge.outbox.close();
-        upstream.0.connections.lock().remove(edge);
+        let mut all = upstream.0.connections.lock();
+        all.remove(edge);
+        if all.get(&edge.node.id).is_none() {
+            let is_lost = !edge.is_leaving.load(Ordering::Relaxed);
+            upstream.0.member.former_edges().add(&edge.node, is_lost);
+        }
     }
 }
 
@@ -158,6 +165,7 @@ impl Upstream {
             buffered: Pool::new(MAX_BUFFERED_BYTES),
             unsent: Arc::default(),
             caller,
+            is_leaving: AtomicBool::new(false),
             since: Instant::now(),
         });
         self.0.connections.lock().add(Arc::clone(&edge));
@@ -315,6 +323,10 @@ impl Listed {
                 let relayed =
                     upstream.relay_from(edge, detour.to, detour.request.unwrap_or_default());
                 relayed.await.map(edge_response::Body::Registry)
+            }
+            Some(edge_request::Body::IsLeaving(_)) => {
+                edge.is_leaving.store(true, Ordering::Relaxed);
+                Some(edge_response::Body::IsLeaving(true))
             }
             Some(edge_request::Body::Identify(credentials)) => match credentials.kind {
                 Some(credentials) => Some(Box::pin(self.identify(credentials)).await),
