@@ -77,7 +77,7 @@ pub fn convert_to_etcd(
     out: &mut dyn Write,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<(), SnapshotError> {
-    let mut export = Export::default();
+    let mut export = Export::new(None);
     for pass in 0..2 {
         let mut progress = |Progress { done, total }| {
             let done = (pass * total + done) / 2;

@@ -27,7 +27,6 @@ use crate::snapshot::CHECKSUM;
 const EMPTY_BUCKETS: [&[u8]; 4] = [b"alarm", CLUSTER, b"members", b"members_removed"];
 
 /// A conversion in progress.
-#[derive(Default)]
 pub(in crate::snapshot) struct Export {
     storage_version: Option<&'static str>,
     pass: Pass,
@@ -46,7 +45,9 @@ impl Export {
                 writer: Writer::measuring(),
                 ..Pass::default()
             },
-            ..Self::default()
+            header: None,
+            remaining: 0,
+            checksum: Sha256::new(),
         }
     }
 

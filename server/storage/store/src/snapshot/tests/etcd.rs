@@ -75,6 +75,10 @@ fn writes_and_compactions_during_both_passes_change_nothing() {
     }
     fixture.compact(90).unwrap();
     let quiet = export(&fixture.store, || {});
+    // Of many pages, which the random histories do not fill.
+    let (native, mut converted) = (save(&all(&fixture.store, |_| {})), Vec::new());
+    convert_to_etcd(&native.path, &mut converted, &mut |_| {}).unwrap();
+    assert!(converted == quiet);
     let busy = export(&fixture.store, || {
         fixture.delete("k1", "k2");
         fixture.compact(fixture.put("k3", "new")).unwrap();
