@@ -83,7 +83,8 @@ def test_policies_overrides_and_persistent_instances_reach_every_front_end(serve
     cut_off = f"edge node {node.name} at {node.url} has been cut off from the members for"
     listed, explained = node.quorate("instances", "db"), node.quorate("why", "10.0.0.1:5432", check=False)
     assert "10.0.0.1:5432" in listed.stdout and f"may be stale or incomplete: {cut_off}" in listed.stderr
-    assert (explained.returncode, cut_off in explained.stderr) == (7, True)
+    for failed in (explained, node.quorate("instances", "unknown", check=False), node.quorate("status", check=False)):
+        assert (failed.returncode, cut_off in failed.stderr) == (7, True)
 
 
 def test_commands_and_logs_tell_an_edge_node_from_its_upstream(servers):

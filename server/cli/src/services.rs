@@ -140,8 +140,13 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
             }
             let view = context.call(context.client.discover(&service)).await?;
             if !view.freshness.complete {
-                warn(Box::pin(staleness(&connection)).await);
-            }
+ let cut_off = Box::pin(edge_state::cut_off(&connection)).await;
+ if let Some(why) = cut_off.as_ref().filter(|_| view.instances.is_empty()) {
+   let message = format!("{why}, and knows no instance of {service:?} (unavailable); query another server with --endpoints");
+   return Err(Failure::new(Exit::Unavailable, message));
+ }
+ warn(staleness(cut_off.as_deref()));
+}
             let mut rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
             if rows.is_empty() {
                 return Err(no_instances(&connection, &service, &selector).await);
@@ -161,11 +166,8 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
 }
 
 /// The warning for a view that no replica has confirmed.
-async fn staleness(connection: &Connection) -> String {
-    let why = edge_state::cut_off(connection).await;
-    let why = why
-        .as_deref()
-        .unwrap_or("the server has just started, or reaches no replica");
+fn staleness(why: Option<&str>) -> String {
+    let why = why.unwrap_or("the server has just started, or reaches no replica");
     format!(
         "this list may be stale or incomplete: {why}; retry, or query another server with --endpoints"
     )

@@ -69,6 +69,12 @@ pub(super) async fn run(context: &Context, arguments: StatusArguments) -> Ending
         eprintln!("warning: {}", printable(&warning, MAX_MESSAGE));
     }
     if survey.endpoints.iter().all(|one| one.result.is_err()) {
+        if let Some(cut_off) = Box::pin(super::edge_state::cut_off(&context.connection)).await {
+            eprintln!(
+                "warning: {}; see its /readyz and its log",
+                printable(&cut_off, MAX_MESSAGE)
+            );
+        }
         return Ok((Exit::Unavailable as u8).into());
     }
     Ok(0.into())
