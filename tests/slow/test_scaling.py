@@ -118,7 +118,7 @@ def test_no_member_is_removed_without_a_valid_count_or_at_the_cost_of_the_quorum
     assert group.hook(pods[2], check=False).returncode == 7
     group.scale(0)
     logged(scaler, "would remove every voter")
-    assert group.hook(pods[2], check=False).returncode == 2
+    assert "no member is removed" in group.hook(pods[2]).stderr
 
     # Without q-2, the quorum would need q-1.
     group.scale(3)

@@ -28,7 +28,7 @@ Examples:
       In a preStop hook: if this pod is beyond its count, remove the surplus members while they still run
 
 It takes the steps of 'quorate resize' whenever a count changes, and stops them while it cannot read the counts. A \
-StatefulSet that does not exist is left out. --namespace is the Kubernetes namespace. The Kubernetes user needs 'get' \
+StatefulSet that does not exist is left out. --endpoints must include a member that stays. --namespace is the Kubernetes namespace. The Kubernetes user needs 'get' \
 on statefulsets/scale, and the Quorate user the role root.";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -154,8 +154,19 @@ impl Follower<'_> {
                 Ok(counts) => {
                     // If the count grows again, the next resize undoes what the last one has begun.
                     was_surplus |= counts.get(name).is_some_and(|count| number >= *count);
-                    if !was_surplus || self.resize(&counts, &Counts::new()).await? {
+                    if !was_surplus {
                         return Ok(());
+                    }
+                    match self.resize(&counts, &Counts::new()).await {
+                        Ok(false) => {}
+                        // All voters are being stopped, and stay members.
+                        Err(failure)
+                            if failure.exit() == Exit::Usage && counts.get(name) == Some(&0) =>
+                        {
+                            warn(format!("no member is removed: {failure}"));
+                            return Ok(());
+                        }
+                        finished => return finished.map(drop),
                     }
                 }
                 // A surplus pod waits for as long as Kubernetes lets it.
@@ -170,6 +181,11 @@ impl Follower<'_> {
 
     /// False if the counts have changed, or become unknown, before it has finished.
     async fn resize(&self, counts: &Counts, previous: &Counts) -> Result<bool, Failure> {
+        for name in self.names.iter().filter(|name| !counts.contains_key(*name)) {
+            warn(format!(
+                "StatefulSet {name} does not exist, and is left out; check its name and --namespace"
+            ));
+        }
         let signature = Signature {
             by: "kubernetes".to_owned(),
             why: "replica count".to_owned(),
