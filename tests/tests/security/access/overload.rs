@@ -1,10 +1,12 @@
 //! A user whose reads overload a thread, beside one who is quiet.
 
-use futures::future::join_all;
 use quorate_proto::calls::{has_done_nothing, pushback_ms};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
-use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
+use quorate_proto::etcdserverpb::request_op::Request;
+use quorate_proto::etcdserverpb::{
+    LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
 use tonic::Code;
 
 use super::*;
@@ -17,9 +19,22 @@ async fn only_the_floods_reads_are_shed_with_a_retry_hint_and_its_lease_is_renew
         root.add_user(server.address(), user, &password(user), user)
             .await?;
     }
-    let sdk = credentials("flood").client(server.address()).build()?;
-    for written in join_all((0..5_000).map(|n| sdk.put(format!("flood/{n}"), ""))).await {
-        written?;
+    let mut writer = KvClient::new(channel(&server, "flood")?);
+    // One request at a time: thousands at once would have to finish within one request's timeout.
+    for first in (0..5_000).step_by(100) {
+        let put = |number| RequestOp {
+            request: Some(Request::RequestPut(PutRequest {
+                key: format!("flood/{number}").into(),
+                ..PutRequest::default()
+            })),
+        };
+        let success = (first..first + 100).map(put).collect();
+        writer
+            .txn(TxnRequest {
+                success,
+                ..TxnRequest::default()
+            })
+            .await?;
     }
     // It counts the keys on the serving thread, and has a small response.
     let count = |user: &str| RangeRequest {
