@@ -76,6 +76,7 @@ func (m *member) start(c cluster, state string) {
 		"--listen-peer-urls", m.peerURL, "--initial-advertise-peer-urls", m.peerURL,
 		"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", state,
 		"--quota-backend-bytes", fmt.Sprint(8<<30))
+	m.command.Stderr = os.Stderr
 	m.command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	check(m.command.Start())
 }
