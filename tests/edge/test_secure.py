@@ -9,9 +9,9 @@ import dns.message
 import dns.query
 import pytest
 import quorate
-from certificate_matrix import chain, context_of, write
+from certificate_matrix import HOST, chain, context_of, write
 from edge_support import FLAGS, Edge, addresses, enable_auth, expect
-from pki import Pki, name, pem, revocation_list
+from pki import Pki, name, names, pem, revocation_list
 from servers import QUORATE, TIMEOUT, fetch, until
 
 
@@ -170,7 +170,10 @@ def test_a_member_judges_a_clients_certificate_by_its_own_files(servers, tmp_pat
         *command, "--tls-ca", ca_file, "--tls-cert", cert_file, "--tls-key", key_file, **options
     )
     join = "--join-ca-file", ca_file, "--join-cert-file", own["edge"][0], "--join-key-file", key_file
-    node = Edge(servers, member, *flags, *join, "--listen-dns", "127.0.0.1:0", scheme="https").start().wait()
+    marked = pki.issue(ca, key, names(HOST, "URI:spiffe://quorate/edge/hosts"), subject=name("edge"))
+    marked = write(tmp_path / "marked", built.edit(cert=marked.pem()))[0]
+    node = Edge(servers, member, flags[0], marked, *flags[2:], *join, "--listen-dns", "127.0.0.1:0", scheme="https")
+    node.start().wait()
 
     # A handshake from before authentication proves nothing, so the client must connect again.
     shop = context_of(*own["shop"])
@@ -189,6 +192,9 @@ def test_a_member_judges_a_clients_certificate_by_its_own_files(servers, tmp_pat
     member.quorate("role", "grant-service", "quorate-edge", "discover", "web")
     until("the edge node knows the user", lambda: user(node, shop) == "shop")
     assert node.http("/v1/services/web", context=context_of(*own["other"]))[0] == 401
+    # The certificate of any other server proves no client, even with an edge node's credentials.
+    unmarked = Edge(servers, member, *flags, *join, scheme="https").start().wait()
+    assert user(unmarked, shop) == 401
     with quorate.Client(node.client, tls_ca=ca_file, tls_cert=own["shop"][0], tls_key=key_file) as client:
         _held = client.register("web", "10.0.0.1:80")
         expect(member, "web", "10.0.0.1:80")

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use quorate_proto::v1::InstanceOwner;
 
 use crate::holders::User;
+use crate::lease_clock::WAY_BACK;
 use crate::replication::Run;
 use crate::session::SessionState;
 
@@ -56,6 +57,18 @@ pub(crate) struct Taken {
 // === impl Keeper ===
 
 impl Keeper {
+    /// For how many milliseconds no heartbeat has counted for the instance.
+    pub(crate) fn silence(&self, now: u64) -> u64 {
+        let user = self.user.as_ref();
+        let unproven = user.map_or(0, |user| self.run.users.unproven_for(user, now));
+        self.run.silence(now).max(unproven)
+    }
+
+    /// Whether that is longer than a TTL in milliseconds, and the time that clients have to reconnect elsewhere.
+    pub(crate) fn has_outlived(&self, now: u64, ttl: u64) -> bool {
+        ttl + WAY_BACK <= self.silence(now)
+    }
+
     pub(crate) fn kind(&self) -> InstanceOwner {
         if self.leased {
             InstanceOwner::Lease
@@ -95,12 +108,18 @@ impl Owner {
     pub(crate) fn count_instance(&self) {
         if let Some(user) = self.user() {
             user.instances.fetch_add(1, Relaxed);
+            if let Some(keeper) = self.elsewhere() {
+                keeper.run.users.add_instance(user);
+            }
         }
     }
 
     pub(crate) fn uncount_instance(&self) {
         if let Some(user) = self.user() {
             user.instances.fetch_sub(1, Relaxed);
+            if let Some(keeper) = self.elsewhere() {
+                keeper.run.users.remove_instance(user);
+            }
         }
     }
 
@@ -181,8 +200,8 @@ impl Owner {
         match self {
             Self::Session(session) => session.last_sign() + ttl <= now,
             Self::Lease(lease) => lease.last_sign + ttl <= now,
-            Self::Elsewhere(keeper) => keeper.run.has_outlived(now, ttl),
-            Self::Taken(taken) => taken.keeper.run.has_outlived(now, ttl),
+            Self::Elsewhere(keeper) => keeper.has_outlived(now, ttl),
+            Self::Taken(taken) => taken.keeper.has_outlived(now, ttl),
         }
     }
 

@@ -379,6 +379,12 @@ impl Registry {
         Replicator::toward_edge(self.plane.clone(), edge)
     }
 
+    /// Sets the users that an edge has proven to its upstream. The instances of its other users expire. Its digests
+    /// carry the same list, but a compromised edge need not send any.
+    pub fn set_edge_users(&self, edge: u64, proven: &v1::RegistryEdgeUsers) {
+        self.plane.set_edge_users(edge, Some(proven));
+    }
+
     /// Has an edge check a member now, because its state may have changed.
     pub fn recheck(&self, member: u64) {
         self.plane.relay.recheck(member);

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quorate_proto::v1::{EdgeList, RegistryAnswer, RegistryDetour, RegistryRequest};
+use quorate_proto::v1::{
+    EdgeList, RegistryAnswer, RegistryDetour, RegistryEdgeUsers, RegistryRequest,
+};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::{screen, screen_for_edge};
 use quorate_server_node::edge::EdgeRelay;
@@ -82,6 +84,28 @@ impl Upstream {
         Some(answer)
     }
 
+    /// Sends an edge node's proven users to every member, since it may avoid the replicas that have its instances.
+    pub(super) fn announce_users(&self, edge: &Connection, users: &RegistryEdgeUsers) {
+        for to in self.0.member.node().status().members {
+            let detour = RegistryDetour {
+                from: edge.node.id,
+                to: to.id,
+                request: Some(RegistryRequest {
+                    edge_users: Some(users.clone()),
+                    ..RegistryRequest::default()
+                }),
+                is_from_edge: true,
+                ..RegistryDetour::default()
+            };
+            // Detached, so that ending the stream does not cancel it.
+            let (this, credential) = (self.clone(), edge.credential.clone());
+            self.0.background.spawn(async move {
+                let sending = Box::pin(this.send(to.id, detour));
+                timeout(PEER_TIMEOUT, this.0.queues.run(&credential, to.id, sending)).await
+            });
+        }
+    }
+
     /// Has a member relay a request; it may be this one.
     async fn send(&self, member: u64, detour: RegistryDetour) -> Option<RegistryAnswer> {
         let own = self.0.member.options().member_id;
@@ -102,6 +126,15 @@ impl Upstream {
     /// Responds as a data node.
     fn answer(&self, upstream: u64, detour: RegistryDetour) -> Option<RegistryAnswer> {
         let (edge, replicators) = (detour.from, &self.0.replicators);
+        if let Some(RegistryRequest {
+            body: None,
+            edge_users: Some(users),
+            ..
+        }) = &detour.request
+        {
+            self.0.registry.set_edge_users(edge, users);
+            return None;
+        }
         let mut all = replicators.by_edge.lock();
         if all.get(&edge).is_none_or(|known| known.task.is_finished()) {
             all.remove(&edge);

@@ -17,6 +17,7 @@ use quorate_proto::v1::{
     EdgeHello, EdgeLoad, EdgeMessage, EdgeNode, EdgeRequest, UpstreamStatus, client_credentials,
     edge_request, edge_response,
 };
+use quorate_registry::EdgeRights as _;
 use quorate_scheduler::{Lane, poll_turn};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{denied, server_stopped};
@@ -90,7 +91,11 @@ impl Drop for Listed {
         all.remove(edge);
         if all.get(&edge.node.id).is_none() {
             let is_lost = !edge.is_leaving.load(Ordering::Relaxed);
-            upstream.0.member.former_edges().add(&edge.node, is_lost);
+            upstream
+                .0
+                .member
+                .former_edges()
+                .add(&edge.node, &edge.credential, is_lost);
         }
     }
 }
@@ -212,10 +217,15 @@ impl Listed {
     }
 
     async fn until_rejected(&self) -> AuthError {
-        let mut changes = self.0.0.auth.changes();
+        let Self(upstream, edge) = self;
+        let (mut changes, mut is_first) = (upstream.0.auth.changes(), true);
         loop {
-            if let Err(error) = self.1.users.check() {
-                return error;
+            let has_lost_user = match edge.users.check() {
+                Ok(has_lost_user) => has_lost_user,
+                Err(error) => return error,
+            };
+            if (std::mem::take(&mut is_first) || has_lost_user) && edge.users.is_enforced() {
+                upstream.announce_users(edge, &edge.users.users());
             }
             // The sender lives as long as the member's `Auth`.
             drop(changes.changed().await);

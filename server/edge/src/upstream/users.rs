@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use quorate_auth::{AuthError, EDGE_ROLE, ROOT, Rights, ServiceRight};
+use quorate_proto::v1::RegistryEdgeUsers;
 use quorate_registry::EdgeRights;
 use quorate_server_node::auth::{AttachedEdge, Auth, Identity};
 use quorate_types::ServiceKey;
@@ -23,7 +24,7 @@ pub(super) struct Users {
 impl Users {
     pub(super) fn new(auth: Auth, own: Identity, secret: &[u8]) -> Self {
         Self {
-            attached: AttachedEdge::new(auth.clone(), &own, secret),
+            attached: AttachedEdge::new(auth.clone(), secret),
             auth,
             own,
             proven: RwLock::default(),
@@ -47,13 +48,15 @@ impl Users {
         known.push(identity);
     }
 
-    /// Fails unless the edge node may still be one. Call it after each change of rights.
-    pub(super) fn check(&self) -> Result<(), AuthError> {
-        self.proven.write().retain(|_, known| {
+    /// Fails unless the edge node may still be one. Call it after each change of rights. True if a user has no proof left.
+    pub(super) fn check(&self) -> Result<bool, AuthError> {
+        let mut proven = self.proven.write();
+        let before = proven.len();
+        proven.retain(|_, known| {
             known.retain(|identity| self.is_valid(identity));
             !known.is_empty()
         });
-        may_be_edge(&self.auth, &self.own)
+        may_be_edge(&self.auth, &self.own).map(|()| proven.len() < before)
     }
 
     fn is_valid(&self, identity: &Identity) -> bool {
@@ -123,6 +126,13 @@ impl EdgeRights for Users {
 
     fn revision(&self) -> u32 {
         self.auth.state().revision().try_into().unwrap_or(0)
+    }
+
+    fn users(&self) -> RegistryEdgeUsers {
+        let own = self.own.name().map(str::to_owned);
+        RegistryEdgeUsers {
+            names: self.proven.read().keys().cloned().chain(own).collect(),
+        }
     }
 
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool {

@@ -28,8 +28,6 @@ const PASSWORD_IDLE_MS: u64 = 3_600_000;
 pub struct AttachedEdge {
     auth: Auth,
     key: String,
-    /// Whether its certificate comes from a join token.
-    is_enrolled: bool,
 }
 
 /// The key of the edge node that has this secret.
@@ -50,14 +48,10 @@ impl Drop for AttachedEdge {
 }
 
 impl AttachedEdge {
-    pub fn new(auth: Auth, own: &Identity, secret: &[u8]) -> Self {
+    pub fn new(auth: Auth, secret: &[u8]) -> Self {
         let key = ticket_key(secret);
         auth.0.tokens.tickets.edges.write().add(key.clone(), 1);
-        Self {
-            auth,
-            key,
-            is_enrolled: matches!(own, Identity::Certificate(own) if own.token_serial.is_some()),
-        }
+        Self { auth, key }
     }
 
     /// For its clients' handshakes from now on; `None` while authentication is disabled.
@@ -101,7 +95,7 @@ impl AttachedEdge {
                 // Its user need not exist yet, as in a handshake.
                 let checked = self.auth.with_state(|state| {
                     let signer = Signer::new(state, &self.key).ok_or(AuthError::AuthFailed)?;
-                    let ticket = signer.ticket(&proof, self.is_enrolled, now().as_secs())?;
+                    let ticket = signer.ticket(&proof, now().as_secs())?;
                     let identity = self
                         .auth
                         .0

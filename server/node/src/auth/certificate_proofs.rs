@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_proto::v1::client_credentials::Kind;
 use quorate_proto::v1::{CertificateProof, EdgeChallenge};
+use quorate_server_base::authority::EDGE_URI_PREFIX;
 use quorate_server_base::printable::printable;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -123,7 +124,8 @@ impl Auth {
             if is_rejected {
                 tracing::warn!(
                     user = %printable(user, 128),
-                    "a member rejects a client's certificate; check the members' --client-cert-auth, --trusted-ca-file, \
+                    "a member rejects a client's certificate; check that this edge node's --cert-file has a URI that \
+                     starts with {EDGE_URI_PREFIX}, and the members' --client-cert-auth, --trusted-ca-file, \
                      --client-crl-file and allowed names"
                 );
             }

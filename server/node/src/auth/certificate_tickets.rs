@@ -88,12 +88,7 @@ impl<'a> Signer<'a> {
     }
 
     /// The ticket for a proof, if that is signed. Only its use verifies the chain.
-    pub(super) fn ticket(
-        &self,
-        proof: &CertificateProof,
-        is_enrolled: bool,
-        now: u64,
-    ) -> Result<String, AuthError> {
+    pub(super) fn ticket(&self, proof: &CertificateProof, now: u64) -> Result<String, AuthError> {
         let is_valid = |one: &&EdgeChallenge| {
             self.has_signed(&format!("challenge {}", one.issued), &one.mac)
                 && now <= one.issued + LIFETIME
@@ -105,7 +100,7 @@ impl<'a> Signer<'a> {
             .filter(is_valid)
             .ok_or(AuthError::EdgeUnproven)?;
         let bytes: usize = proof.chain.iter().map(|der| der.len() + 1).sum();
-        if bytes > MAX_CHAIN_BYTES || !Acceptor::is_signed(proof, &challenge.mac, is_enrolled) {
+        if bytes > MAX_CHAIN_BYTES || !Acceptor::is_signed(proof, &challenge.mac) {
             return Err(AuthError::AuthFailed);
         }
         let chain: Vec<_> = proof.chain.iter().map(|der| BASE64.encode(der)).collect();
@@ -249,19 +244,10 @@ mod tests {
             ..CertificateProof::default()
         };
         // Only the signature is missing.
-        assert_eq!(
-            signer.ticket(&proof, false, end),
-            Err(AuthError::AuthFailed)
-        );
-        assert_eq!(
-            signer.ticket(&proof, false, end + 1),
-            Err(AuthError::EdgeUnproven)
-        );
+        assert_eq!(signer.ticket(&proof, end), Err(AuthError::AuthFailed));
+        assert_eq!(signer.ticket(&proof, end + 1), Err(AuthError::EdgeUnproven));
         proof.challenge.as_mut().unwrap().issued = u64::MAX;
-        assert_eq!(
-            signer.ticket(&proof, false, end),
-            Err(AuthError::EdgeUnproven)
-        );
+        assert_eq!(signer.ticket(&proof, end), Err(AuthError::EdgeUnproven));
 
         let claims = format!("{PREFIX}{end}~chain");
         let ticket = format!("{claims}.{}", signer.mac(&claims));

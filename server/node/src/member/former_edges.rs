@@ -1,10 +1,13 @@
 //! The edge nodes whose connections to this member have ended lately, so that a census can name those that it misses.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_proto::v1::{EdgeContact, EdgeNode};
+
+use quorate_share::displaced;
 
 use super::Member;
 
@@ -15,7 +18,14 @@ const MAX_LISTED: usize = 100;
 
 /// The oldest first.
 #[derive(Default)]
-pub struct FormerEdges(Mutex<VecDeque<(Instant, EdgeContact)>>);
+pub struct FormerEdges(Mutex<VecDeque<Former>>);
+
+struct Former {
+    ended: Instant,
+    /// Its join token or user, by which the list is shared.
+    credential: Arc<str>,
+    contact: EdgeContact,
+}
 
 impl Member {
     pub fn former_edges(&self) -> &FormerEdges {
@@ -25,27 +35,37 @@ impl Member {
 
 impl FormerEdges {
     /// Notes the end of a connection. `is_lost`: the edge node has not said that it stops.
-    pub fn add(&self, edge: &EdgeNode, is_lost: bool) {
+    pub fn add(&self, edge: &EdgeNode, credential: &Arc<str>, is_lost: bool) {
         let mut all = self.0.lock();
-        all.retain(|(_, one)| one.id != edge.id);
-        if all.len() >= MAX_REMEMBERED {
-            all.pop_front();
+        all.retain(|one| one.contact.id != edge.id);
+        all.push_back(Former {
+            ended: Instant::now(),
+            credential: Arc::clone(credential),
+            contact: EdgeContact {
+                id: edge.id,
+                name: edge.name.clone(),
+                ago_ms: 0,
+                is_lost,
+            },
+        });
+        if all.len() > MAX_REMEMBERED {
+            let mut held = BTreeMap::<&str, usize>::new();
+            for one in &*all {
+                *held.entry(&one.credential).or_default() += 1;
+            }
+            let largest = displaced(held, MAX_REMEMBERED, |_| false);
+            if let Some(oldest) = all.iter().position(|one| Some(&*one.credential) == largest) {
+                all.remove(oldest);
+            }
         }
-        let contact = EdgeContact {
-            id: edge.id,
-            name: edge.name.clone(),
-            ago_ms: 0,
-            is_lost,
-        };
-        all.push_back((Instant::now(), contact));
     }
 
     pub(super) fn list(&self) -> Vec<EdgeContact> {
         let mut all = self.0.lock();
-        all.retain(|(at, _)| at.elapsed() < RETENTION);
-        let contacts = all.iter().map(|(at, one)| EdgeContact {
-            ago_ms: at.elapsed().as_millis() as u64,
-            ..one.clone()
+        all.retain(|one| one.ended.elapsed() < RETENTION);
+        let contacts = all.iter().map(|one| EdgeContact {
+            ago_ms: one.ended.elapsed().as_millis() as u64,
+            ..one.contact.clone()
         });
         contacts.collect()
     }
@@ -58,4 +78,23 @@ pub(super) fn keep_lost(contacts: &mut Vec<EdgeContact>) {
     contacts.retain(|one| one.is_lost);
     contacts.sort_unstable_by_key(|one| one.ago_ms);
     contacts.truncate(MAX_LISTED);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_credential_does_not_displace_the_edge_nodes_of_another() {
+        let former = FormerEdges::default();
+        for id in 0..=MAX_REMEMBERED as u64 + 1 {
+            let edge = EdgeNode {
+                id,
+                ..EdgeNode::default()
+            };
+            former.add(&edge, &if id == 0 { "quiet" } else { "flood" }.into(), true);
+        }
+        let ids = Vec::from_iter(former.list().iter().map(|one| one.id));
+        assert_eq!((ids.len(), &ids[..2]), (MAX_REMEMBERED, &[0, 3][..]));
+    }
 }

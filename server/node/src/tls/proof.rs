@@ -26,8 +26,8 @@ const MAX_TRANSCRIPT_BYTES: usize = 256 << 10;
 
 impl Acceptor {
     /// Whether the holder of the chain's first certificate has signed the message, as a TLS client, in a handshake that has
-    /// `challenge`. With `is_enrolled`, its server must have had the certificate of an edge node.
-    pub(crate) fn is_signed(proof: &CertificateProof, challenge: &str, is_enrolled: bool) -> bool {
+    /// `challenge` and whose server had the certificate of an edge node.
+    pub(crate) fn is_signed(proof: &CertificateProof, challenge: &str) -> bool {
         let (Some(leaf), Ok(scheme)) = (proof.chain.first(), u16::try_from(proof.scheme)) else {
             return false;
         };
@@ -43,7 +43,7 @@ impl Acceptor {
         let is_edge =
             |der| quorate_tls::has_uri_prefix(&CertificateDer::from(der), EDGE_URI_PREFIX);
         parts.any(|part| part == challenge.as_bytes())
-            && (!is_enrolled || server_certificate(proof.is_tls13, transcript).is_some_and(is_edge))
+            && server_certificate(proof.is_tls13, transcript).is_some_and(is_edge)
             && quorate_tls::verify_signature(
                 version,
                 &proof.message,

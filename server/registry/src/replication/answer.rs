@@ -35,6 +35,9 @@ impl Plane {
     /// Takes in what another node says, and answers what it asks.
     pub(crate) fn answer(&self, from: u64, mut request: v1::RegistryRequest) -> v1::RegistryAnswer {
         let rejected = if request.from_edge {
+            if matches!(request.body, Some(Body::Digests(_))) {
+                self.set_edge_users(from, request.edge_users.as_ref());
+            }
             self.restrict(from, &mut request)
         } else {
             Vec::new()

@@ -74,6 +74,12 @@ impl Plane {
         rejected
     }
 
+    pub(crate) fn set_edge_users(&self, edge: u64, proven: Option<&v1::RegistryEdgeUsers>) {
+        for run in self.runs.of_nodes(std::iter::once(edge)) {
+            run.users.set_proven(proven, self.lease.now());
+        }
+    }
+
     /// Whether a slot is being filled by its instances' owners alone, as after a restart of all its replicas.
     fn is_starting_empty(&self, slot: u16) -> bool {
         !self.nodes.routes().of(slot).is_whole_elsewhere && !self.slots.lock_number(slot).is_whole()

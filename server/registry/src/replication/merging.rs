@@ -336,12 +336,12 @@ impl Plane {
             let key = service.key().clone();
             let lost: Vec<_> = service
                 .kept_by(run)
-                .filter(|(record, claim)| {
+                .filter(|(record, _, claim)| {
                     is_in_part(record.id(), part.part, part.parts)
                         && record.revision().max(*claim) <= part.as_of
                         && !named.contains(&(key.clone(), record.id().to_vec()))
                 })
-                .map(|(record, _)| record.clone())
+                .map(|(record, ..)| record.clone())
                 .collect();
             for record in lost {
                 service.give_up(record.id(), &nobody, context);

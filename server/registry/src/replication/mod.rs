@@ -12,7 +12,7 @@
 //! - `replicator`: what one other node is told, and asked; `answer`: the other side of that;
 //! - `merging`: what such facts do here; `mirror`: services that are kept elsewhere;
 //! - `cadence`: how often nodes check and compare with each other;
-//! - `screening`, `from_edge`: what an edge may send and receive.
+//! - `screening`, `from_edge`: what an edge may send and receive; `run_users`: whose instances it may keep alive.
 //!
 //! Which of two facts counts is said in [`fact`](crate::fact).
 
@@ -25,6 +25,7 @@ mod nodes;
 mod receipt;
 mod relay;
 mod replicator;
+mod run_users;
 mod runs;
 mod screening;
 mod silence;

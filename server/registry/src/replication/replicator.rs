@@ -135,6 +135,7 @@ impl Replicator {
             clock: self.plane.revisions.last(),
             body: Some(body),
             from_edge: false,
+            edge_users: None,
             table_epoch: if is_edge {
                 self.plane.nodes.routes().table.epoch
             } else {

@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use quorate_types::ContentHash;
 
+use super::run_users::RunUsers;
 use super::silence::Search;
-use crate::lease_clock::WAY_BACK;
 
 /// One run of a node's registry.
 pub(crate) struct Run {
@@ -26,6 +26,7 @@ pub(crate) struct Run {
     /// What it keeps in each slot, as this node knows; sorted, and without the empty slots. Nothing is locked under it.
     shares: Mutex<Vec<Share>>,
     pub(super) search: Mutex<Search>,
+    pub(crate) users: RunUsers,
 }
 
 struct Share {
@@ -52,6 +53,7 @@ impl Run {
             instances: AtomicU64::new(0),
             shares: Mutex::default(),
             search: Mutex::default(),
+            users: RunUsers::default(),
         })
     }
 
@@ -64,12 +66,6 @@ impl Run {
     pub(crate) fn silence(&self, now: u64) -> u64 {
         let heard = self.heard.load(Ordering::Acquire);
         u64::try_from(now as i64 - heard).unwrap_or(0)
-    }
-
-    /// Whether it is silent for longer than its instances with this TTL live, which is given in
-    /// milliseconds: clients have time to come back elsewhere.
-    pub(crate) fn has_outlived(&self, now: u64, ttl: u64) -> bool {
-        ttl + WAY_BACK <= self.silence(now)
     }
 
     pub(crate) fn instances(&self) -> u64 {

@@ -24,6 +24,9 @@ pub trait EdgeRights {
     /// The auth revision by which the rights are judged.
     fn revision(&self) -> u32;
 
+    /// The names of the edge's own user and of those that it has proven.
+    fn users(&self) -> v1::RegistryEdgeUsers;
+
     /// Whether this user of the edge may register the service; with `None`, whether any of them may.
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool;
 
@@ -62,6 +65,7 @@ pub fn screen(
         }
         Body::Digests(digests) => {
             digests.heard.clear();
+            request.edge_users = rights.is_enforced().then(|| rights.users());
             if digests
                 .slots
                 .len()

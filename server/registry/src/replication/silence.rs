@@ -52,7 +52,7 @@ impl Plane {
             self.deadlines
                 .add(now + wait, Due::Run(Arc::downgrade(&run)))
         };
-        let silence = run.silence(now);
+        let silence = run.silence(now).max(run.users.longest_unproven(now));
         let mut search = run.search.lock();
         if run.instances() == 0 {
             *search = Search::default();
@@ -94,7 +94,7 @@ impl Plane {
             again((PATIENCE - silence).min(ROUND));
             return 1;
         }
-        if !search.is_told {
+        if !search.is_told && run.silence(now) >= PATIENCE {
             search.is_told = true;
             tracing::warn!(
                 member = format_args!("{:x}", run.member),
@@ -111,7 +111,7 @@ impl Plane {
                 again(0);
                 return done;
             }
-            done += self.expire_in_slot(&run, *slot, now, &mut search);
+            done += self.expire_in_slot(&run, *slot, now, silence, &mut search);
             search.next_slot = slot + 1;
         }
         search.next_slot = 0;
@@ -145,8 +145,15 @@ impl Plane {
             })
     }
 
-    /// Returns how many went, and notes what is left to do.
-    fn expire_in_slot(&self, run: &Arc<Run>, slot: u16, now: u64, search: &mut Search) -> usize {
+    /// Returns how many went, and notes what is left to do. `silence` is the longest of any instance of the run.
+    fn expire_in_slot(
+        &self,
+        run: &Arc<Run>,
+        slot: u16,
+        now: u64,
+        silence: u64,
+        search: &mut Search,
+    ) -> usize {
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock_number(slot);
         let overrides = slot.overrides.clone();
@@ -154,11 +161,12 @@ impl Plane {
         let mut subscribers = Vec::new();
         for service in slot.services_mut() {
             let mut due = Vec::new();
-            for (record, _) in service.kept_by(run) {
+            for (record, keeper, _) in service.kept_by(run) {
                 let ttl = u64::from(record.ttl().as_millis());
-                if run.has_outlived(now, ttl) {
+                if keeper.has_outlived(now, ttl) {
                     due.push(record.clone());
                 } else {
+                    let ttl = ttl + silence.saturating_sub(keeper.silence(now));
                     let shortest = search.shortest_left.map_or(ttl, |left| left.min(ttl));
                     search.shortest_left = Some(shortest);
                 }

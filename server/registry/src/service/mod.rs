@@ -33,7 +33,7 @@ use self::removed::Removed;
 use self::timeline::Timeline;
 use crate::fact::Fact;
 use crate::kept::KeptCount;
-use crate::owner::{Lease, Owner};
+use crate::owner::{Keeper, Lease, Owner};
 use crate::pace::Pace;
 use crate::preservation::Allowance;
 use crate::push::Pushes;
@@ -229,14 +229,14 @@ impl Service {
     }
 
     /// The instances another node keeps, and when it took them.
-    pub(crate) fn kept_by(&self, run: &Arc<Run>) -> impl Iterator<Item = (&Arc<Record>, u64)> {
-        let is_theirs = |owner: &Owner| {
-            let keeper = owner.elsewhere();
-            keeper.is_some_and(|keeper| Arc::ptr_eq(&keeper.run, run))
-        };
-        let live = self.live.iter();
-        live.filter(move |(_, entry)| is_theirs(&entry.owner))
-            .map(|(by_id, entry)| (&by_id.0, entry.claim))
+    pub(crate) fn kept_by(
+        &self,
+        run: &Arc<Run>,
+    ) -> impl Iterator<Item = (&Arc<Record>, &Keeper, u64)> {
+        self.live.iter().filter_map(move |(by_id, entry)| {
+            let keeper = entry.owner.elsewhere()?;
+            Arc::ptr_eq(&keeper.run, run).then_some((&by_id.0, keeper, entry.claim))
+        })
     }
 
     /// How many instances are there in spite of their silence; `now` on the lease clock.

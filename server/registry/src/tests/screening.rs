@@ -24,6 +24,14 @@ impl EdgeRights for Grants {
         1
     }
 
+    fn users(&self) -> v1::RegistryEdgeUsers {
+        // A user without any right stands for one whose proof has ended.
+        let is_proven = self.0.unwrap()[0] != "none";
+        v1::RegistryEdgeUsers {
+            names: Vec::from_iter(is_proven.then(|| "shop".into())),
+        }
+    }
+
     fn may_register(&self, user: Option<&str>, service: &ServiceKey) -> bool {
         user.is_none_or(|user| user == "shop") && service.name().starts_with(self.0.unwrap()[0])
     }
@@ -334,4 +342,49 @@ fn a_listing_continues_past_pages_of_hidden_services() {
         assert_eq!(page.more, more);
         request.after = found.last().cloned();
     }
+}
+
+#[test]
+fn heartbeats_keep_only_the_instances_of_proven_users_alive() {
+    let mut cluster = cluster();
+
+    let survives = |cluster: &mut Cluster, heartbeat: Body| {
+        for _ in 0..60 {
+            cluster.deliver(EDGE, 0, request_of(heartbeat.clone()));
+            cluster.pass(1_000);
+        }
+        cluster.world(0).ids("web") == ["i"]
+    };
+    let digests = Body::Digests(Default::default());
+    cluster.deliver(EDGE, 0, changes(id(EDGE), "web", "i", Some("shop")));
+    assert!(survives(&mut cluster, digests.clone()));
+
+    // The user logs in again before the TTL has passed.
+    let nobody = v1::RegistryEdgeUsers::default();
+    cluster.world(0).registry.set_edge_users(id(EDGE), &nobody);
+    assert!(survives(&mut cluster, digests.clone()));
+
+    cluster.grants = Grants(Some(["none", "none"]));
+    assert!(!survives(&mut cluster, digests));
+}
+
+#[test]
+fn an_edge_that_sends_no_digests_loses_an_unproven_users_instances_too() {
+    let mut cluster = cluster();
+    cluster.deliver(EDGE, 0, changes(id(EDGE), "web", "i", Some("shop")));
+    cluster.kill(EDGE);
+    cluster
+        .world(0)
+        .registry
+        .set_edge_users(id(EDGE), &Default::default());
+    for _ in 0..60 {
+        drop(
+            cluster
+                .world(0)
+                .registry
+                .answer(id(EDGE), request_of(Body::Pulse(Default::default()))),
+        );
+        cluster.pass(1_000);
+    }
+    assert!(cluster.world(0).ids("web").is_empty());
 }
