@@ -323,24 +323,33 @@ bench-console: chromium server $(VENV)/created
 release: ## Build the optimized server and SDKs: target/release/{quorate,c}, .venv (with etcdctl) and bindings/node
 	$(MAKE) PROFILE=release server python node c $(VENV)/etcdctl
 
-# Profile-guided optimization: an instrumented build runs the benchmark, and the second build uses its profile.
+# Profile-guided optimization: an instrumented server runs the benchmark, and the second build uses its profile. The two
+# cargo commands must differ only in RUSTFLAGS: anything else renames the functions, and rustc then ignores the profile.
+PGO := $(CURDIR)/target/pgo
+INSTRUMENT := -Cprofile-generate=$(PGO)
+USE_PROFILE := -Cprofile-use=$(PGO)/merged.profdata
+# Code that these parts do not run is optimized for size.
+TRAINING := alone,three,secure,registry,xds
+# $(call train,INSTRUMENTED SERVER,LLVM-PROFDATA[,MORE LOAD]). The same binary takes etcd's place in the benchmark.
+define train
+rm -rf $(PGO) && mkdir -p $(PGO) && cp $(1) $(PGO) && ln $(PGO)/quorate $(PGO)/etcd
+target/debug/quorate-bench --quorate $(PGO)/quorate --etcd $(PGO)/etcd --only $(TRAINING) --clients 64 --turns 1
+$(3)
+$(2) merge -o $(PGO)/merged.profdata $(PGO)/*.profraw
+endef
+
 # llvm-profdata must match rustc's LLVM version (rustc -vV).
 LLVM_PROFDATA ?= $(shell rustc --print target-libdir)/../bin/llvm-profdata
-PGO := $(CURDIR)/target/pgo
 # With an explicit --target, build scripts are not instrumented.
 HOST = $(shell rustc --print host-tuple)
 DIST = $(CARGO_BUILD) --profile dist --target $(HOST) -p quorate-server
 dist:
 	$(call need,$(LLVM_PROFDATA) --version,run 'rustup component add llvm-tools' or set LLVM_PROFDATA=)
-	rm -rf $(PGO) && mkdir -p $(PGO) target/dist
-	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-generate=$(PGO)" $(DIST)
-	# The same binary takes etcd's place in the benchmark.
-	cp target/$(HOST)/dist/quorate $(PGO) && ln $(PGO)/quorate $(PGO)/etcd
-	cargo run --locked --release -q -p quorate-tests --bin quorate-bench -- --quorate $(PGO)/quorate --etcd $(PGO)/etcd \
-		--only alone,three,secure,registry --clients 64 --turns 1
-	$(LLVM_PROFDATA) merge -o $(PGO)/merged.profdata $(PGO)/*.profraw
-	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-use=$(PGO)/merged.profdata" $(DIST)
-	install target/$(HOST)/dist/quorate target/dist
+	$(MAKE) debug
+	RUSTFLAGS="$${RUSTFLAGS:-} $(INSTRUMENT)" $(DIST)
+	$(call train,target/$(HOST)/dist/quorate,$(LLVM_PROFDATA))
+	RUSTFLAGS="$${RUSTFLAGS:-} $(USE_PROFILE)" $(DIST)
+	install -D -t target/dist target/$(HOST)/dist/quorate
 
 # Builds
 

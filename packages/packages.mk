@@ -34,13 +34,32 @@ package-binaries-dev: workspace
 # The server and the SDKs are separate builds: the server's features of tokio are not safe across a fork. jemalloc
 # fixes the page size when it is built, and ARM kernels use pages of up to 64 KiB.
 ZIGBUILD = MAKEFLAGS= $(WITH_TOOLS) $(if $(filter aarch64,$*),AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16) \
-	cargo zigbuild --locked --profile packaged --target-dir target/cross --target $*-unknown-linux-gnu.$(GLIBC)
-package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
-	$(STEP) "Compiling the server and the SDKs for $* (optimized; the first build takes about half an hour of CPU)"
-	$(ZIGBUILD) -p quorate-server
-	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
-	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)
-	cp target/cross/$*-unknown-linux-gnu/packaged/libquorate_jvm.so $(BINARIES)/$*
+	cargo zigbuild --locked --target-dir target/cross --target $*-unknown-linux-gnu.$(GLIBC)
+CROSS = target/cross/$*-unknown-linux-gnu
+ZIGBUILD_SERVER = $(ZIGBUILD) --profile packaged-server -p quorate-server
+package-binaries-%: package-server-%
+	$(STEP) "Compiling the SDKs for $* (optimized)"
+	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 \
+		$(ZIGBUILD) --profile packaged -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
+	cp $(CROSS)/packaged-server/quorate $(CROSS)/packaged
+	$(call stage,$(CROSS)/packaged,$*)
+	cp $(CROSS)/packaged/libquorate_jvm.so $(BINARIES)/$*
+
+# A profile fits only the architecture that recorded it, so only the build machine's own has one.
+package-server-x86_64: package-profile-x86_64
+package-server-%: $(TOOLS)/installed $(VENV)/package-tools
+	$(STEP) "Compiling the server for $* (optimized)"
+	$(if $(filter x86_64,$*),RUSTFLAGS=$(USE_PROFILE)) $(ZIGBUILD_SERVER)
+
+package-profile-%: package-instrumented-% debug $(ETCD_DIR)/go-load
+	$(STEP) "Recording the profile of the server"
+	$(call train,$(CROSS)/packaged-server/quorate,$(TOOLS)/bin/llvm-profdata,\
+		$(ETCD_DIR)/go-load -quorate $(PGO)/quorate -gentle -keys 20000 -turns 1)
+
+# zig cannot link the profiler's runtime.
+package-instrumented-%: $(TOOLS)/installed $(VENV)/package-tools
+	$(STEP) "Compiling an instrumented server for $*"
+	RUSTFLAGS="$(INSTRUMENT) -Clinker=cc" $(ZIGBUILD_SERVER)
 
 # conda-forge has no standard library for musl, so it is compiled too, which cargo allows only with RUSTC_BOOTSTRAP.
 # The server is static. A shared library has to use the C library of the program that loads it.

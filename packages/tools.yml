@@ -6,6 +6,8 @@ dependencies:
   - rust-src=1.94.0
   - rust-std-aarch64-unknown-linux-gnu=1.94.0
   - rust-std-aarch64-apple-darwin=1.94.0
+  # For llvm-profdata, in the major version of that compiler's LLVM.
+  - llvm-tools=21.1.8
   - kubernetes-helm=4.2.0
   - kubernetes-server=1.34.3
   - kubernetes-client=1.34.3

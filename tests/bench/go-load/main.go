@@ -19,6 +19,7 @@ var (
 	turns   = flag.Int("turns", 3, "runs of each part; the table has their median")
 	length  = flag.Duration("duration", 2*time.Second, "the length of each run of `alone` and `three`")
 	keys    = flag.Int("keys", 250_000, "keys of the large store")
+	gentle  = flag.Bool("gentle", false, "stop servers with SIGTERM, so that an instrumented one writes its profile")
 )
 
 // A figure is one measurement of one server.

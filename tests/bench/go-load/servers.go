@@ -82,7 +82,11 @@ func (m *member) start(c cluster, state string) {
 }
 
 func (m *member) kill() {
-	check(m.command.Process.Kill())
+	signal := syscall.SIGKILL
+	if *gentle {
+		signal = syscall.SIGTERM
+	}
+	check(m.command.Process.Signal(signal))
 	_ = m.command.Wait() // It reports the signal.
 }
 
