@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/access.proto",
             "quorate/calls.proto",
             "quorate/certificates.proto",
+            "quorate/config.proto",
             "quorate/edge.proto",
             "quorate/peer.proto",
             "quorate/policy.proto",
@@ -45,6 +46,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.v1.SessionOpened.resume_token")
         // One policy is sent to many sessions.
         .bytes(".quorate.v1.ServicePolicy.document")
+        .bytes(".quorate.v1.ConfigUpdate.data")
         .bytes(".quorate.v1.TrafficFrame.traffic")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
@@ -66,6 +68,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.ClientCredentials",
             ".quorate.v1.ClientIdentity",
             ".quorate.v1.ClientPassword",
+            ".quorate.v1.ConfigEntry",
+            ".quorate.v1.ConfigPublication",
+            ".quorate.v1.ConfigUpdate",
             ".quorate.v1.EdgeHello",
             ".quorate.v1.EdgeMessage",
             ".quorate.v1.EdgeRequest",
@@ -73,6 +78,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")
+        .btree_map(".quorate.v1.ConfigListener.labels")
+        .btree_map(".quorate.v1.ConfigPublication.secrets")
         .btree_map(".quorate.v1.TrafficCounts.statuses")
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")

@@ -17,6 +17,7 @@ OPERATIONS = {
     for path, item in DOCUMENT["paths"].items()
     for method, operation in item.items()
 }
+NAMES = {"service": "orders", "instance": "127.0.0.1:1", "document": "orders.yaml"}
 POLICY = """\
 service: orders
 subsets: {stable: version=1, canary: version=2}
@@ -58,7 +59,7 @@ class Api:
         values = {one["name"]: one["example"] for one in operation["parameters"] if "example" in one} | values
         assert values.keys() <= {one["name"] for one in operation["parameters"]}
         query = urlencode({name: value for name, value in values.items() if f"{{{name}}}" not in path})
-        url = path.format_map({"service": "orders", "instance": "127.0.0.1:1"} | values) + f"?{query}"
+        url = path.format_map(NAMES | values) + f"?{query}"
         schema = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
         if body is None and "$ref" in schema:
             [body] = closed(schema)["examples"]
@@ -131,6 +132,11 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call.each("setSilence", "listSilences", "clearSilence", "listAlertHistory")
     call.each("setQuota", "listQuotas", "deleteQuota")
     call("listXdsClients")
+
+    call.each("publishConfig", "publishConfigs")
+    call("readConfig", listener="web-1")
+    call("publishConfig", {"content": "limit: 20", "plan": {"hold": "1h"}})
+    call.each("changeConfig", "getConfig", "listConfigs", "listConfigVersions", "diffConfig", "getConfigStatus")
 
     with connect(server, "root").lock("jobs/nightly"):
         call.each("putKey", "listKeys", "getKey", "deleteKey", "getKeyHistory", "deleteKeys", "listLocks", "getLock")

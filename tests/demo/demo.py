@@ -4,7 +4,8 @@ Starts a server, three HTTP providers of one service in Python with weights 3:1:
 Node.js that calls them. A C and a Python program contend for a lock, a Node.js and a Rust program
 campaign in an election. Then it kills a provider, kills and restarts the server, and checks what
 the clients saw. Last, it shifts the consumer's calls to a new version, and lets the server roll
-a faulty version back. Exits with 1 if a check fails. Removes its processes and files.
+a faulty version back, and then a bad value of a configuration document. Exits with 1 if a check
+fails. Removes its processes and files.
 """
 
 import argparse
@@ -92,6 +93,7 @@ class Demo:
         self.kill_provider(consumer)
         self.kill_and_restart_server(consumer)
         self.rollouts(consumer)
+        self.release()
 
     def keep(self) -> None:
         """Replaces the demo's programs with a simulated shop, until the demo is interrupted."""
@@ -297,6 +299,24 @@ class Demo:
         faulty.until_told("registered")
         self.roll_out("rolled_back")
         self.served_by(consumer, new)
+
+    def release(self) -> None:
+        print("\nA timeout that is too short is released to three providers that read shop.yaml", flush=True)
+        publish = ("config", "publish", "-", "--name", "shop.yaml")
+        self.server.command(*publish, stdin="timeout_ms: 500")
+        options = ("--ttl", "60", "--version", "4", "--document", "shop.yaml")
+        for provider in [self.start(f"configured-{number}", "provider.py", *options) for number in range(3)]:
+            provider.until_told("registered")
+        self.server.command("policy", "apply", "-", "--force", stdin=POLICY.format(stable=4, canary=5))
+        began = time.monotonic()
+        line = (*publish, "--steps", "34", "--hold", "1h", "--wait", "--output", "json")
+        output = self.server.command(*line, stdin="timeout_ms: 1", exit_codes=(0, ROLLED_BACK))
+        _, *events = map(json.loads, output.splitlines())
+        for event in events:
+            self.show(f"{event['percent']}% of the providers have it", event["reason"])
+        state = events[-1]["state"]
+        self.show(f"result after {time.monotonic() - began:.1f} s", state, state == "rolled_back", "rolled_back")
+        self.show("the document now", self.server.command("config", "get", "shop.yaml"))
 
     def roll_out(self, expected: str) -> None:
         began = time.monotonic()

@@ -16,10 +16,13 @@ class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     statuses = itertools.cycle([200])
+    config: quorate.Config | None = None
 
     def do_GET(self) -> None:
         body = json.dumps({"pid": os.getpid(), "path": self.path}).encode()
-        self.send_response(next(self.statuses))
+        # The backend of a configured provider takes 5 ms.
+        is_late = self.config is not None and self.config["timeout_ms"] < 5
+        self.send_response(504 if is_late else next(self.statuses))
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -36,6 +39,7 @@ def main() -> None:
     parser.add_argument("--ttl", type=float, default=3.0)
     parser.add_argument("--version", default="1")
     parser.add_argument("--faulty", action="store_true", help="fail every third call")
+    parser.add_argument("--document", help="the configuration document to read")
     arguments = parser.parse_args()
     if arguments.faulty:
         Handler.statuses = itertools.cycle([200, 200, 500])
@@ -50,6 +54,8 @@ def main() -> None:
         with client.register(
             arguments.service, address, weight=arguments.weight, ttl=arguments.ttl, version=arguments.version
         ) as registration:
+            if arguments.document:
+                Handler.config = client.config(f"document://{arguments.document}", json=True)
             print(json.dumps({"registered": registration.id, "address": address}), flush=True)
             stop.wait()
     http.shutdown()

@@ -40,6 +40,7 @@ def test_a_standby_and_a_snapshot_have_every_mirrored_kind(servers):
     cli(primary, "persistent", "add", "db", "192.0.2.2:5432", "--id", "i")
     cli(primary, "alerts", "silence", "shop", "--for", "1h")
     cli(primary, "quota", "set", "namespace", "shop", "--instances", "10")
+    cli(primary, "config", "publish", "-", "--name", "a.yaml", stdin="n: 1")
     apply(primary, timeout_policy("old", 1))
     cli(primary, "policy", "delete", "old")
     with Service([primary], "shop") as service:
@@ -49,6 +50,7 @@ def test_a_standby_and_a_snapshot_have_every_mirrored_kind(servers):
         named = {("gateway", "default/edge"), ("policy", "default/shop"), ("rollout", "default/shop")}
         assert {(*one, "missing") for one in named} < missing
         others = {"override", "instance", "silence", "quota", "policy_deletion", "policy_history", "policy_clock"}
+        others |= {"config", "config_version"}
         assert {one[0] for one in missing} == others | {kind for kind, _ in named}
 
         mirror(primary, standby, "--once")

@@ -56,8 +56,15 @@ pub mod codec;
 pub mod convert;
 mod session_response;
 
-impl std::fmt::Debug for v1::CheckSecrets {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CheckSecrets").finish_non_exhaustive()
-    }
+/// For messages that have secrets, and that are part of others.
+macro_rules! debug_without_fields {
+    ($($message:ident),*) => {$(
+        impl std::fmt::Debug for v1::$message {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.debug_struct(stringify!($message)).finish_non_exhaustive()
+            }
+        }
+    )*};
 }
+
+debug_without_fields!(CheckSecrets, ConfigEntry, ConfigPublication, ConfigUpdate);

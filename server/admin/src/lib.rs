@@ -151,6 +151,16 @@ unary! {
         policy_status(v1::PolicyStatusRequest) -> v1::PolicyStatusResponse;
         explain_policy(v1::ExplainPolicyRequest) -> v1::ExplainPolicyResponse;
     }
+    v1::configs_client::ConfigsClient {
+        publish_config(v1::PublishConfigRequest) -> v1::ConfigChanges;
+        change_config(v1::ChangeConfigRequest) -> v1::ConfigDocument;
+        get_config(v1::GetConfigRequest) -> v1::GetConfigResponse;
+        list_configs(v1::ListConfigsRequest) -> v1::ListConfigsResponse;
+        list_config_versions(v1::ListConfigVersionsRequest) -> v1::ListConfigVersionsResponse;
+        diff_config(v1::DiffConfigRequest) -> v1::DiffConfigResponse;
+        config_status(v1::ConfigStatusRequest) -> v1::ConfigStatusResponse;
+        read_config(v1::ReadConfigRequest) -> v1::ConfigEvent;
+    }
     v1::rollouts_client::RolloutsClient {
         change_rollout(v1::ChangeRolloutRequest) -> v1::Rollout;
         get_rollout(v1::GetRolloutRequest) -> v1::Rollout;

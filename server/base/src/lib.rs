@@ -39,6 +39,7 @@ pub mod replacement;
 pub mod resolver;
 pub mod revocation;
 pub mod role_json;
+pub mod secret_keys;
 pub mod service_error;
 pub mod standby_lag;
 pub mod status;

@@ -53,13 +53,16 @@ pub enum KeyRight {
     Write,
 }
 
-/// A right on services.
+/// A right on services, or on the configuration documents with such names.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ServiceRight {
     Discover,
     Register,
     Operate,
+    ReadConfig,
+    WriteConfig,
+    Secrets,
 }
 
 impl From<&RoleRights> for Role {
@@ -99,6 +102,9 @@ pub fn service_rights(permission: &ServicePermission) -> Vec<ServiceRight> {
         permission.discover.then_some(ServiceRight::Discover),
         permission.register.then_some(ServiceRight::Register),
         permission.operate.then_some(ServiceRight::Operate),
+        permission.read_config.then_some(ServiceRight::ReadConfig),
+        permission.write_config.then_some(ServiceRight::WriteConfig),
+        permission.secrets.then_some(ServiceRight::Secrets),
     ];
     all.into_iter().flatten().collect()
 }

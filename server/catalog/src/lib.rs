@@ -9,6 +9,7 @@
 pub mod alert_history;
 pub mod alerts;
 pub mod catalog;
+pub mod configs;
 pub mod edge;
 pub mod gateways;
 mod history;

@@ -18,6 +18,7 @@ mod date;
 mod defrag;
 mod deregister;
 mod doctor;
+mod documents;
 mod edge_state;
 pub mod elect;
 
@@ -247,7 +248,7 @@ pub enum ClientCommand {
     Del(With<kv::DelArguments>),
     /// Watch a key, or all keys with a prefix, for changes
     Watch(With<kv::WatchArguments>),
-    /// Export, import or roll back the configuration under a prefix, or list its history
+    /// Publish, release and inspect configuration documents; export or import the keys under a prefix
     #[command(after_help = config::EXAMPLES)]
     Config(With<config::ConfigArguments>),
     /// Grant, list, renew or revoke leases
@@ -378,7 +379,12 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,
         ClientCommand::Watch(with) => with.run(kv::watch).await,
-        ClientCommand::Config(with) => Box::pin(with.run(config::run)).await,
+        ClientCommand::Config(with) => {
+            // Its commands read the namespace themselves, and 'list' also takes '*'.
+            let any =
+                |builder: quorate::Builder| builder.namespace(quorate_types::DEFAULT_NAMESPACE);
+            Box::pin(with.run_configured(any, config::run)).await
+        }
         ClientCommand::Lease(with) => with.run(lease::run).await,
         ClientCommand::Locks(with) => with.run(locks::run).await,
         ClientCommand::Lock(with) => with.run(lock::run).await,
@@ -417,13 +423,16 @@ impl<A: Args> With<A> {
         let Connection {
             backup, endpoints, ..
         } = &self.connection;
-        let client = configure(backup.apply(Client::builder(), endpoints))
-            .endpoints(self.connection.endpoints.clone())
-            .namespace(&self.connection.namespace)
-            .request_timeout(self.connection.request_timeout)
-            .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
-            .build_with(self.connection.dialer()?.clone())
-            .map_err(|error| failure(&error))?;
+        let client = configure(
+            backup
+                .apply(Client::builder(), endpoints)
+                .namespace(&self.connection.namespace),
+        )
+        .endpoints(self.connection.endpoints.clone())
+        .request_timeout(self.connection.request_timeout)
+        .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
+        .build_with(self.connection.dialer()?.clone())
+        .map_err(|error| failure(&error))?;
         let context = Context {
             client,
             timeout: self.connection.request_timeout,

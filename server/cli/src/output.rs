@@ -93,9 +93,13 @@ impl Printer {
 
     /// Bytes exactly as they are, with a line break behind: for the value of one key.
     pub fn raw(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.exact(bytes).and_then(|()| self.exact(b"\n"))
+    }
+
+    /// Bytes exactly as they are.
+    pub(crate) fn exact(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
         out.write_all(bytes)
-            .and_then(|()| out.write_all(b"\n"))
             .and_then(|()| out.flush())
             .map_err(|error| cannot_print(&error))
     }

@@ -73,7 +73,8 @@ enum RoleCommand {
     GrantService {
         #[command(flatten)]
         role: Role,
-        /// Comma-separated rights: discover, register, operate. They replace those granted on exactly these services
+        /// Comma-separated rights: discover, register, operate; and on configuration documents with these names, read-config,
+        /// write-config, secrets. They replace those granted on exactly these services
         #[arg(value_parser = service_rights)]
         rights: ServicePermission,
         #[command(flatten)]
@@ -294,14 +295,13 @@ fn key_text(Permission { key, range_end, .. }: &Permission) -> String {
 
 fn service_rights(text: &str) -> Result<ServicePermission, String> {
     let mut rights = ServicePermission::default();
-    let expected = || "expected discover, register or operate, or several with commas".to_owned();
+    let expected = || {
+        "expected discover, register, operate, read-config, write-config or secrets, or several with commas".to_owned()
+    };
     for name in quorate_types::input::list(text) {
-        match &*name.to_ascii_lowercase() {
-            "discover" => rights.discover = true,
-            "register" => rights.register = true,
-            "operate" => rights.operate = true,
-            _ => return Err(expected()),
-        }
+        let mut all = quorate_auth::ServiceRight::ALL.into_iter();
+        let right = all.find(|right| quorate_types::input::is_name(name, &right.to_string()));
+        *right.ok_or_else(expected)?.field(&mut rights) = true;
     }
     if role_json::service_rights(&rights).is_empty() {
         return Err(expected());

@@ -37,7 +37,7 @@ With --wait, the exit code is 0 if the rollout succeeded, 11 if it was rolled ba
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// For how long a wait tolerates that no server responds.
-const MAX_OUTAGE: Duration = Duration::from_secs(60);
+pub(super) const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
 #[derive(Args, Debug)]
 pub struct RolloutArguments {
@@ -287,7 +287,7 @@ async fn next_change(
 }
 
 /// Such as `running at 25%: holding for another 3m`.
-fn summary(rollout: &Rollout) -> String {
+pub(super) fn summary(rollout: &Rollout) -> String {
     let state = state_name(rollout.state()).replace('_', " ");
     match rollout.percent.filter(|percent| *percent > 0) {
         Some(percent) => format!("{state} at {percent}%: {}", rollout.reason),
@@ -295,7 +295,11 @@ fn summary(rollout: &Rollout) -> String {
     }
 }
 
-fn print_event(printer: &Printer, rollout: &Rollout, index: usize) -> Result<(), Failure> {
+pub(super) fn print_event(
+    printer: &Printer,
+    rollout: &Rollout,
+    index: usize,
+) -> Result<(), Failure> {
     let event = &rollout.events[index];
     let time = readable::time(event.at_ms as i64).unwrap_or_default();
     let percent = event
@@ -330,6 +334,16 @@ fn print(printer: &Printer, rollout: &Rollout) -> Result<(), Failure> {
         let action = action_name(warning.action()).replace('_', " --");
         line(&format!("Warning:  {action}: {}", warning.text))?;
     }
+    print_evidence_and_events(printer, rollout)
+}
+
+/// For a table.
+pub(super) fn print_evidence_and_events(
+    printer: &Printer,
+    rollout: &Rollout,
+) -> Result<(), Failure> {
+    let line = |text: &str| printer.step(&[text], &Value::Null);
+    let (json, plan) = (to_json(rollout), rollout.plan.clone().unwrap_or_default());
     if let Some(evidence) = &rollout.evidence {
         let (failures, slow) = (evidence.failure_score, evidence.slow_score);
         line(&format!(

@@ -516,6 +516,12 @@ settings! {
     #[arg(long, env = "QUORATE_TRACE_URL", value_name = "URL", help_heading = "Alerts", hide_env_values = true)]
     trace_url: TraceUrl,
 
+    /// File with the key that encrypts the secrets of configuration documents, from 'openssl rand -hex 32'. Further lines
+    /// are former keys. Use the same file on every member and on a standby, and keep it out of the backups [default: none]
+    #[arg(long, env = "QUORATE_SECRETS_KEY_FILE", value_name = "FILE",
+          help_heading = "Authentication", hide_env_values = true)]
+    secrets_key_file: PathBuf,
+
     /// Kind of tokens that logins return: `simple`, or `jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]`.
     /// With only pub-key, tokens come from another issuer. Use the same value on every member [default: simple]
     #[arg(long, env = "QUORATE_AUTH_TOKEN", value_name = "KIND",

@@ -42,6 +42,7 @@ use quorate_raft::Timing;
 use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::receivers::Receivers;
+use quorate_server_base::secret_keys::SecretKeys;
 pub use quorate_types::input::text::decode;
 pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
@@ -56,6 +57,23 @@ pub use self::secure::SecureSettings;
 const REQUEST_SIZES: RangeInclusive<usize> = 4 << 10..=64 << 20;
 const WATCH_PROGRESS_INTERVALS: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(24 * 3600);
+
+fn secret_keys(file: Option<PathBuf>) -> Result<SecretKeys, Failure> {
+    let Some(file) = file.filter(|path| !path.as_os_str().is_empty()) else {
+        return Ok(SecretKeys::default());
+    };
+    let keys = open(&file)
+        .and_then(|source| quorate_types::input::text::document(source, 64 << 10)?.parse());
+    let why = match keys {
+        Ok(keys) if keys != SecretKeys::default() => return Ok(keys),
+        Ok(_) => "it has no key; make one with 'openssl rand -hex 32'".to_owned(),
+        Err(why) => why,
+    };
+    Err(Failure::new(
+        Exit::Usage,
+        format!("cannot use 'secrets-key-file' {}: {why}", file.display()),
+    ))
+}
 
 /// All settings, decided. [`ServeArguments`] says what each is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +153,7 @@ pub struct Config {
     pub backups: Option<BackupSettings>,
     /// Empty: none.
     pub trace_url: String,
+    pub secret_keys: SecretKeys,
     pub client_threads: usize,
     pub log_format: LogFormat,
     pub log_level: LogLevel,
@@ -293,6 +312,7 @@ impl Config {
             auth,
             receivers,
             backups,
+            secret_keys: secret_keys(settings.secrets_key_file)?,
             trace_url: settings.trace_url.map_or_else(String::new, |url| url.0),
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),

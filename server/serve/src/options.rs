@@ -55,6 +55,7 @@ pub(super) fn member_options(
         max_txn_ops: config.max_txn_ops,
         receivers: config.receivers.clone(),
         trace_url: config.trace_url.clone(),
+        secret_keys: config.secret_keys.clone(),
         etcd: EtcdBehaviour {
             strict_reconfig_check: config.etcd.strict_reconfig_check,
             max_learners: config.etcd.max_learners,

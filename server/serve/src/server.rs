@@ -23,10 +23,10 @@ use quorate_server_node::member::traffic::Traffic;
 use quorate_server_node::peers;
 use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
-    alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
-    credentials, disk_watch, lease_expiry, lock_delays, peer_address, persistent_instances,
-    policy_delivery, quota_alarm, registry_expiry, registry_replication, registry_rights, rollouts,
-    silence_expiry, slot_placement, traffic, v2_upkeep, voter_warning,
+    alert_delivery, alert_rules, auth_copy, cluster_version, compaction, config_releases,
+    corruption_check, credentials, disk_watch, lease_expiry, lock_delays, peer_address,
+    persistent_instances, policy_delivery, quota_alarm, registry_expiry, registry_replication,
+    registry_rights, rollouts, silence_expiry, slot_placement, traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
 use tokio::task::JoinSet;
@@ -183,6 +183,7 @@ impl Server {
             registry.clone(),
             Arc::clone(member.backups()),
         )));
+        keepers.spawn(Box::pin(config_releases::run(member.clone())));
         keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(Box::pin(silence_expiry::expire(member.clone())));
         keepers.spawn(voter_warning::watch(member.clone()));

@@ -11,7 +11,7 @@
 //! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
 //! - `browse`: keys, locks, users and roles for operators;
-//! - `policies`: traffic policies; `quotas`: those of users and namespaces;
+//! - `configs`: configuration documents; `policies`: traffic policies; `quotas`: those of users and namespaces;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
 //! - `diagnosis`: the cluster's state and findings; `edges`: its edge nodes;
@@ -35,6 +35,7 @@ mod caller;
 mod certificates;
 mod cluster;
 mod complete;
+mod configs;
 pub mod consul;
 
 mod diagnosis;

@@ -226,6 +226,18 @@ impl User {
         Err(self.lacks(right, &format!("service {service}")))
     }
 
+    /// Requires a right on one configuration document.
+    pub(super) fn require_on_document(
+        &self,
+        document: &ServiceKey,
+        right: ServiceRight,
+    ) -> Result<(), Error> {
+        if self.holds(|rights| rights.allows(document.namespace(), document.name(), right))? {
+            return Ok(());
+        }
+        Err(self.lacks(right, &format!("document {document}")))
+    }
+
     /// Requires a right on every service of a scope.
     pub(super) fn require_all(
         &self,

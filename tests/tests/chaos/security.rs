@@ -64,7 +64,7 @@ pub(crate) async fn add_provider(member: &Server) -> Result<Credentials> {
             }),
             discover: true,
             register: true,
-            operate: false,
+            ..Default::default()
         }),
     };
     AccessClient::new(authorized(member)?)

@@ -307,6 +307,8 @@ class AsyncClient(BaseClient):
         exception or returning ``False``. The last good one then stays in force. After the first
         snapshot it runs on a background thread.
         ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
+
+        ``document://NAMESPACE/NAME`` reads a configuration document instead.
         """
 
         async def make() -> AsyncConfig:

@@ -269,6 +269,8 @@ class Client(BaseClient):
         exception or returning ``False``. The last good one then stays in force. After the first
         snapshot it runs on a background thread.
         ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
+
+        ``document://NAMESPACE/NAME`` reads a configuration document instead.
         """
         return Config(Updater(self._core, prefix, json, validator, timeout).load())
 

@@ -1,4 +1,4 @@
-//! Live configuration: the keys under a prefix, kept current in memory and cached on disk.
+//! Live configuration: the keys under a prefix or the values of a document, kept current in memory and cached on disk.
 //!
 //! ```no_run
 //! # async fn example(client: quorate::Client) -> Result<(), quorate::Error> {
@@ -13,6 +13,7 @@
 //! ```
 
 mod cache;
+mod document;
 mod read;
 mod request;
 mod shared;
@@ -51,7 +52,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The prefix, which ends with `/`.
+    /// The prefix, which ends with `/`; or `document://` and the name of a document.
     #[must_use]
     pub fn prefix(&self) -> &str {
         &self.shared.prefix

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use super::cache::CacheFile;
 use super::shared::Shared;
 use super::subscriber::Subscriber;
-use super::{Config, ConfigSnapshot, directory};
+use super::{Config, ConfigSnapshot, directory, document};
 use crate::Client;
 use crate::driver::config_file;
 use crate::driver::disk::Disk;
@@ -36,6 +36,8 @@ pub struct ConfigRequest {
 
 impl Client {
     /// The configuration in the keys under `prefix`. The prefix is a directory: `app` means `app/`.
+    ///
+    /// `document://NAME` or `document://NAMESPACE/NAME` reads a configuration document instead, with keys like `db.url`.
     pub fn config(&self, prefix: impl Into<String>) -> ConfigRequest {
         ConfigRequest {
             client: self.clone(),
@@ -76,7 +78,7 @@ impl ConfigRequest {
     ///
     /// # Errors
     /// `InvalidArgument` for an empty prefix; `PermissionDenied` or `Unauthenticated`. Without cached values also
-    /// `Unavailable` or `Timeout`, `FailedPrecondition` if the values are rejected, and `ResourceExhausted` beyond
+    /// `NotFound` for a document that does not exist, `Unavailable` or `Timeout`, `FailedPrecondition` if the values are rejected, and `ResourceExhausted` beyond
     /// [`MAX_KEYS`](super::MAX_KEYS) or [`MAX_BYTES`](super::MAX_BYTES).
     pub async fn open(mut self) -> Result<Config, Error> {
         let (inner, validator) = (Arc::clone(&self.client.inner), self.validator.take());
@@ -94,9 +96,13 @@ impl ConfigRequest {
     /// [candidate](Config::next_candidate) to the caller. The configuration is open once one is accepted.
     #[doc(hidden)]
     pub fn start(self, has_validator: bool) -> Result<Config, Error> {
-        let prefix = directory(&self.prefix)?;
         let inner = Arc::clone(&self.client.inner);
         let options = &inner.options;
+        let document = document::named_by(&self.prefix, &options.namespace)?;
+        let prefix = match &document {
+            Some(key) => document::prefix_of(key),
+            None => directory(&self.prefix)?,
+        };
         let cache = options.cache_dir.clone().map(|directory| CacheFile {
             disk: Disk::new(directory, inner.session.disk_counts()),
             name: config_file::file_name(options, &prefix, self.json, has_validator).into(),
@@ -122,8 +128,9 @@ impl ConfigRequest {
             cache,
             timeout: self.timeout,
         };
-        let subscribe = (stop.clone()).run_until_cancelled_owned(Box::pin(subscriber.run()));
-        inner.tasks.spawn_on(subscribe, &inner.runtime);
+        inner
+            .tasks
+            .spawn_on(Box::pin(subscriber.run(document)), &inner.runtime);
         Ok(Config {
             shared,
             _stop: Arc::new(stop.drop_guard()),

@@ -4,10 +4,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::time::sleep;
 
 use super::cache::CacheFile;
+use super::document::Listener;
 use super::read::read_prefix;
 use super::shared::Shared;
 use crate::Client;
@@ -24,7 +25,7 @@ const DELIVERY_GRACE: Duration = Duration::from_secs(1);
 /// How often opening looks whether all servers have failed.
 const OUTAGE_POLL: Duration = Duration::from_millis(50);
 /// The longest pause between two reads. After one that was too large, only the backoff limits the pause.
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) struct Subscriber {
     pub(super) client: Client,
@@ -35,14 +36,28 @@ pub(super) struct Subscriber {
 }
 
 impl Subscriber {
-    pub(super) async fn run(self) {
-        if let Some(cache) = self.cache.clone()
-            && let Ok(cached) =
-                tokio::time::timeout(self.shared.request_timeout, cache.load()).await
-        {
-            self.shared.update(|state| state.set_cached(cached));
+    /// Runs until the configuration is closed.
+    pub(super) async fn run(self, document: Option<ServiceKey>) {
+        let mut listener = document.map(|key| Listener::new(&self, key));
+        let subscribe = async {
+            if let Some(cache) = self.cache.clone()
+                && let Ok(cached) =
+                    tokio::time::timeout(self.shared.request_timeout, cache.load()).await
+            {
+                self.shared.update(|state| state.set_cached(cached));
+            }
+            let subscribe = async {
+                match &mut listener {
+                    Some(listener) => Box::pin(listener.listen()).await,
+                    None => Box::pin(self.subscribe()).await,
+                }
+            };
+            tokio::join!(subscribe, self.await_outage(), self.await_timeout());
+        };
+        self.shared.stop.run_until_cancelled(subscribe).await;
+        if let Some(listener) = listener {
+            listener.leave().await;
         }
-        tokio::join!(self.subscribe(), self.await_outage(), self.await_timeout());
     }
 
     async fn subscribe(&self) {
@@ -88,7 +103,7 @@ impl Subscriber {
         });
     }
 
-    fn interrupted(&self, error: Error) {
+    pub(super) fn interrupted(&self, error: Error) {
         let operation = self.shared.operation();
         let cause = Error::new(error.code(), format!("{operation}: {error}"));
         let is_outage = matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout);

@@ -42,6 +42,7 @@ macro_rules! has_header {
 }
 
 has_header!(
+    quorate_proto::v1::ConfigEvent,
     DeleteRangeResponse,
     LeaseGrantResponse,
     LeaseKeepAliveResponse,

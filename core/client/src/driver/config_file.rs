@@ -2,7 +2,7 @@
 //!
 //! The header is that of [`cache_file`], with the magic `QUORCNFG`, a hash of the file's name in place of the epoch, and
 //! the time of the last confirmation as the write time. The payload is an `etcdserverpb.RangeResponse` whose `kvs` have a
-//! key without the prefix, a value and a `mod_revision`.
+//! key without the prefix, a value and a `mod_revision`. A document's secret values are left out.
 
 use bytes::Bytes;
 use prost::Message;
@@ -39,12 +39,16 @@ pub(crate) fn file_name(options: &Options, prefix: &str, json: bool, validated: 
 }
 
 pub(crate) fn encode(name: &str, record: &Record) -> Vec<u8> {
-    let kvs = record.snapshot.iter().map(|value| KeyValue {
-        key: Bytes::copy_from_slice(value.key().as_bytes()),
-        value: Bytes::copy_from_slice(value.bytes()),
-        mod_revision: value.mod_revision(),
-        ..KeyValue::default()
-    });
+    let kvs = record
+        .snapshot
+        .iter()
+        .filter(|value| !value.is_secret())
+        .map(|value| KeyValue {
+            key: Bytes::copy_from_slice(value.key().as_bytes()),
+            value: Bytes::copy_from_slice(value.bytes()),
+            mod_revision: value.mod_revision(),
+            ..KeyValue::default()
+        });
     let payload = RangeResponse {
         kvs: kvs.collect(),
         ..RangeResponse::default()

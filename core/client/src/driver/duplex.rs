@@ -47,6 +47,8 @@ pub(crate) struct Duplex<O, I> {
     longest_wait: Duration,
     state: State<O, I>,
     broken_before: bool,
+    /// Whether the end of the stream is no failure of its server.
+    is_finished: bool,
     tls_outage: TlsOutage,
 }
 
@@ -79,6 +81,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
             longest_wait,
             state: State::Closed,
             broken_before: false,
+            is_finished: false,
             tls_outage: TlsOutage::default(),
         }
     }
@@ -127,6 +130,14 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
         );
         self.give_up();
         may_pass
+    }
+
+    /// Ends the messages to the server, which then ends its own.
+    pub(crate) fn finish(&mut self) {
+        if let State::Open { outbound, .. } = &mut self.state {
+            *outbound = mpsc::unbounded_channel().0;
+            self.is_finished = true;
+        }
     }
 
     /// The login of the open stream.
@@ -210,7 +221,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                             rejection: None,
                         },
                     };
-                    if !replaced.is_cancelled() {
+                    if !replaced.is_cancelled() && !self.is_finished {
                         servers.failed(*server, failure.retry_after);
                     }
                     tracing::debug!(

@@ -97,6 +97,7 @@ mod tests {
 
     fn fitted(id_bytes: usize) -> v1::TrafficReport {
         let instance = v1::InstanceTraffic {
+            untrusted: false,
             id: "i".repeat(id_bytes),
             counts: None,
         };

@@ -16,8 +16,8 @@ pub const AUDIT_RECORDS: usize = 1_000;
 pub const SYNC_AUTHOR: &str = "quorate sync";
 /// The author of the changes through Consul's API.
 pub const CONSUL_AUTHOR: &str = "Consul API";
-/// How the actions of changes of keys start.
-const KEY_ACTIONS: [&str; 3] = ["put key ", "delete key", "revoke lease "];
+/// How the actions of changes of keys and documents start.
+const KEY_ACTIONS: [&str; 4] = ["put key ", "delete key", "revoke lease ", "config publish"];
 
 /// The oldest first.
 pub fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {

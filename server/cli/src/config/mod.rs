@@ -1,4 +1,4 @@
-//! `quorate config`: the keys under a prefix as one configuration.
+//! `quorate config`: the keys under a prefix as one configuration. `super::documents` has its other commands.
 //!
 //! `document`: the file of export and import; `change`: the diff and its transaction; `history`: past changes;
 //! `recipe_keys`: the keys that must not be changed.
@@ -23,6 +23,16 @@ use super::{Context, Ending, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
+  quorate config publish orders.yaml -n shop --schema orders.schema.json --why 'raise the limit'
+      Check a file, and make it the current version of the document shop/orders.yaml
+  quorate config publish orders.yaml -n shop --steps 10,50 --wait
+      Release it in steps; the server takes it back if the programs that get it do worse
+  quorate config status shop/orders.yaml
+      Show who has which version, and who rejects it
+  quorate config revert shop/orders.yaml
+      Go back to the version before, or undo a deletion
+  quorate config watch shop/nginx.conf /etc/nginx/nginx.conf -- nginx -s reload
+      Keep a file current
   quorate config export shop/config > shop.json
       Save the keys under shop/config/ as a JSON object
   quorate config import shop/config shop.json --prune --dry-run
@@ -32,7 +42,10 @@ Examples:
   quorate config rollback shop/config
       Undo the latest change
 
-PREFIX is a directory: app means app/, and does not include app2. An import or a rollback is one transaction. It exits \
+With --wait, the exit code is 0 when every listener has the version, 11 if it was rolled back or is rejected, 12 if \
+the release is paused, and 8 after --timeout. A failed --if-version exits with 8 too.
+
+export, import, history and rollback work on plain keys. PREFIX is a directory: app means app/, and does not include app2. An import or a rollback is one transaction. It exits \
 with 8 if another client changes the configuration meanwhile. Keys that have a lease, such as those of locks, are left \
 out. A prefix that has the keys of a queue or a scheduled job cannot be imported into or rolled back.";
 
@@ -47,6 +60,8 @@ pub struct ConfigArguments {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
+    #[command(flatten)]
+    Document(Box<super::documents::Command>),
     /// Print the keys under a prefix as a JSON object; exits with 6 if there are none
     Export {
         #[command(flatten)]
@@ -172,6 +187,9 @@ impl Stored {
 
 pub(super) async fn run(context: &Context, arguments: ConfigArguments) -> Ending {
     match arguments.command {
+        ConfigCommand::Document(command) => {
+            Box::pin(super::documents::run(context, *command)).await
+        }
         ConfigCommand::Export {
             prefix: Prefix { prefix },
             revision,

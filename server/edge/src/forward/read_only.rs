@@ -36,6 +36,10 @@ const RPCS: &[(&str, &str)] = &[
     ),
     ("quorate.v1.Rollouts", "GetRollout ListRollouts"),
     (
+        "quorate.v1.Configs",
+        "GetConfig ListConfigs ListConfigVersions DiffConfig ConfigStatus ReadConfig ListenConfig",
+    ),
+    (
         "quorate.v1.Alerts",
         "ListAlerts ListAlertHistory ListSilences",
     ),

@@ -12,7 +12,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use crate::json::state_name;
 use crate::steps::{enter, go_to, is_active};
 
-const DEFAULT_MAX_WAIT: Duration = Duration::from_secs(30 * 60);
+pub(crate) const DEFAULT_MAX_WAIT: Duration = Duration::from_secs(30 * 60);
 
 /// The rollout that follows `previous`, at its first step.
 ///
@@ -67,16 +67,26 @@ pub fn start(
         slow_start_ms: millis(policy.balancer.apply(&balancer).slow_start.window),
         bounds: bounds(settings),
     };
+    let number = previous.map_or(0, |previous| previous.number) + 1;
+    Ok(begin(service, number, plan, signature))
+}
+
+pub(crate) fn begin(
+    service: &ServiceKey,
+    number: u64,
+    plan: RolloutPlan,
+    signature: &Signature,
+) -> Rollout {
     let mut rollout = Rollout {
         service: Some(service.into()),
-        number: previous.map_or(0, |previous| previous.number) + 1,
+        number,
         judged_from_ms: signature.at_ms.saturating_add(plan.slow_start_ms),
         plan: Some(plan),
         started: Some(signature.clone()),
         ..Rollout::default()
     };
     go_to(&mut rollout, 0, by("started", signature), signature.at_ms);
-    Ok(rollout)
+    rollout
 }
 
 fn bounds(settings: &quorate_policy::Rollout) -> Vec<RolloutBound> {

@@ -67,6 +67,13 @@ pub(crate) struct Sides {
 }
 
 impl Sides {
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            canary: self.canary.plus(other.canary),
+            stable: self.stable.plus(other.stable),
+        }
+    }
+
     fn calls(&self) -> f64 {
         self.canary.calls as f64 + self.stable.calls as f64
     }
@@ -105,10 +112,9 @@ pub(crate) struct Comparison {
 
 impl Comparison {
     pub(crate) fn of(callers: &[Sides], worse: f64) -> Self {
-        let all = callers.iter().fold(Sides::default(), |sum, one| Sides {
-            canary: sum.canary.plus(one.canary),
-            stable: sum.stable.plus(one.stable),
-        });
+        let all = callers
+            .iter()
+            .fold(Sides::default(), |sum, one| sum.plus(*one));
         let has_both = |one: &&Sides| one.canary.calls > 0 && one.stable.calls > 0;
         let compared: f64 = callers.iter().filter(has_both).map(Sides::calls).sum();
         callers.iter().fold(

@@ -4,6 +4,7 @@
 //!   other targets of its route;
 //! - `verdict`: what may be concluded; `targets`: each side's instances; `stopwatch`: the times of a step;
 //! - `steps`: what the server does with a rollout after each look at its traffic; `actions`: what operators do;
+//! - `releases`: the same judge and steps for a version of a configuration document;
 //! - `split`: the weights that a rollout lays over a policy; `json`: a rollout for HTTP and the command line.
 
 mod actions;
@@ -12,6 +13,7 @@ mod json;
 mod judge;
 mod outages;
 mod rejections;
+pub mod releases;
 mod split;
 mod steps;
 mod stopwatch;

@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use quorate_policy::Policy;
-use quorate_proto::v1::{Rollout, RolloutEvent, RolloutPlan, RolloutState, ServiceStatistics};
+use quorate_proto::v1::{
+    Rollout, RolloutEvent, RolloutEvidence, RolloutPlan, RolloutState, ServiceStatistics,
+};
 
 use crate::evidence::Evidence;
 use crate::stopwatch::Elapsed;
@@ -56,34 +58,10 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         elapsed,
         looking_ms,
     } = observation;
-    let mut rollout = rollout.clone();
     let plan = rollout.plan.clone().unwrap_or_default();
     let evidence = Evidence::of(&plan, policy, statistics);
-    let waited = elapsed.held.saturating_sub(plan.hold_ms).min(*looking_ms);
-    // A verdict outlasts its evidence, which is in memory.
-    let stored = Some(rollout.failure.clone()).filter(|failure| !failure.is_empty());
-    if stored.is_none() {
-        rollout.evidence = Some(evidence.summary());
-    }
-    if let Some(reason) = stored.or_else(|| failure(&plan, &evidence, targets)) {
-        // Instances that have crashed stay registered for a while.
-        let is_failing = evidence.is_in_outage && targets.stable == Side::Up;
-        let stable = if is_failing {
-            &Side::Unknown
-        } else {
-            &targets.stable
-        };
-        let is_overdue = waited >= plan.max_wait_ms;
-        return roll_back(rollout, stable, reason, is_overdue, now_ms);
-    }
-    if rollout.state() == RolloutState::Paused {
-        return Outcome::Waiting(rollout);
-    }
-
-    let in_seconds = |ms: u64| time(ms.div_ceil(1_000) * 1_000);
-    let percent = rollout.percent();
     let doubt = match targets.canary {
-        Side::Up => verdict::doubt(&plan, percent, &evidence),
+        Side::Up => verdict::doubt(&plan, rollout.percent(), &evidence),
         _ => Some(no_instance(&plan)),
     };
     let doubt = doubt.map(|doubt| match statistics.untrusted_calls {
@@ -100,7 +78,58 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
              have reported as errors"
         ),
     });
-    rollout.reason = match doubt {
+    let findings = Findings {
+        evidence: evidence.summary(),
+        failure: failure(&plan, &evidence, targets),
+        doubt,
+        proof: format!("failed calls: {}", evidence.failures.all),
+        // Instances that have crashed stay registered for a while.
+        stable: match &targets.stable {
+            Side::Up if evidence.is_in_outage => Side::Unknown,
+            side => side.clone(),
+        },
+    };
+    decide(rollout, findings, elapsed, *looking_ms, now_ms)
+}
+
+/// What one look has found.
+pub(crate) struct Findings {
+    pub(crate) evidence: RolloutEvidence,
+    /// Why the canary has failed, if it has.
+    pub(crate) failure: Option<String>,
+    /// Why it has not passed yet, if it has not.
+    pub(crate) doubt: Option<String>,
+    /// What a pass rests on.
+    pub(crate) proof: String,
+    /// Whether there is anything to roll back to.
+    pub(crate) stable: Side,
+}
+
+pub(crate) fn decide(
+    rollout: &Rollout,
+    findings: Findings,
+    elapsed: &Elapsed,
+    looking_ms: u64,
+    now_ms: u64,
+) -> Outcome {
+    let mut rollout = rollout.clone();
+    let plan = rollout.plan.clone().unwrap_or_default();
+    let waited = elapsed.held.saturating_sub(plan.hold_ms).min(looking_ms);
+    // A verdict outlasts its evidence, which is in memory.
+    let stored = Some(rollout.failure.clone()).filter(|failure| !failure.is_empty());
+    if stored.is_none() {
+        rollout.evidence = Some(findings.evidence);
+    }
+    if let Some(reason) = stored.or(findings.failure) {
+        let is_overdue = waited >= plan.max_wait_ms;
+        return roll_back(rollout, &findings.stable, reason, is_overdue, now_ms);
+    }
+    if rollout.state() == RolloutState::Paused {
+        return Outcome::Waiting(rollout);
+    }
+
+    let in_seconds = |ms: u64| time(ms.div_ceil(1_000) * 1_000);
+    rollout.reason = match findings.doubt {
         _ if elapsed.slow_start_left > 0 => {
             format!("slow start ends in {}", in_seconds(elapsed.slow_start_left))
         }
@@ -115,10 +144,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
             return Outcome::Changed(rollout);
         }
         None => {
-            let reason = format!(
-                "passed at {percent}%; failed calls: {}",
-                evidence.failures.all
-            );
+            let reason = format!("passed at {}%; {}", rollout.percent(), findings.proof);
             let next = rollout.step as usize + 1;
             go_to(&mut rollout, next, reason, now_ms);
             return Outcome::Changed(rollout);

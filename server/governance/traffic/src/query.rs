@@ -141,6 +141,19 @@ impl Query {
         }
     }
 
+    /// The same calls by instance.
+    #[must_use]
+    pub fn by_instance(mut self) -> Self {
+        let wire = &mut self.wire;
+        (
+            wire.by_caller,
+            wire.by_route,
+            wire.by_subset,
+            wire.by_instance,
+        ) = (false, false, false, true);
+        self
+    }
+
     /// The query as it was given.
     #[must_use]
     pub fn wire(&self) -> &TrafficQuery {
@@ -351,6 +364,7 @@ impl Selection {
                 untrusted.fold(statistics.untrusted_calls, u64::saturating_add);
             if query.trusted_only {
                 traffic.edges.retain(|edge| !edge.untrusted);
+                traffic.instances.retain(|one| !one.untrusted);
             }
             let mut add = |key, max, counts: Option<TrafficCounts>| {
                 let row: &mut Row = rows.entry(key, max, &mut room);

@@ -76,6 +76,7 @@ impl Report {
                     counts.statuses.clear();
                     counts.traces = Vec::new();
                 }
+                instance.untrusted = !is_witness;
                 let is_valid = is_caller && fits(&instance.id, MAX_ID);
                 budget.take(1, is_valid, size(&mut instance.counts))
             });

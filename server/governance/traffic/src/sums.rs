@@ -89,7 +89,8 @@ pub(crate) struct Sums {
     /// The overflow series is kept twice, trusted and untrusted, so that it makes no call evidence.
     edges: Table<EdgeKey, TrafficCounts>,
     untrusted_overflow: TrafficCounts,
-    instances: Table<String, TrafficCounts>,
+    /// By id, and whether it is untrusted.
+    instances: Table<(String, bool), TrafficCounts>,
     /// By caller and limit: denied, audited and limited calls.
     admissions: Table<(String, String), [u64; 3]>,
     admitted: u64,
@@ -134,8 +135,11 @@ impl Sums {
             sum.add(&edge.counts.unwrap_or_default());
         }
         for instance in traffic.instances {
-            let key = Some(instance.id).filter(|id| !id.is_empty());
-            let max = if_spare(*room, MAX_INSTANCES);
+            let max = match instance.untrusted {
+                true => if_spare(*room, MAX_INSTANCES * 3 / 4),
+                false => if_spare(*room, MAX_INSTANCES),
+            };
+            let key = Some((instance.id, instance.untrusted)).filter(|(id, _)| !id.is_empty());
             let sum = self.instances.entry(key, max, room);
             sum.add(&instance.counts.unwrap_or_default());
         }
@@ -171,9 +175,13 @@ impl Sums {
             untrusted: true,
             ..EdgeTraffic::default()
         }));
-        let instances = self.instances.take().map(|(id, counts)| InstanceTraffic {
-            id: id.unwrap_or_default(),
-            counts: Some(counts),
+        let instances = self.instances.take().map(|(key, counts)| {
+            let (id, untrusted) = key.unwrap_or_default();
+            InstanceTraffic {
+                id,
+                counts: Some(counts),
+                untrusted,
+            }
         });
         let admissions = self.admissions.take().map(|(key, sums)| {
             let (overflow, [denied, audited, limited]) = (key.is_none(), sums);

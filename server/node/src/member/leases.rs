@@ -293,6 +293,7 @@ mod tests {
             etcd: crate::member::EtcdBehaviour::default(),
             receivers: quorate_server_base::receivers::Receivers::default(),
             trace_url: String::new(),
+            secret_keys: Default::default(),
             limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();

@@ -2,6 +2,7 @@
 
 mod auth;
 mod catalog_turn;
+pub mod configs;
 mod consul;
 
 pub(crate) mod disk;
@@ -110,6 +111,7 @@ pub struct MemberOptions {
     pub receivers: quorate_server_base::receivers::Receivers,
     /// The template of links to traces; empty: none.
     pub trace_url: String,
+    pub secret_keys: quorate_server_base::secret_keys::SecretKeys,
 }
 
 impl MemberOptions {
@@ -153,6 +155,7 @@ struct Inner {
     catalog_writers: catalog_turn::Writers,
     quotas: Quotas,
     former_edges: former_edges::FormerEdges,
+    configs: configs::Configs,
     /// Set by the Consul front end, for edge nodes.
     consul_datacenter: std::sync::OnceLock<String>,
     backups: Arc<parking_lot::Mutex<quorate_alert::Backups>>,
@@ -211,6 +214,7 @@ impl Member {
             catalog_writers: catalog_turn::Writers::default(),
             quotas: Quotas::default(),
             former_edges: former_edges::FormerEdges::default(),
+            configs: configs::Configs::default(),
             consul_datacenter: std::sync::OnceLock::new(),
             backups: Arc::default(),
             options,

@@ -352,6 +352,9 @@ impl PeerDoor {
                 ))
                 .await
             }
+            Some(Body::ConfigCensus(request)) => peer_answer::Body::ConfigCensus(
+                Box::pin(self.member.own_config_census(request)).await,
+            ),
             Some(Body::QuotaReport(request)) => {
                 Box::pin(crate::quotas::answer(self.member.clone(), from, request)).await
             }

@@ -5,6 +5,7 @@ pub mod alert_rules;
 pub mod auth_copy;
 pub mod cluster_version;
 pub mod compaction;
+pub mod config_releases;
 pub mod corruption_check;
 pub mod credentials;
 pub mod disk_watch;

@@ -15,9 +15,9 @@ use super::leading;
 use crate::member::Member;
 
 /// Rollouts that are looked at concurrently, so that an unreachable replica does not delay the others.
-const CONCURRENCY: usize = 32;
+pub(super) const CONCURRENCY: usize = 32;
 /// A canary has vanished when it is missing at so many looks in a row.
-const MAX_ABSENCES: u32 = 3;
+pub(super) const MAX_ABSENCES: u32 = 3;
 /// For how long a rollout is kept after its split has left the policy.
 const RETENTION_MS: u64 = 24 * 3_600_000;
 

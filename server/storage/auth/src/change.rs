@@ -304,7 +304,7 @@ impl Edit {
                 scope: Some(scope.into()),
                 discover: true,
                 register: true,
-                operate: false,
+                ..ServicePermission::default()
             };
             let new = AuthRole {
                 keys: Vec::new(),

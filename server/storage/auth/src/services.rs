@@ -8,7 +8,8 @@ use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
 /// In a scope: every namespace.
 pub(crate) const ALL_NAMESPACES: &str = "*";
 
-/// What is done with a service. The rights are independent, except that `Operate` includes `Discover`.
+/// What is done with a service, or with the configuration document of that name. The rights are independent, except that
+/// `Operate` includes `Discover`, and `WriteConfig` includes `ReadConfig`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ServiceRight {
     /// Reading and subscribing to the instances.
@@ -17,14 +18,53 @@ pub enum ServiceRight {
     Register,
     /// Overrides, persistent instances and their probes.
     Operate,
+    /// Reading a document and its history.
+    ReadConfig,
+    /// Publishing, approving and releasing it.
+    WriteConfig,
+    /// Reading and setting its secrets.
+    Secrets,
 }
 
 impl ServiceRight {
+    /// In the order in which they are listed.
+    pub const ALL: [Self; 6] = [
+        Self::Discover,
+        Self::Register,
+        Self::Operate,
+        Self::ReadConfig,
+        Self::WriteConfig,
+        Self::Secrets,
+    ];
+
+    /// Its field in a permission.
+    pub fn field(self, permission: &mut ServicePermission) -> &mut bool {
+        match self {
+            Self::Discover => &mut permission.discover,
+            Self::Register => &mut permission.register,
+            Self::Operate => &mut permission.operate,
+            Self::ReadConfig => &mut permission.read_config,
+            Self::WriteConfig => &mut permission.write_config,
+            Self::Secrets => &mut permission.secrets,
+        }
+    }
+
+    /// Those that a permission names.
+    pub fn named_in(permission: &ServicePermission) -> impl Iterator<Item = Self> + use<> {
+        let mut permission = permission.clone();
+        Self::ALL
+            .into_iter()
+            .filter(move |right| *right.field(&mut permission))
+    }
+
     pub(crate) fn is_in(self, permission: &ServicePermission) -> bool {
         match self {
             Self::Discover => permission.discover || permission.operate,
             Self::Register => permission.register,
             Self::Operate => permission.operate,
+            Self::ReadConfig => permission.read_config || permission.write_config,
+            Self::WriteConfig => permission.write_config,
+            Self::Secrets => permission.secrets,
         }
     }
 }
@@ -35,6 +75,9 @@ impl fmt::Display for ServiceRight {
             Self::Discover => "discover",
             Self::Register => "register",
             Self::Operate => "operate",
+            Self::ReadConfig => "read-config",
+            Self::WriteConfig => "write-config",
+            Self::Secrets => "secrets",
         })
     }
 }

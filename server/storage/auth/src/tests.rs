@@ -103,6 +103,7 @@ fn change() -> impl Strategy<Value = Change> {
                     discover: rights[0],
                     register: rights[1],
                     operate: rights[2],
+                    ..Default::default()
                 }),
             }
         })

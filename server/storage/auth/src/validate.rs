@@ -86,7 +86,9 @@ fn check_keys(permission: &Permission) -> Result<(), Error> {
 
 fn check_services(permission: &ServicePermission) -> Result<(), Error> {
     if rights_text(permission).is_empty() {
-        return invalid("the permission has no right; give discover, register or operate");
+        return invalid(
+            "the permission has no right; give one such as discover, register or operate",
+        );
     }
     let Some(scope) = Scope::of(permission) else {
         return invalid("the permission names no service");
@@ -182,10 +184,6 @@ pub fn describe(change: &Change) -> String {
 }
 
 fn rights_text(permission: &ServicePermission) -> String {
-    let rights = [
-        permission.discover.then_some("discover"),
-        permission.register.then_some("register"),
-        permission.operate.then_some("operate"),
-    ];
-    rights.into_iter().flatten().collect::<Vec<_>>().join(",")
+    let rights = crate::ServiceRight::named_in(permission);
+    Vec::from_iter(rights.map(|right| right.to_string())).join(",")
 }

@@ -96,8 +96,17 @@ impl Writing<'_> {
             Op::Consul(write) => consul::may_send(rights, write, &may_use),
             Op::LeaseGrant(_) => true,
             Op::LeaseRevoke(revoke) => may_use(revoke.id),
-            Op::Amend(_) => {
-                let may_operate = |scope| rights.covers(scope, ServiceRight::Operate);
+            Op::Amend(amendment) => {
+                let mut names = amendment
+                    .put
+                    .iter()
+                    .map(|one| &one.name)
+                    .chain(&amendment.delete);
+                let right = match names.any(|name| name.starts_with(crate::kinds::CONFIGS)) {
+                    true => ServiceRight::WriteConfig,
+                    false => ServiceRight::Operate,
+                };
+                let may_operate = |scope| rights.covers(scope, right);
                 !operates.is_empty() && operates.iter().all(may_operate)
             }
             Op::Compact(_)

@@ -28,6 +28,9 @@ pub struct Kind {
 /// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
 pub const CLUSTER_VERSION: &str = "cluster/version";
 
+/// The directory of the configuration documents. Every change of one writes its record here.
+pub const CONFIGS: &str = "config/";
+
 /// All kinds. No prefix starts with another.
 #[rustfmt::skip]
 pub const KINDS: &[Kind] = &[
@@ -39,6 +42,8 @@ pub const KINDS: &[Kind] = &[
     kind("policy-history/", "policy_history", Copies::StandbyAndSnapshot),
     kind("policy-clock", "policy_clock", Copies::StandbyAndSnapshot),
     kind("rollout/", "rollout", Copies::StandbyAndSnapshot),
+    kind(CONFIGS, "config", Copies::StandbyAndSnapshot),
+    kind("config-version/", "config_version", Copies::StandbyAndSnapshot),
     kind("gateway/", "gateway", Copies::StandbyAndSnapshot),
     kind("silence/", "silence", Copies::StandbyAndSnapshot),
     kind("quota/", "quota", Copies::StandbyAndSnapshot),

@@ -8,8 +8,9 @@ use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{Call, Client, Outcome, PickOptions, Registration};
-use quorate_proto::v1::ApplyPolicyRequest;
+use quorate_proto::v1::configs_client::ConfigsClient;
 use quorate_proto::v1::policies_client::PoliciesClient;
+use quorate_proto::v1::{ApplyPolicyRequest, ConfigPublication, PublishConfigRequest, ServiceKey};
 use quorate_tests::cluster::connect;
 use quorate_tests::server::Server;
 use tokio::time::{interval, sleep, timeout};
@@ -115,7 +116,58 @@ pub(crate) async fn of_a_fleet(binary: &Path) -> Result<()> {
     println!(
         "  the server uses {reporting:.1} % of a core while all report calls, and {idle:.1} % without calls"
     );
+    publications(&server, &clients).await?;
     join_all(clients.iter().map(Client::close)).await;
+    Ok(())
+}
+
+/// The same clients listen to a document of 20 values.
+async fn publications(server: &Server, clients: &[Client]) -> Result<()> {
+    let channel = connect(server).await?;
+    let publish = async |version: u32| {
+        let document = ServiceKey {
+            namespace: String::new(),
+            name: "orders.yaml".to_owned(),
+        };
+        let content = String::from_iter((0..20).map(|key| format!("feature-{key}: {version}\n")));
+        let documents = vec![ConfigPublication {
+            document: Some(document),
+            content: Some(content),
+            ..Default::default()
+        }];
+        let request = PublishConfigRequest {
+            documents,
+            ..Default::default()
+        };
+        ConfigsClient::new(channel.clone())
+            .publish_config(request)
+            .await
+    };
+    publish(1).await?;
+    let opened = stream::iter(clients).map(|client| client.config("document://orders.yaml").open());
+    let configs: Vec<_> = opened.buffered(64).try_collect().await?;
+    let mut times = Vec::new();
+    for version in 2..CHANGES + 2 {
+        sleep(Duration::from_secs(4)).await;
+        let (begin, before) = (Instant::now(), server.usage()?.cpu);
+        publish(version).await?;
+        for config in &configs {
+            while config.snapshot().revision() < version.into() {
+                anyhow::ensure!(
+                    begin.elapsed() < PATIENCE,
+                    "version {version} has not arrived"
+                );
+                sleep(Duration::from_millis(1)).await;
+            }
+        }
+        times.push((begin.elapsed(), server.usage()?.cpu - before));
+    }
+    times.sort_unstable();
+    let (median, cpu) = times[times.len() / 2];
+    let idle = share_of_a_core(server, sleep(WINDOW)).await?;
+    println!(
+        "  a document is in force at all after {median:.2?}, with {cpu:.2?} of server CPU (median of {CHANGES}); without changes, the server uses {idle:.1} % of a core"
+    );
     Ok(())
 }
 

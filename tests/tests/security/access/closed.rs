@@ -144,6 +144,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "ExternalUsers");
     rule!(Right, "quorate.v1.Rollouts", "ChangeRollout GetRollout", v1::GetRolloutRequest { service: service("web") });
     rule!(Right, "quorate.v1.Rollouts", "ListRollouts");
+    rule!(Right, "quorate.v1.Configs", "PublishConfig", v1::PublishConfigRequest { documents: [message!(v1::ConfigPublication { document: service("web") })] });
+    rule!(Right, "quorate.v1.Configs", "ChangeConfig GetConfig ListConfigVersions DiffConfig ConfigStatus ReadConfig ListenConfig", v1::GetConfigRequest { document: service("web") });
+    rule!(User, "quorate.v1.Configs", "ListConfigs");
     rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");
     rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
     rule!(User, "quorate.v1.Quotas", "ListQuotas");
@@ -228,6 +231,7 @@ const RULES: &[(&str, Rule)] = &[
     ("getCluster", Rule::User),
     ("getSlots", Rule::User),
     ("getLease", Rule::User),
+    ("listConfigs", Rule::User),
     ("listQuotas", Rule::User),
     ("setQuota", Rule::Root),
     ("deleteQuota", Rule::Root),
@@ -392,7 +396,7 @@ fn every_rpc_command_and_route_has_a_rule() {
 /// Adds the users of [`CALLERS`].
 pub(super) async fn everybody_and_nobody(server: &Server) -> Result<()> {
     add_user(server, "nobody", &[]).await?;
-    let all = "discover,register,operate * --all-namespaces";
+    let all = "discover,register,operate,write-config,secrets * --all-namespaces";
     add_user(server, "everybody", &[all]).await?;
     Ok(())
 }

@@ -89,6 +89,7 @@ impl Reporter {
             traffic.edges = edges;
             service.take_instance_counts(|instance, counts| {
                 traffic.instances.push(v1::InstanceTraffic {
+                    untrusted: false,
                     id: instance.id.clone(),
                     counts: Some(v1::TrafficCounts {
                         ok: counts.calls.saturating_sub(counts.failures),

@@ -85,9 +85,18 @@ impl Mirror {
 
     /// Takes a read of the whole prefix. Returns whether it differs from the copy.
     pub(super) fn replace(&mut self, prefix: &str, revision: i64, kvs: &[KeyValue]) -> bool {
+        let json = self.json;
+        self.replace_with(revision, kvs.iter().map(|kv| entry(prefix, kv, json)))
+    }
+
+    /// The same for values by their keys.
+    pub(super) fn replace_with(
+        &mut self,
+        revision: i64,
+        values: impl Iterator<Item = (Arc<[u8]>, ConfigValue)>,
+    ) -> bool {
         let mut read = Self::new(self.json);
-        for kv in kvs {
-            let (key, value) = entry(prefix, kv, self.json);
+        for (key, value) in values {
             read.set(key, Some(value));
         }
         let is_same = self.revision <= revision
@@ -95,6 +104,7 @@ impl Mirror {
             && std::iter::zip(&self.values, &read.values).all(|(old, new)| {
                 old.0 == new.0
                     && old.1.mod_revision() == new.1.mod_revision()
+                    && old.1.is_secret() == new.1.is_secret()
                     && old.1.has_bytes_of(new.1)
             });
         if !is_same {

@@ -104,7 +104,7 @@ pub(crate) struct ConfigState {
     request_timeout: Duration,
     mirror: Mirror,
     cluster: u64,
-    /// The revision of the latest read.
+    /// The revision of the latest read of a prefix; 0 for a document.
     read_revision: i64,
     /// How often the mirror has changed; 0 before the first read.
     changes: u64,
@@ -173,12 +173,43 @@ impl ConfigState {
     /// Takes a linearizable read of the whole prefix, which began at `sent`.
     pub(crate) fn read(&mut self, cluster: u64, revision: i64, kvs: &[KeyValue], sent: SystemTime) {
         let differs = self.mirror.replace(&self.prefix, revision, kvs);
+        self.read_revision = revision;
+        self.replaced(cluster, differs, sent);
+    }
+
+    /// Takes a version of a document.
+    pub(crate) fn read_document(
+        &mut self,
+        cluster: u64,
+        version: i64,
+        values: Vec<ConfigValue>,
+        at: SystemTime,
+    ) {
+        let differs = version != self.mirror.revision();
+        let values = values
+            .into_iter()
+            .map(|value| (value.key().as_bytes().into(), value));
+        let differs = self.mirror.replace_with(version, values) || differs;
+        self.replaced(cluster, differs, at);
+    }
+
+    /// A server has confirmed a document's version.
+    pub(crate) fn resume(&mut self, at: SystemTime) {
+        self.replaced(self.cluster, false, at);
+    }
+
+    /// Whether the mirror's newest state is in force, or why not; `None` until that is decided.
+    pub(crate) fn verdict(&self) -> Option<Result<(), &Rejection>> {
+        let is_decided = self.changes > 0 && self.offered == self.changes && self.round.is_none();
+        is_decided.then(|| self.rejection.as_ref().map_or(Ok(()), Err))
+    }
+
+    fn replaced(&mut self, cluster: u64, differs: bool, sent: SystemTime) {
         if differs || self.changes == 0 || cluster != self.cluster {
             self.changes += 1;
             self.skipped_confirmed_at = sent;
         }
         self.cluster = cluster;
-        self.read_revision = revision;
         let in_force = self.accepted.as_ref().map(|(_, source)| *source);
         if self.error.take().is_some() && in_force == Some(Source::Mirror(self.changes)) {
             // Repairs a cache file that was damaged during the outage.
@@ -278,6 +309,10 @@ impl ConfigState {
                 message,
             });
         }
+    }
+
+    pub(crate) fn is_json(&self) -> bool {
+        self.json
     }
 
     pub(crate) fn rejection(&self) -> Option<&Rejection> {

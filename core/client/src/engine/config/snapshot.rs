@@ -21,16 +21,23 @@ struct Value {
     key: Arc<str>,
     bytes: Box<[u8]>,
     mod_revision: i64,
+    is_secret: bool,
     json: OnceLock<serde_json::Result<serde_json::Value>>,
 }
 
 impl ConfigValue {
     /// Copies `bytes`, which may be a slice of a much larger response.
     pub(crate) fn new(key: &str, bytes: &[u8], mod_revision: i64) -> Self {
+        Self::of_document(key, bytes, mod_revision, false)
+    }
+
+    /// A secret one is left out of the disk cache.
+    pub(crate) fn of_document(key: &str, bytes: &[u8], mod_revision: i64, is_secret: bool) -> Self {
         Self(Arc::new(Value {
             key: key.into(),
             bytes: bytes.into(),
             mod_revision,
+            is_secret,
             json: OnceLock::new(),
         }))
     }
@@ -59,10 +66,14 @@ impl ConfigValue {
         self.decoded().as_ref().ok()
     }
 
-    /// The revision of the key's last change.
+    /// The revision of the key's last change; in a document, its version.
     #[must_use]
     pub fn mod_revision(&self) -> i64 {
         self.0.mod_revision
+    }
+
+    pub(crate) fn is_secret(&self) -> bool {
+        self.0.is_secret
     }
 
     pub(super) fn decoded(&self) -> &serde_json::Result<serde_json::Value> {
@@ -120,6 +131,7 @@ impl ConfigSnapshot {
     }
 
     /// The store's revision at which the prefix had exactly these values. It can decrease when the cluster is restored.
+    /// For a document it is the version, which also decreases when a release is rolled back.
     #[must_use]
     pub fn revision(&self) -> i64 {
         self.0.revision

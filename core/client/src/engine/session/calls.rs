@@ -41,6 +41,11 @@ impl Session {
         self.settle();
     }
 
+    /// The instances that the program wants registered.
+    pub(crate) fn wanted_instances(&self) -> impl Iterator<Item = (&ServiceKey, &Instance)> {
+        self.registrations.wanted_instances()
+    }
+
     /// What a check of a registration has found.
     pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
         self.registrations.set_health(name, owner, healthy);

@@ -4,6 +4,7 @@ mod access;
 mod admin;
 pub(super) mod calls;
 mod certificates;
+mod configs;
 
 mod policies;
 mod quotas;
@@ -24,6 +25,7 @@ pub(crate) fn add(service: &Service, routes: Routes) -> Routes {
         .add_service(registry::server(service.registry().clone()))
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
+        .add_service(configs::server(service.clone()))
         .add_service(policies::server(service.clone()))
         .add_service(quotas::server(service.clone()))
         .add_service(rollouts::server(service.clone()))

@@ -65,6 +65,11 @@ struct MeServiceRight {
     register: bool,
     /// Includes `discover`.
     operate: bool,
+    /// On the configuration documents with such names.
+    read_config: bool,
+    /// Includes `read_config`.
+    write_config: bool,
+    secrets: bool,
 }
 
 /// The member that responds.
@@ -141,5 +146,8 @@ fn service_right(permission: &v1::ServicePermission) -> Option<MeServiceRight> {
         discover: permission.discover,
         register: permission.register,
         operate: permission.operate,
+        read_config: permission.read_config,
+        write_config: permission.write_config,
+        secrets: permission.secrets,
     })
 }

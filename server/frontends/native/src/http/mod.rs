@@ -7,6 +7,7 @@
 mod alerts;
 
 mod cluster;
+mod configs;
 
 mod edges;
 
@@ -75,6 +76,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::without_host_check("Services", prometheus::routes()),
         Group::without_host_check("Login", login::routes()),
         Group::new("Login", me::routes()),
+        Group::new("Configuration", configs::routes()),
         Group::new("Keys", keys::routes()),
         Group::new("Locks", locks::routes()),
         Group::new("Access", users::routes()),

@@ -235,6 +235,9 @@ async fn set_service_rights(
         discover: grant.rights.contains(&ServiceRight::Discover),
         register: grant.rights.contains(&ServiceRight::Register),
         operate: grant.rights.contains(&ServiceRight::Operate),
+        read_config: grant.rights.contains(&ServiceRight::ReadConfig),
+        write_config: grant.rights.contains(&ServiceRight::WriteConfig),
+        secrets: grant.rights.contains(&ServiceRight::Secrets),
     });
     let request = v1::GrantServiceRequest { role, permission };
     changed(&service, service.grant_service(&caller, request)).await

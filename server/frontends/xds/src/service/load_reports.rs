@@ -192,6 +192,7 @@ fn instances(state: &State, stats: &ClusterStats) -> Vec<InstanceTraffic> {
             &endpoint.load_metric_stats,
         );
         Some(InstanceTraffic {
+            untrusted: false,
             id: id.to_owned(),
             counts: Some(counts),
         })

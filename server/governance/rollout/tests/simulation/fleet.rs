@@ -428,6 +428,7 @@ impl Process {
                 ..TrafficCounts::default()
             };
             traffic.instances.push(InstanceTraffic {
+                untrusted: false,
                 id: endpoint.id.to_string(),
                 counts: Some(counts),
             });

@@ -182,6 +182,7 @@ fn absurd_numbers_and_names_do_no_harm() {
             .to_owned();
         let mut traffic = calls_to("orders", &name, counts.clone());
         traffic.instances.push(InstanceTraffic {
+            untrusted: false,
             id: name.clone(),
             counts: Some(counts),
         });

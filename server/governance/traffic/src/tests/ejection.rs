@@ -62,6 +62,7 @@ impl World {
         seen: impl IntoIterator<Item = (usize, TrafficCounts)>,
     ) {
         let instances = seen.into_iter().map(|(id, counts)| InstanceTraffic {
+            untrusted: false,
             id: id.to_string(),
             counts: Some(counts),
         });

@@ -12,6 +12,7 @@ use crate::sums::MAX_SERVICES;
 /// One call, with a series for its edge and for each of so many instances.
 fn call(namespace: &str, name: &str, instances: usize) -> ServiceTraffic {
     let instance = |n: usize| InstanceTraffic {
+        untrusted: false,
         id: n.to_string(),
         counts: Some(counts(1, 0, 1)),
     };

@@ -54,8 +54,26 @@ impl Traffic {
         service: &ServiceKey,
         period: Period,
     ) -> Result<(ServiceStatistics, bool), Error> {
+        self.evidence(service, period, std::convert::identity).await
+    }
+
+    /// The same by instance.
+    pub(crate) async fn recent_by_instance(
+        &self,
+        service: &ServiceKey,
+        period: Period,
+    ) -> Result<ServiceStatistics, Error> {
+        Ok(self.evidence(service, period, Query::by_instance).await?.0)
+    }
+
+    async fn evidence(
+        &self,
+        service: &ServiceKey,
+        period: Period,
+        group: fn(Query) -> Query,
+    ) -> Result<(ServiceStatistics, bool), Error> {
         let clock_ms = now_ms();
-        let query = Query::of_evidence(service, period, clock_ms);
+        let query = group(Query::of_evidence(service, period, clock_ms));
         let mut page = Box::pin(self.page(query, clock_ms)).await?;
         let statistics = match page.services.pop() {
             Some(statistics) => statistics,

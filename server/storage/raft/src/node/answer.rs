@@ -82,6 +82,7 @@ impl Node {
                 | PeerRequest::Hash(_)
                 | PeerRequest::Version(_)
                 | PeerRequest::PolicyCensus(_)
+                | PeerRequest::ConfigCensus(_)
                 | PeerRequest::QuotaReport(_)
                 | PeerRequest::Report(_)
                 | PeerRequest::TrafficBatch(_)

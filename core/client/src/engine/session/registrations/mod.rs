@@ -111,6 +111,12 @@ pub(crate) struct Registrations {
 }
 
 impl Registrations {
+    /// The instances that the program wants registered, by their names.
+    pub(crate) fn wanted_instances(&self) -> impl Iterator<Item = (&ServiceKey, &Instance)> {
+        let entries = self.entries.iter();
+        entries.filter_map(|(name, entry)| Some((&name.0, entry.wanted.as_deref()?)))
+    }
+
     /// Wants `instance` registered for `owner`, in place of what is registered under its id.
     pub(crate) fn register(
         &mut self,

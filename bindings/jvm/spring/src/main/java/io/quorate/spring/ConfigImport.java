@@ -1,6 +1,7 @@
 package io.quorate.spring;
 
 import io.quorate.Config;
+import io.quorate.ErrorCode;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
 import java.util.List;
@@ -59,7 +60,8 @@ final class ConfigImport
         Config config = client.config(prefix.name).open()) {
       source = new ConfigSource(prefix.name, config.snapshot());
     } catch (QuorateException failure) {
-      if (!prefix.optional || !failure.retryable()) {
+      boolean isAbsent = failure.retryable() || failure.code() == ErrorCode.NOT_FOUND;
+      if (!prefix.optional || !isAbsent) {
         throw failure;
       }
       log.warn("continuing without " + prefix + ": " + failure.getMessage());

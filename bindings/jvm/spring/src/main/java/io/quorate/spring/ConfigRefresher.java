@@ -2,6 +2,7 @@ package io.quorate.spring;
 
 import io.quorate.Config;
 import io.quorate.ConfigSnapshot;
+import io.quorate.ErrorCode;
 import io.quorate.QuorateClient;
 import java.util.HashSet;
 import java.util.List;
@@ -59,7 +60,8 @@ final class ConfigRefresher implements SmartLifecycle {
     for (var source : sources) {
       if (source instanceof ConfigSource imported) {
         states.put(imported.prefix(), () -> "unavailable");
-        executor.execute(() -> watch(imported.prefix()));
+        String prefix = imported.prefix();
+        executor.execute(ConfigSource.isDocument(prefix) ? () -> listen(prefix) : () -> watch(prefix));
       }
     }
     WatchedImports.record(List.copyOf(states.keySet()), sources);
@@ -93,7 +95,7 @@ final class ConfigRefresher implements SmartLifecycle {
           try (Config config = client.config(prefix).open();
               var changes = config.changes()) {
             for (ConfigSnapshot snapshot : changes) {
-              boolean accepted = apply(new ConfigSource(prefix, snapshot), snapshot.revision());
+              boolean accepted = apply(new ConfigSource(prefix, snapshot), snapshot.revision()).isEmpty();
               if (accepted) {
                 lastGood.save(client, prefix);
               }
@@ -107,15 +109,51 @@ final class ConfigRefresher implements SmartLifecycle {
         });
   }
 
-  private synchronized boolean apply(ConfigSource next, long revision) {
+  /** A validator applies each version of a document, so that the server learns of a rejection. */
+  private void listen(String prefix) {
+    Retrying.untilDone(
+        "watch the configuration " + prefix,
+        // The first version may be rejected, or the document deleted, while the application runs.
+        failure ->
+            failure.retryable()
+                || failure.code() == ErrorCode.FAILED_PRECONDITION
+                || failure.code() == ErrorCode.NOT_FOUND,
+        () -> {
+          try (Config config =
+                  client.config(prefix).validator(values -> accepts(prefix, values)).open();
+              var changes = config.changes()) {
+            states.put(
+                prefix,
+                () ->
+                    config.rejection().isPresent()
+                        ? "rejected"
+                        : config.freshness().state().toString());
+            changes.forEach(accepted -> lastGood.saveImport(client, prefix));
+            return prefix;
+          } finally {
+            states.put(prefix, () -> "unavailable");
+          }
+        });
+  }
+
+  private boolean accepts(String prefix, ConfigSnapshot values) {
+    Optional<String> culprit = apply(new ConfigSource(prefix, values), values.revision());
+    if (culprit.isPresent()) {
+      throw new IllegalArgumentException("rejected because of " + culprit.get());
+    }
+    return true;
+  }
+
+  /** The culprit, if the values are rejected. */
+  private synchronized Optional<String> apply(ConfigSource next, long revision) {
     if (!(sources.get(next.getName()) instanceof ConfigSource previous)) {
-      return true;
+      return Optional.empty();
     }
     Set<String> changed = new HashSet<>(previous.getSource().keySet());
     changed.addAll(next.getSource().keySet());
     changed.removeIf(key -> Objects.equals(previous.getProperty(key), next.getProperty(key)));
     if (changed.isEmpty()) {
-      return true;
+      return Optional.empty();
     }
     // If the trial rejects the values in force too, only the real binding can decide.
     Optional<String> unbound =
@@ -123,32 +161,31 @@ final class ConfigRefresher implements SmartLifecycle {
             .unbound(next)
             .filter(name -> !lastGood.unbound(previous).equals(Optional.of(name)));
     if (unbound.isPresent()) {
-      logRejection(next, revision, "the property " + unbound.get());
-      return false;
+      return reject(next, revision, "the property " + unbound.get());
     }
     RuntimeException failure = install(next, changed);
     if (failure == null) {
       scope.ifAvailable(RefreshScope::refreshAll);
       LOG.info("applied revision {} of {}: {} changed", revision, next, changed);
-      return true;
+      return Optional.empty();
     }
-    logRejection(
+    install(previous, changed);
+    return reject(
         next,
         revision,
         failure.getCause() instanceof BindException cause
             ? "the property " + cause.getName()
             : failure.getClass().getName());
-    install(previous, changed);
-    return false;
   }
 
   /** The culprit is only a name: an exception's message may quote a secret. */
-  private static void logRejection(ConfigSource source, long revision, String culprit) {
+  private static Optional<String> reject(ConfigSource source, long revision, String culprit) {
     LOG.warn(
         "rejected revision {} of {} because of {}; the last good values stay",
         revision,
         source,
         culprit);
+    return Optional.of(culprit);
   }
 
   private @Nullable RuntimeException install(ConfigSource source, Set<String> changed) {

@@ -5,7 +5,10 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import org.springframework.core.env.MapPropertySource;
 
-/** The keys under a prefix at one revision, as properties: {@code db/url} is {@code db.url}. */
+/**
+ * The keys under a prefix at one revision, as properties: {@code db/url} is {@code db.url}. The keys
+ * of a document are properties as they are.
+ */
 final class ConfigSource extends MapPropertySource {
   static final String SCHEME = "quorate:";
 
@@ -15,7 +18,11 @@ final class ConfigSource extends MapPropertySource {
   }
 
   ConfigSource(String prefix, ConfigSnapshot snapshot) {
-    super(SCHEME + prefix, properties(snapshot));
+    super(SCHEME + prefix, properties(snapshot, isDocument(prefix) ? '/' : '.'));
+  }
+
+  static boolean isDocument(String prefix) {
+    return prefix.startsWith("document://") && !prefix.endsWith("/");
   }
 
   String prefix() {
@@ -28,11 +35,11 @@ final class ConfigSource extends MapPropertySource {
     return getName();
   }
 
-  private static Map<String, Object> properties(ConfigSnapshot snapshot) {
+  private static Map<String, Object> properties(ConfigSnapshot snapshot, char slash) {
     Map<String, Object> properties = new LinkedHashMap<>();
     snapshot
         .values()
-        .forEach((key, value) -> properties.put(key.replace('/', '.'), value.toString()));
+        .forEach((key, value) -> properties.put(key.replace('/', slash), value.toString()));
     return properties;
   }
 }

@@ -44,6 +44,13 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
     }
   }
 
+  /** Updates the cache file that {@link ConfigImport} reads, for a source that has a validator. */
+  void saveImport(QuorateClient client, String prefix) {
+    if (properties().cacheDir() != null) {
+      client.config(prefix).open().close();
+    }
+  }
+
   /** Checks the imports before the first ordinary bean is created, when converters can be. */
   @Override
   public @Nullable Object postProcessBeforeInstantiation(Class<?> type, String name) {

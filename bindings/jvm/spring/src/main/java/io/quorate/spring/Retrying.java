@@ -2,6 +2,7 @@ package io.quorate.spring;
 
 import io.quorate.QuorateException;
 import java.util.Optional;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -16,11 +17,17 @@ final class Retrying {
 
   /** The result; empty after an interrupt, or after an error that is final, which is logged. */
   static <T> Optional<T> untilDone(String action, Supplier<T> step) {
+    return untilDone(action, QuorateException::retryable, step);
+  }
+
+  /** The same, for the errors that may pass. */
+  static <T> Optional<T> untilDone(
+      String action, Predicate<QuorateException> mayPass, Supplier<T> step) {
     for (long pause = MIN_PAUSE_MS; ; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
       try {
         return Optional.of(step.get());
       } catch (QuorateException failure) {
-        if (!failure.retryable() && !Thread.currentThread().isInterrupted()) {
+        if (!mayPass.test(failure) && !Thread.currentThread().isInterrupted()) {
           LOG.error("cannot {}: {}", action, failure.getMessage());
           return Optional.empty();
         }

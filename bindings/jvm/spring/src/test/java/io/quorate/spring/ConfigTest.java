@@ -12,6 +12,7 @@ import io.quorate.QuorateException;
 import io.quorate.testing.TestServer;
 import jakarta.validation.constraints.Max;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
 import java.util.Set;
@@ -120,6 +121,32 @@ class ConfigTest {
         eventually(() -> pool.getSize() == 16);
         eventually(() -> health(application).getStatus().equals(Status.UP));
       }
+    }
+  }
+
+  @Test
+  void importsADocumentAndReportsAVersionThatDoesNotBind(@TempDir Path directory)
+      throws IOException {
+    TestServer server = TestServer.shared();
+    String document = name + ".yaml";
+    String file = directory.resolve(document).toString();
+    Files.writeString(Path.of(file), "pool: {size: 4}\npaths: {/a: [x]}");
+    server.cli("config", "publish", file);
+    try (var application =
+        Applications.builder(Configured.class, WebApplicationType.NONE, name)
+            .run("--spring.config.import=quorate:document://" + document)) {
+      Pool pool = application.getBean(Pool.class);
+      assertEquals(4, pool.getSize());
+      assertEquals("x", application.getEnvironment().getProperty("paths./a[0]"));
+
+      Files.writeString(Path.of(file), "pool: {size: 8}");
+      server.cli("config", "publish", file);
+      eventually(() -> pool.getSize() == 8 && configuration(application).equals("live"));
+
+      Files.writeString(Path.of(file), "pool: {size: many}");
+      server.cli("config", "publish", file);
+      eventually(() -> server.cli("config", "status", document).contains("property pool.size"));
+      assertEquals(8, pool.getSize());
     }
   }
 

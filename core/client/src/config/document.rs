@@ -1,0 +1,304 @@
+//! Listens to a configuration document. The server chooses its version, and is sent the validator's verdict on each.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use prost::Message as _;
+use quorate_policy::{parse_service, qualified_name};
+use quorate_proto::v1::configs_client::ConfigsClient;
+use quorate_proto::v1::{
+    ConfigEvent, ConfigForm, ConfigInstance, ConfigListener, ConfigReport, ConfigValues,
+    ReadConfigRequest,
+};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::time::{sleep_until, timeout};
+
+use super::subscriber::{MAX_PAUSE, Subscriber};
+use crate::driver::call::MAX_ANSWER;
+use crate::driver::channel::Channel;
+use crate::driver::duplex::{Duplex, Event, Inbound, Outbound, inbound};
+use crate::driver::now;
+use crate::engine::config::ConfigValue;
+use crate::error::{NO_QUORUM, Reach};
+
+const SCHEME: &str = "document://";
+/// A server sends an event at least every 5 s.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long closing waits until a server has a rejection.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The servers' limits, less room for the other fields.
+const MAX_INSTANCES: usize = 8;
+const MAX_INSTANCE_BYTES: usize = 30 << 10;
+const MAX_REJECTION_CHARS: usize = 400;
+
+/// The document that a configuration's name stands for. One that ends with a slash is always a prefix of keys.
+pub(super) fn named_by(name: &str, namespace: &str) -> Result<Option<ServiceKey>, Error> {
+    let name = name.strip_prefix(SCHEME).filter(|_| !name.ends_with('/'));
+    let key = name.map(|name| parse_service(name, namespace)).transpose();
+    key.map_err(|error| {
+        Error::new(
+            error.code(),
+            error.message().replacen("service", "document", 1),
+        )
+    })
+}
+
+pub(super) fn prefix_of(document: &ServiceKey) -> String {
+    format!("{SCHEME}{}", qualified_name(document))
+}
+
+pub(super) struct Listener<'a> {
+    subscriber: &'a Subscriber,
+    document: ServiceKey,
+    stream: Duplex<ReadConfigRequest, ConfigEvent>,
+    id: String,
+    opened: Instant,
+    /// As the stream's server knows it, without the age.
+    described: ConfigListener,
+    /// The latest update.
+    known: Option<Known>,
+    is_reported: bool,
+    /// Why the stream's server sends no update.
+    refusal: Option<Error>,
+    /// The latest failure to reach a server while the configuration opens.
+    outage: Option<Error>,
+}
+
+#[derive(Clone, Copy)]
+struct Known {
+    index: u64,
+    cluster: u64,
+    catalog_version: u64,
+}
+
+impl<'a> Listener<'a> {
+    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey) -> Self {
+        let inner = &subscriber.client.inner;
+        Self {
+            stream: Duplex::new(
+                inner.calls.sites().clone(),
+                inner.counters.clone(),
+                MAX_PAUSE,
+                open,
+            ),
+            id: format!("{:032x}", inner.fork_rng().u128(..)),
+            opened: now(),
+            described: ConfigListener::default(),
+            known: None,
+            is_reported: false,
+            refusal: None,
+            outage: None,
+            subscriber,
+            document,
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn listen(&mut self) {
+        let (shared, mut deadline) = (&self.subscriber.shared, None);
+        // Opening must not take longer because the stream waits for a server.
+        let mut opening = Some(self.opened + shared.request_timeout);
+        loop {
+            self.stream.open();
+            let awaits_verdict = self.known.is_some() && !self.is_reported;
+            let verdict = shared.wait(|| shared.state.lock().verdict().map(drop));
+            let until = |at: Option<Instant>| sleep_until(at.unwrap_or_else(now).into());
+            tokio::select! {
+                biased;
+                () = verdict, if awaits_verdict => self.send(None),
+                event = self.stream.next() => deadline = self.handle(event),
+                () = until(deadline), if deadline.is_some() => {
+                    deadline = None;
+                    self.stream.give_up();
+                    self.fail(ErrorCode::Unavailable, "the server does not respond");
+                }
+                () = until(opening), if opening.is_some() => {
+                    opening = None;
+                    if self.known.is_none() && self.refusal.is_none() {
+                        let timeout = || Error::new(ErrorCode::Timeout, "no server has responded in time");
+                        self.subscriber.interrupted(self.outage.take().unwrap_or_else(timeout));
+                    }
+                }
+            }
+        }
+    }
+
+    /// A program may exit because it rejects a version, and the server must know that to roll the release back.
+    pub(super) async fn leave(mut self) {
+        let is_rejected = matches!(self.subscriber.shared.state.lock().verdict(), Some(Err(_)));
+        if is_rejected && self.stream.login().is_some() {
+            self.send(None);
+            self.stream.finish();
+            let end = async { while let Event::Message(_) = self.stream.next().await {} };
+            let _ = timeout(REPORT_TIMEOUT, end).await;
+        }
+    }
+
+    /// Returns when the next event is due.
+    fn handle(&mut self, event: Event<ConfigEvent>) -> Option<Instant> {
+        match event {
+            Event::Opened => {
+                (self.described, self.refusal) = (self.description(), None);
+                let age_ms = now().saturating_duration_since(self.opened).as_millis() as u64;
+                self.send(Some(ConfigListener {
+                    age_ms,
+                    ..self.described.clone()
+                }));
+                // The server may first wait a second for its leader.
+                Some(now() + self.subscriber.shared.request_timeout.max(MAX_PAUSE))
+            }
+            Event::Message(event) => self.take(event).then(|| now() + SILENCE_TIMEOUT),
+            Event::Broken(failure) => {
+                let is_outage = failure.reach != Reach::Answered && failure.rejection.is_none();
+                let cause = match failure.code {
+                    ErrorCode::Unimplemented => {
+                        "the server has no configuration documents; upgrade it"
+                    }
+                    _ => &failure.cause,
+                };
+                let shared = &self.subscriber.shared;
+                if is_outage && self.known.is_none() && now() < self.opened + shared.request_timeout
+                {
+                    // Another server may respond.
+                    self.outage = Some(Error::new(failure.code, cause));
+                } else {
+                    self.fail(failure.code, cause);
+                }
+                None
+            }
+        }
+    }
+
+    /// Returns whether the stream stays open.
+    fn take(&mut self, event: ConfigEvent) -> bool {
+        let (shared, cluster) = (
+            &self.subscriber.shared,
+            event.header.map_or(0, |header| header.cluster_id),
+        );
+        let is_heartbeat = event.update.is_none() && event.refusal.is_none();
+        let is_behind = |known: Known| {
+            event.is_stale
+                && known.cluster == cluster
+                && event.catalog_version < known.catalog_version
+        };
+        let is_behind = self.known.is_some_and(is_behind);
+        if let Some(refusal) = event.refusal {
+            let code = refusal
+                .code
+                .try_into()
+                .ok()
+                .and_then(ErrorCode::from_number);
+            self.refusal = Some(Error::new(
+                code.unwrap_or(ErrorCode::Unavailable),
+                refusal.message,
+            ));
+        }
+        if let Some(update) = event.update.filter(|_| !is_behind) {
+            let version = update.version.cast_signed();
+            let entries = ConfigValues::decode(update.data)
+                .unwrap_or_default()
+                .entries;
+            let values = entries.iter().map(|one| {
+                ConfigValue::of_document(&one.key, one.value.as_bytes(), version, one.is_secret)
+            });
+            let values = values.collect();
+            shared.update(|state| state.read_document(cluster, version, values, SystemTime::now()));
+            self.known = Some(Known {
+                index: update.index,
+                cluster,
+                catalog_version: event.catalog_version,
+            });
+            (self.is_reported, self.refusal) = (false, None);
+        }
+        match self.refusal.clone() {
+            Some(refusal) => self.subscriber.interrupted(refusal),
+            None if event.is_stale => self.fail(ErrorCode::Unavailable, NO_QUORUM),
+            None if is_heartbeat => shared.update(|state| state.resume(SystemTime::now())),
+            None => {}
+        }
+        // A server that has sent an older version believes that the client has it.
+        let has_others = self.subscriber.client.inner.calls.servers().len() > 1;
+        if is_behind || (event.is_stale && is_heartbeat && has_others) {
+            self.stream.give_up();
+            return false;
+        }
+        if is_heartbeat {
+            let description = Some(self.description()).filter(|new| *new != self.described);
+            self.described = description
+                .clone()
+                .unwrap_or_else(|| std::mem::take(&mut self.described));
+            self.send(description);
+        }
+        true
+    }
+
+    fn fail(&self, code: ErrorCode, cause: &str) {
+        self.subscriber.interrupted(Error::new(code, cause));
+    }
+
+    /// Sends the verdict on the latest update, if there is one.
+    fn send(&mut self, listener: Option<ConfigListener>) {
+        let state = self.subscriber.shared.state.lock();
+        let report = self
+            .known
+            .zip(state.verdict())
+            .map(|(known, verdict)| ConfigReport {
+                index: known.index,
+                rejection: verdict
+                    .err()
+                    .map(|why| why.message.chars().take(MAX_REJECTION_CHARS).collect()),
+            });
+        let form = if state.is_json() {
+            ConfigForm::JsonValues
+        } else {
+            ConfigForm::Values
+        };
+        drop(state);
+        self.is_reported = report.is_some();
+        let document = listener.as_ref().map(|_| (&self.document).into());
+        self.stream.send(ReadConfigRequest {
+            document,
+            form: form.into(),
+            listener,
+            report,
+            wait_ms: 0,
+        });
+    }
+
+    fn description(&self) -> ConfigListener {
+        let client = &self.subscriber.client;
+        let (core, mut bytes) = (client.inner.session.shared.core.lock(), 0);
+        let registered = core.engine.primary.wanted_instances().take(MAX_INSTANCES);
+        let instances = registered.map(|(service, instance)| ConfigInstance {
+            service: Some(service.into()),
+            instance: Some(instance.into()),
+        });
+        let fits = |one: &ConfigInstance| {
+            bytes += one.encoded_len();
+            bytes <= MAX_INSTANCE_BYTES
+        };
+        ConfigListener {
+            id: self.id.clone(),
+            host: host_name(),
+            zone: client.zone().as_deref().unwrap_or_default().to_owned(),
+            instances: instances.take_while(fits).collect(),
+            ..ConfigListener::default()
+        }
+    }
+}
+
+fn host_name() -> String {
+    #[cfg(unix)]
+    return rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    #[cfg(not(unix))]
+    return std::env::var("COMPUTERNAME").unwrap_or_default();
+}
+
+fn open(channel: Channel, outbound: Outbound<ReadConfigRequest>) -> Inbound<ConfigEvent> {
+    inbound(async move {
+        let mut client = ConfigsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
+        client.listen_config(outbound).await
+    })
+}

@@ -1,0 +1,266 @@
+//! The actions on a document other than a publication.
+
+use quorate_documents::state::{active_release, number};
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::{
+    ChangeConfigRequest, ConfigAction as Action, ConfigDocument, ConfigVersion, RolloutAction,
+    Signature,
+};
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::check::check;
+use super::publish::is_identical;
+use super::store::{self, Editor, without_body};
+use super::{Request, invalid, rejected, release};
+use crate::catalog::audited;
+
+/// The amendment is `None` if the action has been taken already.
+///
+/// # Errors
+/// `NotFound`, `FailedPrecondition`, `Conflict`, `PermissionDenied`, `InvalidArgument` or `ResourceExhausted`.
+pub fn change(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    given: &ChangeConfigRequest,
+    request: &Request<'_>,
+) -> Result<(Option<Amendment>, ConfigDocument), Error> {
+    let mut change = Change {
+        editor: Editor::new(catalog, &request.signature.user)?,
+        document: store::existing(catalog, key)?,
+        key,
+        given,
+        request,
+    };
+    let action = given.action();
+    if given.plan.is_some() && action != Action::Release {
+        return Err(invalid("only a release takes a plan".to_owned()));
+    }
+    let version = match action {
+        Action::Approve => change.approve(),
+        Action::Discard => change.discard(),
+        Action::Release => change.release(),
+        Action::Pause => change.steer(RolloutAction::Pause),
+        Action::Resume => change.steer(RolloutAction::Resume),
+        Action::Promote => change.steer(RolloutAction::Promote),
+        Action::PromoteFull => change.steer(RolloutAction::PromoteFull),
+        Action::Abort => change.steer(RolloutAction::Abort),
+        Action::Revert => change.revert(),
+        Action::Delete | Action::Purge => change.delete(),
+        Action::RequireApproval => change.set_approval(true),
+        Action::WaiveApproval => change.set_approval(false),
+        Action::Unspecified => Err(invalid(
+            "the request names no action that this server knows".to_owned(),
+        )),
+    }?;
+    let Change {
+        mut editor,
+        mut document,
+        ..
+    } = change;
+    match action {
+        Action::Purge => editor.purge(key),
+        _ => editor.put_document(key, &mut document),
+    }
+    let verb = action
+        .as_str_name()
+        .trim_start_matches("CONFIG_ACTION_")
+        .to_lowercase()
+        .replace('_', " ");
+    let record = match version {
+        0 => format!("config {verb}: {key}"),
+        version => format!("config {verb}: version {version} of {key}"),
+    };
+    let amendment = editor
+        .finish()?
+        .map(|amendment| audited(catalog, amendment, record, request.signature));
+    Ok((amendment.transpose()?, document))
+}
+
+/// Each action returns the version that it concerns, or 0.
+struct Change<'a> {
+    editor: Editor<'a>,
+    key: &'a ServiceKey,
+    document: ConfigDocument,
+    given: &'a ChangeConfigRequest,
+    request: &'a Request<'a>,
+}
+
+impl Change<'_> {
+    /// Fails if the request is meant for another version than this one, which has a `role`.
+    fn expect(&self, role: &str, actual: u64) -> Result<u64, Error> {
+        let (key, expected) = (self.key, self.given.version);
+        if expected == 0 || expected == actual {
+            return Ok(actual);
+        }
+        let why = format!(
+            "{role} of {key} is version {actual}, not {expected}; look at it, and repeat the action if it is still right"
+        );
+        Err(Error::new(ErrorCode::Conflict, why))
+    }
+
+    fn draft(&self) -> Result<ConfigVersion, Error> {
+        let none = || {
+            rejected(format!(
+                "{} has no draft; 'quorate config publish --draft' makes one",
+                self.key
+            ))
+        };
+        let draft = self.document.draft.as_ref().ok_or_else(none)?;
+        store::version(
+            &self.editor.after,
+            self.key,
+            self.expect("the draft", draft.number)?,
+        )
+    }
+
+    fn approve(&mut self) -> Result<u64, Error> {
+        if self.given.version == 0 {
+            return Err(invalid(
+                "an approval must name the version that was reviewed".to_owned(),
+            ));
+        }
+        let mut draft = self.draft()?;
+        // Without authentication, a name is all that tells two people apart.
+        let person = |signature: &Signature| match &*self.request.signature.user {
+            "" => signature.by.clone(),
+            _ => signature.user.clone(),
+        };
+        if draft.signature.as_ref().map(person) == Some(person(self.request.signature)) {
+            return Err(rejected(format!(
+                "you have written version {} of {}, so another user must approve it",
+                draft.number, self.key
+            )));
+        }
+        draft
+            .approval
+            .get_or_insert_with(|| self.request.signature.clone());
+        self.editor.put_version(self.key, &draft);
+        self.document.draft = Some(without_body(&draft));
+        Ok(draft.number)
+    }
+
+    fn discard(&mut self) -> Result<u64, Error> {
+        let draft = self.draft()?.number;
+        self.editor.delete_version(self.key, draft);
+        self.document.draft = None;
+        Ok(draft)
+    }
+
+    fn release(&mut self) -> Result<u64, Error> {
+        let (key, draft) = (self.key, self.draft()?);
+        release::require_no_release(key, &self.document)?;
+        if self.document.requires_approval && draft.approval.is_none() {
+            let number = draft.number;
+            return Err(rejected(format!(
+                "version {number} of {key} is not approved; have another user run 'quorate config approve {key} {number}'"
+            )));
+        }
+        let current = number(self.document.current.as_ref());
+        if draft.base != current {
+            let why = format!(
+                "the draft of {key} was written for version {}, but {current} is current; discard it, and publish it again",
+                draft.base
+            );
+            return Err(Error::new(ErrorCode::Conflict, why));
+        }
+        check(&self.editor.after, (key, Some(&draft)), self.request)?;
+        self.document.draft = None;
+        release::start(
+            key,
+            &mut self.document,
+            &draft,
+            self.given.plan.as_ref(),
+            self.request,
+        )?;
+        Ok(draft.number)
+    }
+
+    fn steer(&mut self, action: RolloutAction) -> Result<u64, Error> {
+        let key = self.key;
+        let rollout = active_release(&self.document).and_then(|release| release.rollout.as_ref());
+        let rollout = rollout.ok_or_else(|| {
+            rejected(format!("{key} has no release that is running or paused; to undo a finished one, use 'quorate config revert'"))
+        })?;
+        let version = self.expect("the release", rollout.number)?;
+        let next = quorate_rollout::act(rollout, action, self.request.signature)?;
+        release::transition(&mut self.document, next, self.request.listeners);
+        Ok(version)
+    }
+
+    fn revert(&mut self) -> Result<u64, Error> {
+        let (key, catalog) = (self.key, &self.editor.after);
+        release::require_no_release(key, &self.document)?;
+        let current = number(self.document.current.as_ref());
+        let previous = self
+            .document
+            .history
+            .iter()
+            .rfind(|number| **number != current);
+        let wanted = Some(&self.given.version)
+            .filter(|number| **number > 0)
+            .or(previous);
+        let wanted = *wanted
+            .ok_or_else(|| rejected(format!("{key} has no earlier version that was current")))?;
+        let old = store::version(catalog, key, wanted)?;
+        if self.document.requires_approval && !self.document.history.contains(&wanted) {
+            return Err(rejected(format!(
+                "version {wanted} of {key} has never been current, so it needs approval; publish it as a draft"
+            )));
+        }
+        if store::version(catalog, key, current).is_ok_and(|current| is_identical(&current, &old)) {
+            return Ok(current);
+        }
+        self.document.last_version += 1;
+        let copy = ConfigVersion {
+            number: self.document.last_version,
+            signature: Some(self.request.signature.clone()),
+            approval: None,
+            base: current,
+            restores: wanted,
+            ..old
+        };
+        check(catalog, (key, Some(&copy)), self.request)?;
+        self.editor.put_version(key, &copy);
+        release::start(key, &mut self.document, &copy, None, self.request)?;
+        Ok(copy.number)
+    }
+
+    fn delete(&mut self) -> Result<u64, Error> {
+        self.require_root("delete")?;
+        release::require_no_release(self.key, &self.document)?;
+        let current = self.expect(
+            "the current version",
+            number(self.document.current.as_ref()),
+        )?;
+        check(&self.editor.after, (self.key, None), self.request)?;
+        if let Some(draft) = self.document.draft.take() {
+            self.editor.delete_version(self.key, draft.number);
+        }
+        self.document.current = None;
+        self.document
+            .deleted
+            .get_or_insert_with(|| self.request.signature.clone());
+        Ok(current)
+    }
+
+    fn set_approval(&mut self, is_required: bool) -> Result<u64, Error> {
+        if !is_required {
+            self.require_root("stop requiring approval for")?;
+        }
+        self.document.requires_approval = is_required;
+        Ok(0)
+    }
+
+    /// One user must not get around an approval.
+    fn require_root(&self, verb: &str) -> Result<(), Error> {
+        if self.document.requires_approval && !self.request.is_root {
+            let why = format!(
+                "permission denied: only the role root may {verb} {}, which requires approval",
+                self.key
+            );
+            return Err(Error::new(ErrorCode::PermissionDenied, why));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,160 @@
+//! The versions of a document and of its parents that a listener gets. Each of them can be in a release of its own.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+use quorate_documents::selection::{Target, bucket};
+use quorate_documents::state::active_release;
+use quorate_proto::convert;
+use quorate_proto::v1::{ConfigListener, ConfigVersion};
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::store;
+
+/// All that decides which versions the listeners of a document get. It has no content.
+#[derive(Debug, PartialEq)]
+pub struct Lineage {
+    key: ServiceKey,
+    /// The document and its parents, or why one cannot be read.
+    documents: HashMap<ServiceKey, Result<Offer, Error>>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Offer {
+    current: Head,
+    /// The version in release, with its target and its cut.
+    release: Option<(Head, Target, u64)>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Head {
+    number: u64,
+    /// Differs for a version with the same number, after a purge or a restore.
+    hash: u64,
+    inherits: Vec<ServiceKey>,
+    has_secrets: bool,
+}
+
+/// The versions that one listener gets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Choice {
+    /// Identifies them, on every member.
+    pub index: u64,
+    /// The parents' in their order, and then the document's own.
+    pub versions: Vec<(ServiceKey, u64)>,
+    /// The documents whose version has secrets.
+    pub with_secrets: Vec<ServiceKey>,
+}
+
+impl Lineage {
+    pub fn of(catalog: &Catalog, key: &ServiceKey) -> Self {
+        let own = Offer::of(catalog, key);
+        let heads = own.iter().flat_map(|own| {
+            [
+                Some(&own.current),
+                own.release.as_ref().map(|(head, ..)| head),
+            ]
+        });
+        let parents = heads.flatten().flat_map(|head| &head.inherits);
+        let mut documents =
+            HashMap::from_iter(parents.map(|parent| (parent.clone(), Offer::of(catalog, parent))));
+        documents.insert(key.clone(), own);
+        Self {
+            key: key.clone(),
+            documents,
+        }
+    }
+
+    /// Whether this is the document, or one that it inherits.
+    pub fn has(&self, key: &ServiceKey) -> bool {
+        self.documents.contains_key(key)
+    }
+
+    /// A reader that is no `listener` gets the current versions. `source` is the address that it connects from.
+    ///
+    /// # Errors
+    /// `NotFound` if the document has no current version; `FailedPrecondition` if a parent has none.
+    pub fn choose(
+        &self,
+        listener: Option<&ConfigListener>,
+        source: Option<IpAddr>,
+    ) -> Result<Choice, Error> {
+        let head = |key: &ServiceKey| {
+            let Offer { current, release } = self.documents[key].as_ref().map_err(Error::clone)?;
+            let chosen = release
+                .as_ref()
+                .zip(listener)
+                .filter(|((_, target, cut), listener)| {
+                    target.includes(listener, source) || bucket(key, listener) < *cut
+                });
+            Ok::<_, Error>(chosen.map_or(current, |((head, ..), _)| head))
+        };
+        let mut choice = Choice::default();
+        for key in head(&self.key)?.inherits.iter().chain([&self.key]) {
+            let head = head(key).map_err(|error| {
+                Error::new(
+                    ErrorCode::FailedPrecondition,
+                    format!("{} inherits {key}, but {}", self.key, error.message()),
+                )
+            })?;
+            choice.index = xxh3_64_with_seed(&head.hash.to_le_bytes(), choice.index);
+            choice.versions.push((key.clone(), head.number));
+            choice
+                .with_secrets
+                .extend(head.has_secrets.then(|| key.clone()));
+        }
+        Ok(choice)
+    }
+}
+
+impl Offer {
+    fn of(catalog: &Catalog, key: &ServiceKey) -> Result<Self, Error> {
+        let document = store::existing(catalog, key)?;
+        let current = document.current.as_ref().ok_or_else(|| {
+            let why = match document.deleted {
+                Some(_) => {
+                    format!("the document {key} is deleted; 'quorate config revert' restores it")
+                }
+                None => format!(
+                    "the document {key} has no released version; see 'quorate config release'"
+                ),
+            };
+            Error::new(ErrorCode::NotFound, why)
+        })?;
+        let release = active_release(&document).and_then(|release| {
+            let target = Target::new(release.target.as_ref()).unwrap_or_default();
+            Some((
+                Head::of(key, release.version.as_ref()?),
+                target,
+                release.cut,
+            ))
+        });
+        Ok(Self {
+            current: Head::of(key, current),
+            release,
+        })
+    }
+}
+
+impl Head {
+    fn of(key: &ServiceKey, version: &ConfigVersion) -> Self {
+        let at_ms = version
+            .signature
+            .as_ref()
+            .map_or(0, |signature| signature.at_ms);
+        let parents = version.inherits.iter();
+        Self {
+            number: version.number,
+            hash: xxh3_64_with_seed(
+                [version.number, at_ms].map(u64::to_le_bytes).as_flattened(),
+                key.stable_hash(),
+            ),
+            inherits: parents
+                .filter_map(|parent| convert::service_key(Some(parent)).ok())
+                .collect(),
+            has_secrets: !version.secret_names.is_empty(),
+        }
+    }
+}

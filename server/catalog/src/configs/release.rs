@@ -1,0 +1,139 @@
+//! Puts a version in force: at once, or in the steps of a release.
+
+use quorate_documents::selection::{self, Target};
+use quorate_documents::state::{active_release, candidate};
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::{
+    ConfigDocument, ConfigListenerState, ConfigPlan, ConfigRelease, ConfigVersion, Rollout,
+    RolloutAction, RolloutState,
+};
+use quorate_store::Catalog;
+use quorate_types::{Error, ServiceKey};
+
+use super::store::{self, Editor, without_body};
+use super::{Request, rejected};
+
+/// Of a release. Its record is rewritten with each of them.
+const MAX_EVENTS: usize = 20;
+
+/// Without a plan, or without a current version to compare with, the version is current at once.
+pub(super) fn start(
+    key: &ServiceKey,
+    document: &mut ConfigDocument,
+    version: &ConfigVersion,
+    plan: Option<&ConfigPlan>,
+    request: &Request<'_>,
+) -> Result<(), Error> {
+    require_no_release(key, document)?;
+    let version = without_body(version);
+    let Some(plan) = plan.filter(|_| document.current.is_some()) else {
+        make_current(document, version);
+        return Ok(());
+    };
+    let has_target = Target::new(plan.target.as_ref())?.is_given();
+    let present = || request.listeners.iter().filter(|one| !one.is_gone);
+    let (all, targeted) = (
+        present().count(),
+        present().filter(|one| one.is_targeted).count(),
+    );
+    let first = has_target.then(|| ((100 * targeted + all / 2) / all.max(1)) as u32);
+    let mut rollout =
+        quorate_rollout::releases::start(key, version.number, (plan, first), request.signature)?;
+    if !quorate_rollout::is_active(&rollout) {
+        make_current(document, version);
+        return Ok(());
+    }
+    if all == 0 {
+        return Err(rejected(format!(
+            "{key} has no listener, so no step could be judged; start a program that reads it, or use --steps 100"
+        )));
+    }
+    if has_target && targeted == 0 {
+        return Err(rejected(format!(
+            "none of the {all} listeners of {key} matches; 'quorate config status' lists them"
+        )));
+    }
+    if plan.paused {
+        rollout = quorate_rollout::act(&rollout, RolloutAction::Pause, request.signature)?;
+    }
+    let mut release = ConfigRelease {
+        version: Some(version),
+        target: plan.target.clone(),
+        ..ConfigRelease::default()
+    };
+    selection::choose(
+        &mut release,
+        rollout.percent.filter(|_| !has_target),
+        request.listeners,
+    );
+    document.release = Some(ConfigRelease {
+        rollout: Some(rollout),
+        ..release
+    });
+    Ok(())
+}
+
+pub(super) fn require_no_release(key: &ServiceKey, document: &ConfigDocument) -> Result<(), Error> {
+    candidate(document).map_or(Ok(()), |version| {
+        Err(rejected(format!(
+            "version {} of {key} is being released; wait for it, or end it with 'quorate config promote --full' or 'quorate config abort'",
+            version.number
+        )))
+    })
+}
+
+fn make_current(document: &mut ConfigDocument, version: ConfigVersion) {
+    document.history.push(version.number);
+    (document.current, document.deleted) = (Some(version), None);
+}
+
+/// Gives an active release its next state.
+pub(super) fn transition(
+    document: &mut ConfigDocument,
+    mut next: Rollout,
+    listeners: &[ConfigListenerState],
+) {
+    let Some(release) = &mut document.release else {
+        return;
+    };
+    if quorate_rollout::is_active(&next)
+        && release
+            .rollout
+            .as_ref()
+            .is_some_and(|old| old.step != next.step)
+    {
+        selection::choose(release, next.percent, listeners);
+    }
+    next.events
+        .drain(..next.events.len().saturating_sub(MAX_EVENTS));
+    let released = release
+        .version
+        .clone()
+        .filter(|_| next.state() == RolloutState::Succeeded);
+    release.rollout = Some(next);
+    if let Some(version) = released {
+        make_current(document, version);
+    }
+}
+
+/// Stores the judge's transition, unless an operator has come first.
+///
+/// # Errors
+/// `FailedPrecondition` on a standby.
+pub fn advance(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    (before, next): (&Rollout, &Rollout),
+    listeners: &[ConfigListenerState],
+) -> Result<Option<Amendment>, Error> {
+    let is_unchanged = |document: &ConfigDocument| {
+        active_release(document).is_some_and(|it| it.rollout.as_ref() == Some(before))
+    };
+    let Some(mut document) = store::document(catalog, key).filter(is_unchanged) else {
+        return Ok(None);
+    };
+    transition(&mut document, next.clone(), listeners);
+    let mut editor = Editor::new(catalog, "")?;
+    editor.put_document(key, &mut document);
+    editor.finish()
+}

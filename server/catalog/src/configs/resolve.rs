@@ -1,0 +1,87 @@
+//! What a listener reads: the chosen versions merged, with their secrets.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use quorate_documents::{render, secrets, values};
+use quorate_proto::v1::{ConfigForm, ConfigUpdate};
+use quorate_server_base::secret_keys::SecretKeys;
+use quorate_store::Catalog;
+use quorate_types::{Error, ServiceKey};
+
+use super::check::{described, merge};
+use super::{Choice, rejected, store};
+
+pub struct Resolved {
+    pub update: ConfigUpdate,
+    /// Their values, to be kept out of what listeners report.
+    pub secrets: Vec<String>,
+}
+
+/// A secret's cipher text is bound to this.
+pub(super) fn context(key: &ServiceKey, name: &str) -> String {
+    format!("{} {} {name}", key.namespace(), key.name())
+}
+
+pub(super) fn unreadable(key: &ServiceKey, name: &str) -> Error {
+    rejected(format!(
+        "this server cannot decrypt the secret {name} of {key}; start it with the cluster's --secrets-key-file, or set the secret again"
+    ))
+}
+
+/// # Errors
+/// `NotFound` if the catalog no longer has a version; `FailedPrecondition` without the key of a secret; `InvalidArgument`
+/// if a forced change has broken the document.
+pub fn resolve(
+    catalog: &Catalog,
+    choice: &Choice,
+    form: ConfigForm,
+    keys: &SecretKeys,
+) -> Result<Resolved, Error> {
+    let layers = choice.versions.iter();
+    let layers =
+        layers.map(|(key, number)| Ok((key.clone(), store::version(catalog, key, *number)?)));
+    let mut layers = layers.collect::<Result<Vec<_>, Error>>()?;
+    let mut revealed = Vec::new();
+    let tree = merge(&layers, |(key, version), tree| {
+        let sealed = version
+            .secret_names
+            .iter()
+            .zip(version.body.iter().flat_map(|body| &body.secrets));
+        let opened = sealed.map(|(name, sealed)| {
+            let (value, _) = keys
+                .open(&context(key, name), sealed)
+                .ok_or_else(|| unreadable(key, name))?;
+            Ok((name.as_str(), value))
+        });
+        let opened = opened.collect::<Result<BTreeMap<_, _>, Error>>()?;
+        secrets::fill(tree, &opened);
+        revealed.extend(opened.into_values());
+        Ok(())
+    })?;
+    let listed =
+        (form != ConfigForm::Content).then(|| values(&tree, form == ConfigForm::JsonValues));
+    let listed = listed
+        .transpose()
+        .map_err(|problem| described(&layers, &[problem]))?;
+    let (_, own) = layers.pop().expect("a document has its own version");
+    let (version, format) = (own.number, own.format());
+    let data = match listed {
+        Some(values) => values.encode_to_vec(),
+        None if layers.is_empty() && revealed.is_empty() => {
+            own.body.unwrap_or_default().content.into_bytes()
+        }
+        None => render(format, &tree).into_bytes(),
+    };
+    let update = ConfigUpdate {
+        index: choice.index,
+        version,
+        format: format.into(),
+        has_secrets: !revealed.is_empty(),
+        data: data.into(),
+    };
+    Ok(Resolved {
+        update,
+        secrets: revealed,
+    })
+}

@@ -1,0 +1,95 @@
+//! The files that documents come from and go to.
+
+use std::fs::{self, Permissions};
+use std::io::{Read, Write as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+use quorate_documents::MAX_CONTENT_BYTES;
+use quorate_server_base::failure::{Exit, Failure};
+
+use crate::input_file::file_name;
+
+fn unreadable(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::new(
+        Exit::Usage,
+        format!("cannot read {}: {why}", file_name(path)),
+    )
+}
+
+/// The text of a file or of stdin, byte for byte.
+pub(super) fn read(path: &Path) -> Result<String, Failure> {
+    let source: Box<dyn Read> = match path.to_str() {
+        Some("-") => Box::new(std::io::stdin()),
+        _ => Box::new(quorate_server_config::open(path).map_err(|why| unreadable(path, why))?),
+    };
+    let mut bytes = Vec::new();
+    let read = source
+        .take(MAX_CONTENT_BYTES as u64 + 1)
+        .read_to_end(&mut bytes);
+    if read.map_err(|error| unreadable(path, error))? > MAX_CONTENT_BYTES {
+        return Err(unreadable(
+            path,
+            format!("it has more than {} MiB", MAX_CONTENT_BYTES >> 20),
+        ));
+    }
+    String::from_utf8(bytes).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        let line = valid.split(|byte| *byte == b'\n').count();
+        unreadable(
+            path,
+            format!("line {line} is not UTF-8; convert the file, as with iconv"),
+        )
+    })
+}
+
+/// The files below a directory, by their relative names. Hidden ones are left out, and links to directories are not followed.
+pub(super) fn below(directory: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let (mut files, mut pending) = (Vec::new(), vec![(String::new(), directory.to_owned())]);
+    while let Some((prefix, directory)) = pending.pop() {
+        let failed = |error| unreadable(&directory, error);
+        for entry in fs::read_dir(&directory).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            match entry.file_type().map_err(failed)?.is_dir() {
+                _ if name.starts_with('.') => {}
+                true => pending.push((format!("{prefix}{name}/"), entry.path())),
+                false => files.push((format!("{prefix}{name}"), entry.path())),
+            }
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// Replaces a file in one step. It keeps its mode and, if possible, its owner. A new one with secrets is private.
+pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<(), Failure> {
+    let write = || {
+        // The target of a link is replaced, not the link.
+        let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+        let directory = path.parent().unwrap_or(Path::new("/"));
+        let old = fs::metadata(&path).ok();
+        let mode = Permissions::from_mode(if has_secrets || old.is_some() {
+            0o600
+        } else {
+            0o666
+        });
+        let mut new = tempfile::Builder::new()
+            .prefix(".quorate-")
+            .permissions(mode)
+            .tempfile_in(directory)?;
+        if let Some(old) = old {
+            drop(fchown(new.as_file(), Some(old.uid()), Some(old.gid())));
+            new.as_file().set_permissions(old.permissions())?;
+        }
+        new.write_all(content)?;
+        new.as_file().sync_all()?;
+        new.persist(path).map(drop).map_err(|error| error.error)
+    };
+    write().map_err(|error| {
+        Failure::new(
+            Exit::Failed,
+            format!("cannot write {}: {}", path.display(), error.kind()),
+        )
+    })
+}

@@ -1,0 +1,192 @@
+//! The commands of `quorate config` for configuration documents.
+//!
+//! `publish`: new versions, from a file or a directory; `actions`: all other changes; `read`: versions and diffs;
+//! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `files`: reading and replacing files.
+
+mod actions;
+mod files;
+mod publish;
+mod read;
+mod status;
+mod watch;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quorate::ErrorCode;
+use quorate_proto::v1::{ConfigAction, ServiceKey};
+use quorate_server_admin::{Admin, Call};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::printable::printable;
+use quorate_types::input;
+use serde_json::Value;
+
+use self::actions::{Action, act};
+use super::admin::once;
+use super::{Context, Ending, failure};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Check a file, and store it as a version of a document
+    Publish(publish::Publish),
+    /// Publish the files of a directory as the documents of --namespace: all of them, or none
+    Push(publish::Push),
+    /// Write the current documents of --namespace into a directory, without the values of secrets
+    Pull(read::Pull),
+    /// List the documents of --namespace, which may be '*'
+    List,
+    /// Print a document as its author wrote it
+    Get(read::Get),
+    /// List the versions of a document, with their authors
+    Versions(Name),
+    /// Compare two versions of a document, or the current one with a file
+    Diff(read::Diff),
+    /// Show which listeners have which version, and the progress of a release
+    Status(status::Status),
+    /// Approve a draft that another user has written
+    Approve {
+        #[command(flatten)]
+        action: Action,
+        /// The version that you have reviewed
+        #[arg(value_parser = version)]
+        version: u64,
+    },
+    /// Delete a document's draft
+    Discard(Action),
+    /// Release a document's draft, in steps
+    Release(actions::Release),
+    /// Stay at the current step of a release. A version that fails is still rolled back
+    Pause(Action),
+    /// Continue a paused release, and hold its step again
+    Resume(actions::Awaited),
+    /// Go to the next step of a release without waiting for evidence
+    Promote {
+        #[command(flatten)]
+        awaited: actions::Awaited,
+        /// Make the version current for all listeners
+        #[arg(long)]
+        full: bool,
+    },
+    /// End a release, and give its listeners the current version again
+    Abort(Action),
+    /// Make a copy of an earlier version current; also undoes a deletion
+    Revert(actions::Revert),
+    /// Delete a document. Its versions stay, and running programs keep their values
+    Delete(actions::Delete),
+    /// Have a second user approve each version of a document
+    RequireApproval {
+        #[command(flatten)]
+        action: Action,
+        /// Stop requiring it. Needs the role root
+        #[arg(long)]
+        off: bool,
+    },
+    /// Keep a file equal to a document, and run a command after each change
+    Watch(watch::Watch),
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Name {
+    /// The document: NAME in --namespace, or NAMESPACE/NAME
+    document: String,
+}
+
+impl Name {
+    fn key(&self, context: &Context) -> Result<ServiceKey, Failure> {
+        key(&self.document, &context.connection.namespace)
+    }
+}
+
+fn key(name: &str, namespace: &str) -> Result<ServiceKey, Failure> {
+    let name = input::trim(name);
+    let key =
+        quorate_policy::parse_service(name.strip_prefix("document://").unwrap_or(name), namespace);
+    let renamed = |error: quorate::Error| {
+        quorate::Error::new(
+            error.code(),
+            error.message().replacen("service", "document", 1),
+        )
+    };
+    Ok((&key.map_err(|error| failure(&renamed(error)))?).into())
+}
+
+fn version(text: &str) -> Result<u64, String> {
+    match input::count::<u64>(input::trim(text).trim_start_matches(['v', 'V'])) {
+        Ok(0) => Err("versions start at 1".to_owned()),
+        other => other.map_err(|error| error.to_string()),
+    }
+}
+
+/// Sends a change only once. A conflict has the exit code of somebody else being first.
+async fn send<T>(context: &Context, call: impl FnOnce(Admin) -> Call<T>) -> Result<T, Failure> {
+    let call = |server| async {
+        match call(server).await {
+            Err(error) if error.code() == ErrorCode::Conflict => {
+                Ok(Err(Failure::new(Exit::NotAcquired, error.message())))
+            }
+            result => result.map(Ok),
+        }
+    };
+    once(&context.connection, Duration::ZERO, call).await?
+}
+
+/// A line for people.
+fn line(context: &Context, text: &str) -> Result<(), Failure> {
+    context.printer.step(&[text], &Value::Null)
+}
+
+/// With control characters escaped, other than tabs.
+fn print_diff(context: &Context, diff: &str) -> Result<(), Failure> {
+    let escaped = |line: &str| {
+        Vec::from_iter(line.split('\t').map(|part| printable(part, usize::MAX))).join("\t")
+    };
+    diff.lines()
+        .try_for_each(|line| context.printer.raw(escaped(line).as_bytes()))
+}
+
+pub(super) async fn run(context: &Context, command: Command) -> Ending {
+    let either = |is_set, set, unset| if is_set { set } else { unset };
+    match command {
+        Command::Publish(given) => Box::pin(publish::publish(context, given)).await,
+        Command::Push(given) => Box::pin(publish::push(context, given)).await,
+        Command::Pull(given) => Box::pin(read::pull(context, given)).await,
+        Command::List => Box::pin(read::list(context)).await,
+        Command::Get(given) => Box::pin(read::get(context, given)).await,
+        Command::Versions(name) => Box::pin(read::versions(context, name)).await,
+        Command::Diff(given) => Box::pin(read::diff(context, given)).await,
+        Command::Status(given) => Box::pin(status::status(context, given)).await,
+        Command::Watch(given) => Box::pin(watch::watch(context, given)).await,
+        Command::Approve { action, version } => {
+            act(context, action.to(ConfigAction::Approve).of(Some(version))).await
+        }
+        Command::Discard(action) => act(context, action.to(ConfigAction::Discard)).await,
+        Command::Release(given) => act(context, given.into()).await,
+        Command::Pause(action) => act(context, action.to(ConfigAction::Pause)).await,
+        Command::Resume(awaited) => act(context, awaited.to(ConfigAction::Resume)).await,
+        Command::Promote { awaited, full } => {
+            act(
+                context,
+                awaited.to(either(
+                    full,
+                    ConfigAction::PromoteFull,
+                    ConfigAction::Promote,
+                )),
+            )
+            .await
+        }
+        Command::Abort(action) => act(context, action.to(ConfigAction::Abort)).await,
+        Command::Revert(given) => act(context, given.into()).await,
+        Command::Delete(given) => act(context, given.into()).await,
+        Command::RequireApproval { action, off } => {
+            act(
+                context,
+                action.to(either(
+                    off,
+                    ConfigAction::WaiveApproval,
+                    ConfigAction::RequireApproval,
+                )),
+            )
+            .await
+        }
+    }
+}

@@ -1,0 +1,327 @@
+//! The commands that read documents and their versions.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quorate_documents::format_name;
+use quorate_documents::json::{Document, Source, Version, full_name, state_name};
+use quorate_documents::state::{candidate, state_of};
+use quorate_proto::v1::{
+    ConfigDocument, ConfigPublication, ConfigVersion, DiffConfigRequest, GetConfigRequest,
+    GetConfigResponse, ListConfigVersionsRequest, ListConfigsRequest, PublishConfigRequest,
+    ReadConfigRequest, ServiceKey,
+};
+use quorate_server_admin::Admin;
+use quorate_server_base::failure::{Exit, Failure, warn};
+use serde_json::{Value, json};
+
+use super::{Name, files, line, print_diff, version};
+use crate::admin::{print_signed, query};
+use crate::output::Format;
+use crate::{Context, Ending};
+
+#[derive(Args, Debug)]
+pub(crate) struct Get {
+    #[command(flatten)]
+    name: Name,
+    /// Print this version [default: the current one]
+    #[arg(long, value_parser = version)]
+    version: Option<u64>,
+    /// Print its JSON Schema instead
+    #[arg(long)]
+    schema: bool,
+    /// Print what programs get: with inherited values, and with secrets in clear text
+    #[arg(long, conflicts_with_all = ["version", "schema"])]
+    effective: bool,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Diff {
+    #[command(flatten)]
+    name: Name,
+    /// Check this file, and compare the current version with it; - reads stdin
+    #[arg(conflicts_with_all = ["from", "to"])]
+    file: Option<PathBuf>,
+    /// The older version [default: the one that was current when the newer one was written]
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    from: Option<u64>,
+    /// The newer version [default: the draft, the version in release, or the current one]
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    to: Option<u64>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Pull {
+    /// It is created if necessary. Files of other names stay
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+}
+
+async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, Failure> {
+    let request = ListConfigsRequest {
+        namespace: context.connection.namespace.clone(),
+    };
+    let listed = query(&context.connection, |server: Admin| {
+        server.list_configs(request.clone())
+    })
+    .await?;
+    if listed.filtered {
+        warn("you may not read every document, so some may be missing");
+    }
+    Ok(listed.documents)
+}
+
+async fn source(
+    context: &Context,
+    document: ServiceKey,
+    version: u64,
+) -> Result<GetConfigResponse, Failure> {
+    let request = GetConfigRequest {
+        document: Some(document),
+        version,
+    };
+    query(&context.connection, |server: Admin| {
+        server.get_config(request.clone())
+    })
+    .await
+}
+
+pub(super) async fn list(context: &Context) -> Ending {
+    let documents = documents(context).await?.into_iter();
+    if context.printer.format() == Format::Json {
+        context
+            .printer
+            .json(&documents.map(|one| json!(Document::from(one))).collect())?;
+        return Ok(0.into());
+    }
+    let rows = documents.map(|one| {
+        let number =
+            |version: Option<&ConfigVersion>| Value::from(version.map(|version| version.number));
+        let format = one
+            .current
+            .as_ref()
+            .or(one.draft.as_ref())
+            .map(|version| format_name(version.format()));
+        vec![
+            full_name(&one.key.clone().unwrap_or_default()).into(),
+            format.into(),
+            if one.deleted.is_some() {
+                "deleted".into()
+            } else {
+                number(one.current.as_ref())
+            },
+            number(candidate(&one)),
+            number(one.draft.as_ref()),
+            one.requires_approval.then_some("required").into(),
+        ]
+    });
+    context.printer.rows(
+        &[
+            "document",
+            "format",
+            "current",
+            "releasing",
+            "draft",
+            "approval",
+        ],
+        rows.collect(),
+    )?;
+    Ok(0.into())
+}
+
+pub(super) async fn get(context: &Context, given: Get) -> Ending {
+    let (key, is_json) = (
+        given.name.key(context)?,
+        context.printer.format() == Format::Json,
+    );
+    if given.effective {
+        let request = ReadConfigRequest {
+            document: Some(key),
+            ..ReadConfigRequest::default()
+        };
+        let event = query(&context.connection, |server: Admin| {
+            server.read_config(request.clone())
+        })
+        .await?;
+        if event.is_stale {
+            warn("the server has no leader, so it may lack changes");
+        }
+        let update = event.update.unwrap_or_default();
+        match is_json {
+            true => context.printer.json(&json!({"version": update.version, "content": String::from_utf8_lossy(&update.data)})),
+            false => context.printer.exact(&update.data),
+        }?;
+        return Ok(0.into());
+    }
+    let response = source(context, key, given.version.unwrap_or(0)).await?;
+    if is_json {
+        context.printer.json(&json!(Source::from(response)))?;
+        return Ok(0.into());
+    }
+    let body = response
+        .version
+        .and_then(|version| version.body)
+        .unwrap_or_default();
+    if given.schema && body.schema.is_empty() {
+        return Err(Failure::new(
+            Exit::NotFound,
+            "the version has no schema; give one with 'quorate config publish --schema'",
+        ));
+    }
+    context.printer.exact(
+        if given.schema {
+            body.schema
+        } else {
+            body.content
+        }
+        .as_bytes(),
+    )?;
+    Ok(0.into())
+}
+
+pub(super) async fn versions(context: &Context, name: Name) -> Ending {
+    let request = ListConfigVersionsRequest {
+        document: Some(name.key(context)?),
+    };
+    let listed = query(&context.connection, |server: Admin| {
+        server.list_config_versions(request.clone())
+    })
+    .await?;
+    let (document, versions) = (
+        listed.document.unwrap_or_default(),
+        listed.versions.into_iter(),
+    );
+    if context.printer.format() == Format::Json {
+        context.printer.json(
+            &versions
+                .map(|one| json!(Version::of(&document, &one)))
+                .collect(),
+        )?;
+        return Ok(0.into());
+    }
+    let rows = versions.map(|one| {
+        let approver = one.approval.map(|approval| {
+            if approval.user.is_empty() {
+                approval.by
+            } else {
+                approval.user
+            }
+        });
+        let notes = [
+            (one.restores > 0).then(|| format!("copy of {}", one.restores)),
+            approver.map(|name| format!("approved by {name}")),
+        ];
+        let notes = Value::from_iter(notes.into_iter().flatten());
+        (
+            vec![
+                one.number.into(),
+                state_name(state_of(&document, one.number)).into(),
+                notes,
+            ],
+            one.signature,
+        )
+    });
+    print_signed(&context.connection, &["version", "state", "notes"], rows)?;
+    Ok(0.into())
+}
+
+pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
+    let document = Some(given.name.key(context)?);
+    let (diff, json) = if let Some(file) = given.file {
+        let publication = ConfigPublication {
+            document,
+            content: Some(files::read(&file)?),
+            ..Default::default()
+        };
+        let request = PublishConfigRequest {
+            documents: vec![publication],
+            draft: true,
+            dry_run: true,
+            ..Default::default()
+        };
+        let changes = query(&context.connection, |server: Admin| {
+            server.publish_config(request.clone())
+        })
+        .await?
+        .changes;
+        let diff = String::from_iter(changes.into_iter().map(|change| change.diff));
+        (diff.clone(), json!({"diff": diff}))
+    } else {
+        let request = DiffConfigRequest {
+            document,
+            from: given.from.unwrap_or(0),
+            to: given.to.unwrap_or(0),
+        };
+        let compared = query(&context.connection, |server: Admin| {
+            server.diff_config(request.clone())
+        })
+        .await?;
+        (
+            compared.diff.clone(),
+            json!({"from": compared.from, "to": compared.to, "diff": compared.diff}),
+        )
+    };
+    match context.printer.format() {
+        Format::Json => context.printer.json(&json),
+        Format::Table if diff.is_empty() => line(context, "no difference"),
+        Format::Table => print_diff(context, &diff),
+    }?;
+    Ok(0.into())
+}
+
+pub(super) async fn pull(context: &Context, Pull { directory }: Pull) -> Ending {
+    let namespace = &context.connection.namespace;
+    if namespace == "*" {
+        return Err(Failure::new(
+            Exit::Usage,
+            "a directory has the documents of one namespace; name it with --namespace",
+        ));
+    }
+    let mut files = Vec::new();
+    for document in documents(context).await? {
+        let Some((key, current)) = document.key.zip(document.current) else {
+            continue;
+        };
+        // Such a part could leave the directory, and 'push' would not read it.
+        if key
+            .name
+            .split('/')
+            .any(|part| part.is_empty() || part.starts_with('.'))
+        {
+            warn(format!(
+                "left out {}, whose name is no plain file name",
+                full_name(&key)
+            ));
+            continue;
+        }
+        let body = source(context, key.clone(), current.number)
+            .await?
+            .version
+            .and_then(|version| version.body);
+        files.push((key, current.number, body.unwrap_or_default().content));
+    }
+    if files.is_empty() {
+        return Err(Failure::new(
+            Exit::NotFound,
+            format!("the namespace {namespace:?} has no document; choose another with --namespace"),
+        ));
+    }
+    for (key, version, content) in files {
+        let path = directory.join(&key.name);
+        let parent = path.parent().unwrap_or(&directory);
+        std::fs::create_dir_all(parent).map_err(|error| {
+            Failure::new(
+                Exit::Failed,
+                format!("cannot create {}: {error}", parent.display()),
+            )
+        })?;
+        files::replace(&path, content.as_bytes(), false)?;
+        let file = path.display().to_string();
+        let json =
+            json!({"namespace": key.namespace, "name": key.name, "version": version, "file": file});
+        context
+            .printer
+            .step(&[&format!("{file}: version {version}")], &json)?;
+    }
+    Ok(0.into())
+}

@@ -1,0 +1,326 @@
+//! `quorate config status`, and `--wait`.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use clap::Args;
+use quorate_documents::json::{self, full_name};
+use quorate_documents::state::{active_release, state_of};
+use quorate_proto::v1::{
+    ConfigDocument, ConfigStatusRequest, ConfigStatusResponse, ConfigVersionState, RolloutState,
+    ServiceKey,
+};
+use quorate_server_admin::Admin;
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_types::input;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{Name, line};
+use crate::admin::query;
+use crate::output::Format;
+use crate::rollout::{self, MAX_OUTAGE};
+use crate::{Context, Ending, progress, seconds};
+
+/// Each poll has every member list its listeners.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Args, Debug)]
+pub(crate) struct Status {
+    #[command(flatten)]
+    name: Name,
+    /// List at most this many listeners; all are counted
+    #[arg(long, value_name = "COUNT", default_value = "20", value_parser = input::count::<u32>)]
+    limit: u32,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+#[derive(Args, Debug, Default)]
+pub(super) struct Waiting {
+    /// Wait until every listener has the version in force, and exit with a code for the result
+    #[arg(long)]
+    wait: bool,
+    /// Stop waiting after this long; a release continues [default: no limit]
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = seconds)]
+    timeout: Option<Duration>,
+}
+
+async fn get(
+    context: &Context,
+    key: &ServiceKey,
+    limit: u32,
+) -> Result<ConfigStatusResponse, Failure> {
+    let request = ConfigStatusRequest {
+        document: Some(key.clone()),
+        limit,
+    };
+    Box::pin(query(&context.connection, |server: Admin| {
+        server.config_status(request.clone())
+    }))
+    .await
+}
+
+/// Such as `version 3 is current; version 4 is running at 10%: holding for another 1m`.
+pub(super) fn summary(document: &ConfigDocument) -> String {
+    let mut parts = vec![match &document.current {
+        Some(current) => format!("version {} is current", current.number),
+        None if document.deleted.is_some() => {
+            "deleted; 'quorate config revert' restores it".to_owned()
+        }
+        None => "no version is current".to_owned(),
+    }];
+    let latest = document
+        .release
+        .as_ref()
+        .and_then(|release| release.rollout.as_ref());
+    let current = document.history.last().copied().unwrap_or(0);
+    if let Some(rollout) = latest.filter(|rollout| rollout.number > current) {
+        parts.push(format!(
+            "version {} is {}",
+            rollout.number,
+            rollout::summary(rollout)
+        ));
+    }
+    parts.extend(document.draft.as_ref().map(|draft| match draft.approval {
+        Some(_) => format!("version {} is an approved draft", draft.number),
+        None => format!("version {} is a draft", draft.number),
+    }));
+    parts.extend(
+        document
+            .requires_approval
+            .then(|| "approval is required".to_owned()),
+    );
+    parts.join("; ")
+}
+
+/// Such as `version 4 is in force at 9 of 10 listeners; 1 rejects it`.
+fn reach(status: &ConfigStatusResponse) -> String {
+    let ConfigStatusResponse {
+        version,
+        in_force,
+        total,
+        rejected,
+        ..
+    } = status;
+    let text = format!("version {version} is in force at {in_force} of {total} listeners");
+    match rejected {
+        0 => text,
+        1 => format!("{text}; 1 rejects it"),
+        _ => format!("{text}; {rejected} reject it"),
+    }
+}
+
+pub(super) async fn status(context: &Context, given: Status) -> Ending {
+    let key = given.name.key(context)?;
+    let status = get(context, &key, given.limit.max(1)).await?;
+    let document = status.document.clone().unwrap_or_default();
+    let rollout = document
+        .release
+        .as_ref()
+        .and_then(|release| release.rollout.as_ref());
+    let rollout = rollout.filter(|rollout| Some(&rollout.number) >= document.history.last());
+    if given.waiting.wait {
+        let version = rollout.map_or(status.version, |rollout| rollout.number);
+        return given.waiting.wait_for(context, &[(key, version)]).await;
+    }
+    warn_if_partial(&status);
+    let (reach, has_version) = (reach(&status), status.version > 0);
+    let json = json!(json::Status::from(status));
+    if context.printer.format() == Format::Json {
+        context.printer.json(&json)?;
+        return Ok(0.into());
+    }
+    line(context, &format!("Document: {}", full_name(&key)))?;
+    line(context, &format!("State:    {}", summary(&document)))?;
+    if has_version {
+        line(context, &format!("Reach:    {reach}"))?;
+    }
+    if let Some(rollout) = rollout {
+        let steps = rollout
+            .plan
+            .iter()
+            .flat_map(|plan| &plan.steps)
+            .map(|step| format!("{step}%"));
+        line(
+            context,
+            &format!(
+                "Step:     {} of {}",
+                rollout.step + 1,
+                Vec::from_iter(steps).join(", ")
+            ),
+        )?;
+        rollout::print_evidence_and_events(&context.printer, rollout)?;
+    }
+    let columns = [
+        "host",
+        "source",
+        "instances",
+        "zone",
+        "document",
+        "version",
+        "state",
+        "rejection",
+    ];
+    let listeners = json["listeners"].as_array().into_iter().flatten();
+    let rows = Vec::from_iter(listeners.map(|one| columns.map(|name| one[name].clone()).into()));
+    if !rows.is_empty() {
+        line(context, "")?;
+        context.printer.rows(&columns, rows)?;
+    }
+    Ok(0.into())
+}
+
+fn warn_if_partial(status: &ConfigStatusResponse) {
+    if !status.unreachable.is_empty() {
+        warn(format!(
+            "the listeners of these members are missing: {}",
+            status.unreachable.join(", ")
+        ));
+    }
+}
+
+impl Waiting {
+    /// With `--wait`, follows each document until that version is in force everywhere.
+    pub(super) async fn wait_for(
+        &self,
+        context: &Context,
+        versions: &[(ServiceKey, u64)],
+    ) -> Ending {
+        let shown = RefCell::new(String::new());
+        let following = async {
+            for (key, version) in versions.iter().filter(|_| self.wait) {
+                follow(context, key, *version, &shown).await?;
+            }
+            Ok(0.into())
+        };
+        let late = |_| {
+            let why = format!(
+                "not done within --timeout: {}; see 'quorate config status'",
+                shown.borrow()
+            );
+            Failure::new(Exit::NotAcquired, why)
+        };
+        tokio::time::timeout(self.timeout.unwrap_or(Duration::MAX), Box::pin(following))
+            .await
+            .map_err(late)?
+    }
+}
+
+/// Prints each transition of the version's release, and then how far it has got.
+async fn follow(
+    context: &Context,
+    key: &ServiceKey,
+    version: u64,
+    shown: &RefCell<String>,
+) -> Result<(), Failure> {
+    let (mut printed, name) = (Vec::new(), full_name(key));
+    loop {
+        let waiting = next_step(context, key, version, printed.last().cloned(), shown);
+        let status = progress::during(|| shown.borrow().clone(), waiting).await?;
+        let document = status.document.clone().unwrap_or_default();
+        let rollout = own_rollout(&document, version).cloned().unwrap_or_default();
+        for (index, event) in rollout.events.iter().enumerate() {
+            if !printed.contains(event) {
+                rollout::print_event(&context.printer, &rollout, index)?;
+                printed.push(event.clone());
+            }
+        }
+        let (exit, why) = match state_of(&document, version) {
+            ConfigVersionState::Releasing if rollout.state() == RolloutState::Paused => (
+                Exit::Paused,
+                format!(
+                    "is {}; resume, promote or abort it",
+                    rollout::summary(&rollout)
+                ),
+            ),
+            ConfigVersionState::Withdrawn if rollout.number == version => (
+                Exit::RolledBack,
+                format!("is {}", rollout::summary(&rollout)),
+            ),
+            ConfigVersionState::Releasing => continue,
+            ConfigVersionState::Current if status.version == version && !is_settled(&status) => {
+                continue;
+            }
+            ConfigVersionState::Current if status.version == version => {
+                warn_if_partial(&status);
+                let first = status
+                    .listeners
+                    .iter()
+                    .find(|one| one.version == version && one.rejection.is_some())
+                    .cloned();
+                context.printer.step(
+                    &[&format!("{name}: {}", reach(&status))],
+                    &json!(json::Status::from(status)),
+                )?;
+                let Some(first) = first else {
+                    return Ok(());
+                };
+                let why = first.rejection.unwrap_or_default();
+                (
+                    Exit::RolledBack,
+                    format!(
+                        "is rejected on {}: {why}; correct it, or run 'quorate config revert'",
+                        first.host
+                    ),
+                )
+            }
+            _ => (
+                Exit::Failed,
+                format!("is no longer the newest: {}", summary(&document)),
+            ),
+        };
+        return Err(Failure::new(
+            exit,
+            format!("version {version} of {name} {why}"),
+        ));
+    }
+}
+
+fn own_rollout(document: &ConfigDocument, version: u64) -> Option<&quorate_proto::v1::Rollout> {
+    let rollout = document.release.as_ref()?.rollout.as_ref();
+    rollout.filter(|rollout| rollout.number == version)
+}
+
+/// Whether every listener has given its verdict.
+fn is_settled(status: &ConfigStatusResponse) -> bool {
+    status.in_force + status.rejected >= status.total
+}
+
+/// Polls until the version's release has an event after `last`, or nothing is left to wait for.
+async fn next_step(
+    context: &Context,
+    key: &ServiceKey,
+    version: u64,
+    last: Option<quorate_proto::v1::RolloutEvent>,
+    shown: &RefCell<String>,
+) -> Result<ConfigStatusResponse, Failure> {
+    let (mut heard, mut pause) = (Instant::now(), POLL_INTERVAL / 16);
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = POLL_INTERVAL.min(pause * 2);
+        let status = match get(context, key, 1).await {
+            Err(failure) if failure.exit() == Exit::Unavailable && heard.elapsed() < MAX_OUTAGE => {
+                shown.replace(failure.to_string());
+                continue;
+            }
+            result => result?,
+        };
+        heard = Instant::now();
+        let document = status.document.clone().unwrap_or_default();
+        let rollout = own_rollout(&document, version);
+        let is_running = active_release(&document).is_some() && rollout.is_some();
+        let is_new = rollout.is_some_and(|rollout| rollout.events.last() != last.as_ref());
+        // A member without a leader may not have the version yet.
+        let is_behind = document.last_version < version;
+        if !is_behind
+            && (is_new || (!is_running && (status.version != version || is_settled(&status))))
+        {
+            return Ok(status);
+        }
+        let state = rollout
+            .filter(|_| is_running)
+            .map(|rollout| format!("; {}", rollout::summary(rollout)));
+        shown.replace(reach(&status) + &state.unwrap_or_default());
+    }
+}

@@ -1,0 +1,72 @@
+//! The placeholders `${secret:NAME}`. They are replaced in parsed values, so no secret can change a document's syntax.
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::tree::{Node, Problem};
+
+const START: &str = "${secret:";
+/// In one document.
+const MAX_PLACEHOLDERS: usize = 64;
+/// Of one value, and of all of a version.
+pub const MAX_SECRET_BYTES: usize = 16 << 10;
+pub const MAX_SECRETS_BYTES: usize = 128 << 10;
+/// A message that has so many consecutive characters of a secret counts as quoting it.
+const QUOTED_BYTES: usize = 6;
+
+/// The names of the placeholders, each with the problem to report if it has no value.
+///
+/// # Errors
+/// A placeholder is malformed, or there are too many.
+pub fn names(mut tree: Node) -> Result<BTreeMap<String, Problem>, Problem> {
+    let (mut names, mut count) = (BTreeMap::new(), 0);
+    tree.each_scalar(&mut |place, scalar| {
+        for rest in scalar.text.split(START).skip(1) {
+            let malformed = "a secret is written ${secret:NAME}, with up to 64 letters, digits, '.', '_' or '-'";
+            let (name, _) = placeholder(rest).ok_or_else(|| place.problem("", malformed))?;
+            let why = format!("the secret {name} has no value; give one, as with --secret {name}=FILE");
+            names.entry(name.to_owned()).or_insert_with(|| place.problem("", why));
+            count += 1;
+            if count > MAX_PLACEHOLDERS {
+                return Err(place.problem("", format!("a document has at most {MAX_PLACEHOLDERS} secrets")));
+            }
+        }
+        Ok(())
+    })?;
+    Ok(names)
+}
+
+/// The name, and the text after the closing brace.
+fn placeholder(rest: &str) -> Option<(&str, &str)> {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    let parts = rest.split_once('}');
+    parts.filter(|(name, _)| (1..=64).contains(&name.len()) && name.chars().all(is_allowed))
+}
+
+/// Replaces the placeholders of one document.
+pub fn fill(tree: &mut Node, secrets: &BTreeMap<&str, String>) {
+    let _ = tree.each_scalar(&mut |_, scalar| {
+        let Some((before, rest)) = scalar.text.split_once(START) else {
+            return Ok(());
+        };
+        let mut text = before.to_owned();
+        for rest in rest.split(START) {
+            match placeholder(rest).and_then(|(name, after)| Some((secrets.get(name)?, after))) {
+                Some((secret, after)) => text.extend([secret, after]),
+                None => text.extend([START, rest]),
+            }
+        }
+        (scalar.text, scalar.is_bare, scalar.is_secret) = (text, false, true);
+        Ok(())
+    });
+}
+
+/// Whether a message has a part of a secret, in any letter case. Escaping a secret leaves such parts.
+pub fn is_quoted<'a>(message: &str, secrets: impl IntoIterator<Item = &'a str>) -> bool {
+    let message = message.to_lowercase();
+    let parts: HashSet<_> = message.as_bytes().windows(QUOTED_BYTES).collect();
+    secrets.into_iter().any(|secret| {
+        let secret = secret.to_lowercase();
+        let mut own = secret.as_bytes().windows(QUOTED_BYTES);
+        message.contains(&secret) || own.any(|part| parts.contains(part))
+    })
+}

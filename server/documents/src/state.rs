@@ -1,0 +1,34 @@
+//! What a stored document says of its versions.
+
+use quorate_proto::v1::{ConfigDocument, ConfigRelease, ConfigVersion, ConfigVersionState};
+
+/// The release that is running or paused.
+pub fn active_release(document: &ConfigDocument) -> Option<&ConfigRelease> {
+    let release = document.release.as_ref();
+    release.filter(|release| {
+        release
+            .rollout
+            .as_ref()
+            .is_some_and(quorate_rollout::is_active)
+    })
+}
+
+/// The version in that release.
+pub fn candidate(document: &ConfigDocument) -> Option<&ConfigVersion> {
+    active_release(document)?.version.as_ref()
+}
+
+/// Its number, or 0.
+pub fn number(version: Option<&ConfigVersion>) -> u64 {
+    version.map_or(0, |version| version.number)
+}
+
+pub fn state_of(document: &ConfigDocument, version: u64) -> ConfigVersionState {
+    match version {
+        _ if version == number(document.current.as_ref()) => ConfigVersionState::Current,
+        _ if version == number(document.draft.as_ref()) => ConfigVersionState::Draft,
+        _ if version == number(candidate(document)) => ConfigVersionState::Releasing,
+        _ if document.history.contains(&version) => ConfigVersionState::Replaced,
+        _ => ConfigVersionState::Withdrawn,
+    }
+}

@@ -1,0 +1,83 @@
+//! JSON. A raw value is a slice of the text, which gives its line.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::de::{Deserializer as _, MapAccess, Visitor};
+use serde_json::value::RawValue;
+
+use super::{Source, check_depth, repeated};
+use crate::tree::{Kind, Node, Problem};
+
+pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
+    node(source, read(source, source.text, serde_json::from_str)?, 0)
+}
+
+/// Parses a slice of the text.
+fn read<'a, T>(
+    source: &Source<'a>,
+    part: &'a str,
+    parse: impl FnOnce(&'a str) -> serde_json::Result<T>,
+) -> Result<T, Problem> {
+    parse(part).map_err(|error| {
+        let first = source.at(offset(source, part)).line;
+        let message = error.to_string();
+        let message = message
+            .rsplit_once(" at line ")
+            .map_or(&*message, |(message, _)| message);
+        source
+            .line(first + error.line().saturating_sub(1))
+            .problem("", message)
+    })
+}
+
+fn offset(source: &Source<'_>, part: &str) -> usize {
+    part.as_ptr().addr() - source.text.as_ptr().addr()
+}
+
+fn node<'a>(source: &Source<'a>, raw: &'a RawValue, depth: usize) -> Result<Node, Problem> {
+    let text = raw.get();
+    let place = source.at(offset(source, text));
+    check_depth(place, depth)?;
+    let kind = match text.as_bytes().first() {
+        Some(b'{') => {
+            let pairs = |text| serde_json::Deserializer::from_str(text).deserialize_map(Pairs);
+            let mut map = BTreeMap::new();
+            for (key, value) in read(source, text, pairs)? {
+                let value = node(source, value, depth + 1)?;
+                if map.contains_key(&key) {
+                    return Err(repeated(value.place, &key));
+                }
+                map.insert(key, value);
+            }
+            Kind::Map(map)
+        }
+        Some(b'[') => {
+            let items: Vec<&RawValue> = read(source, text, serde_json::from_str)?;
+            let items = items.into_iter().map(|item| node(source, item, depth + 1));
+            Kind::List(items.collect::<Result<_, _>>()?)
+        }
+        Some(b'"') => Kind::string(read(source, text, serde_json::from_str::<String>)?),
+        _ => {
+            // Rejects a number that is out of range.
+            read(source, text, serde_json::from_str::<serde_json::Value>)?;
+            Kind::bare(text, Some(text.to_owned()))
+        }
+    };
+    Ok(Node { place, kind })
+}
+
+/// Reads an object's fields, also those that it has twice.
+struct Pairs;
+
+impl<'a> Visitor<'a> for Pairs {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}

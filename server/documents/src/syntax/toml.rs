@@ -1,0 +1,49 @@
+//! TOML.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::{Source, check_depth, json_real};
+use crate::tree::{Kind, Node, Problem};
+
+pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
+    let table = DeTable::parse(source.text).map_err(|error| {
+        let place = error
+            .span()
+            .map_or(source.line(0), |span| source.at(span.start));
+        place.problem("", error.message())
+    })?;
+    node(
+        source,
+        &Spanned::new(table.span(), DeValue::Table(table.into_inner())),
+        0,
+    )
+}
+
+fn node(source: &Source<'_>, value: &Spanned<DeValue<'_>>, depth: usize) -> Result<Node, Problem> {
+    let place = source.at(value.span().start);
+    check_depth(place, depth)?;
+    let kind = match value.get_ref() {
+        DeValue::String(text) => Kind::string(&**text),
+        DeValue::Integer(integer) => {
+            let number = i64::from_str_radix(integer.as_str(), integer.radix());
+            let number =
+                number.map_err(|_| place.problem("", "the integer has more than 64 bits"))?;
+            Kind::bare(number.to_string(), Some(number.to_string()))
+        }
+        DeValue::Float(real) => Kind::bare(real.as_str(), json_real(real.as_str())),
+        DeValue::Boolean(flag) => Kind::bare(flag.to_string(), Some(flag.to_string())),
+        DeValue::Datetime(time) => Kind::bare(time.to_string(), None),
+        DeValue::Array(items) => {
+            let items = items.iter().map(|item| node(source, item, depth + 1));
+            Kind::List(items.collect::<Result<_, _>>()?)
+        }
+        DeValue::Table(table) => {
+            let fields = table.iter().map(|(key, value)| {
+                Ok((key.get_ref().to_string(), node(source, value, depth + 1)?))
+            });
+            Kind::Map(fields.collect::<Result<_, Problem>>()?)
+        }
+    };
+    Ok(Node { place, kind })
+}

@@ -1,0 +1,331 @@
+//! What programs get of a document, on a stream or by long polls. Both are served from this member's own state.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use prost::Message as _;
+use quorate_auth::ServiceRight::{ReadConfig, Register, Secrets};
+use quorate_documents::secrets::is_quoted;
+use quorate_proto::{convert, v1};
+use quorate_server_base::printable::printable;
+use quorate_server_base::service_error::{ServiceError, denied, from_code, server_stopped};
+use quorate_server_catalog::configs::Resolved;
+use quorate_server_node::member::Member;
+use quorate_server_node::member::configs::{Listening, Reader};
+use quorate_share::Holder;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+
+use super::require;
+use crate::{Caller, Requests, Responses, Service, User};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// A listener responds to each heartbeat. After so many without a request, it is gone.
+const MAX_MISSED_HEARTBEATS: u32 = 4;
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(600);
+const MAX_LISTENER_BYTES: usize = 32 << 10;
+const MAX_INSTANCES: usize = 8;
+/// In characters: of an id, a host or a zone, and of a rejection.
+const MAX_NAME: usize = 128;
+const MAX_REJECTION: usize = 400;
+
+/// One reader of one document.
+struct Subscription {
+    member: Member,
+    user: User,
+    form: v1::ConfigForm,
+    listening: Listening,
+    /// The index that the reader has, or why it has none.
+    sent: Option<Result<u64, Error>>,
+    /// Of that index, if it has secrets.
+    with_secrets: Option<Arc<Resolved>>,
+    /// Whether the member has confirmed its state with a leader since the reader came.
+    has_caught_up: bool,
+}
+
+impl Service {
+    pub async fn read_config(
+        &self,
+        caller: &Caller,
+        mut request: v1::ReadConfigRequest,
+    ) -> Result<v1::ConfigEvent, ServiceError> {
+        let wait = Duration::from_millis(request.wait_ms.into());
+        if wait > MAX_WAIT {
+            return Err(ServiceError::invalid_argument(
+                "the wait is longer than 10m; poll again instead",
+            ));
+        }
+        let (key, mut subscription) = Box::pin(self.subscribe(caller, &mut request, true)).await?;
+        let (mut event, mut rights) =
+            (subscription.open(request.report).await, self.auth_changes());
+        let (deadline, stopping) = (Instant::now() + wait, subscription.member.stopping());
+        while event.update.is_none() && event.refusal.is_none() {
+            tokio::select! {
+                _ = subscription.listening.view.changed() => {}
+                _ = rights.changed() => {}
+                () = tokio::time::sleep_until(deadline) => return Ok(subscription.event()),
+                () = stopping.cancelled() => return Err(server_stopped()),
+            }
+            subscription.user.require_on_document(&key, ReadConfig)?;
+            event = subscription.next_event().await;
+        }
+        match subscription.sent.take() {
+            Some(Err(error)) => Err(error.into()),
+            _ => Ok(event),
+        }
+    }
+
+    pub async fn listen_config(
+        &self,
+        caller: &Caller,
+        requests: impl Requests<v1::ReadConfigRequest>,
+    ) -> Result<Responses<v1::ConfigEvent>, ServiceError> {
+        let (service, caller) = (self.clone(), self.registry().pin(caller.clone())?);
+        // The stream exists before the first request: some clients wait for the response headers before they send.
+        let opening = async move { Box::pin(service.converse(&caller, requests)).await };
+        Ok(stream::once(opening).try_flatten().boxed())
+    }
+
+    async fn converse(
+        &self,
+        caller: &Caller,
+        mut requests: impl Requests<v1::ReadConfigRequest>,
+    ) -> Result<Responses<v1::ConfigEvent>, ServiceError> {
+        let late = |_| from_code(ErrorCode::Timeout, "no request has named a document");
+        let Some(mut first) = timeout(OPEN_TIMEOUT, requests.try_next())
+            .await
+            .map_err(late)??
+        else {
+            return Ok(stream::empty().boxed());
+        };
+        let (key, mut subscription) = self.subscribe(caller, &mut first, false).await?;
+        let (opened, member) = (
+            subscription.open(first.report).await,
+            subscription.member.clone(),
+        );
+        let identity = subscription.user.identity().clone();
+        let lost = self.auth().lost(identity, move |rights| {
+            rights.allows(key.namespace(), key.name(), ReadConfig)
+        });
+        // Spread, so that listeners that have connected together do not stay together.
+        let heartbeat = Box::pin(sleep(HEARTBEAT_INTERVAL.mul_f64(fastrand::f64())));
+        let conversation = Box::new(Conversation {
+            subscription,
+            requests,
+            heartbeat,
+            missed: 0,
+        });
+        let later = stream::try_unfold(conversation, |mut conversation| async {
+            Ok(conversation
+                .next()
+                .await?
+                .map(|event| (event, conversation)))
+        });
+        let events = stream::iter([Ok(opened)]).chain(later).boxed();
+        Ok(caller.while_served(&member, lost, events).boxed())
+    }
+
+    async fn subscribe(
+        &self,
+        caller: &Caller,
+        request: &mut v1::ReadConfigRequest,
+        is_polling: bool,
+    ) -> Result<(ServiceKey, Subscription), ServiceError> {
+        let member = self.admit_anyone(caller)?.clone();
+        let (_, user) = self.admit_operator(caller)?;
+        let has_caught_up = member.catch_up().await;
+        self.auth()
+            .recheck(user.identity(), |_| true)
+            .map_err(denied)?;
+        let key = require(&user, request.document.as_ref(), ReadConfig)?;
+        let reader = Reader {
+            holder: Holder::of(&user, key.namespace()),
+            user: user.identity().name().unwrap_or_default().to_owned(),
+            source: caller.source,
+            is_polling,
+        };
+        let listening = member.listen_to_config(key.clone(), reader);
+        let mut subscription = Subscription {
+            member,
+            user,
+            form: request.form(),
+            listening,
+            sent: None,
+            with_secrets: None,
+            has_caught_up,
+        };
+        subscription.describe(request.listener.take())?;
+        Ok((key, subscription))
+    }
+}
+
+impl Subscription {
+    fn describe(&mut self, listener: Option<v1::ConfigListener>) -> Result<(), Error> {
+        let Some(mut listener) = listener else {
+            return Ok(());
+        };
+        if listener.id.is_empty() || listener.encoded_len() > MAX_LISTENER_BYTES {
+            let why = format!(
+                "a listener needs an id, and has at most {} KiB of labels and instances",
+                MAX_LISTENER_BYTES >> 10
+            );
+            return Err(Error::new(ErrorCode::InvalidArgument, why));
+        }
+        for text in [&mut listener.id, &mut listener.host, &mut listener.zone] {
+            *text = printable(text, MAX_NAME);
+        }
+        listener.instances.truncate(MAX_INSTANCES);
+        // A reader must not be able to pin another program's failures on a version.
+        listener.instances.retain(|one| {
+            convert::service_key(one.service.as_ref())
+                .is_ok_and(|service| self.user.require(&service, Register).is_ok())
+        });
+        self.listening.describe(listener)
+    }
+
+    /// The first event. It has no update if the reader's report is about the versions that it should have.
+    async fn open(&mut self, report: Option<v1::ConfigReport>) -> v1::ConfigEvent {
+        let mut event = self.next_event().await;
+        if report.is_some_and(|report| self.take(report)) {
+            event.update = None;
+        }
+        event
+    }
+
+    /// Returns whether the report is about what the reader was sent last.
+    fn take(&self, report: v1::ConfigReport) -> bool {
+        if self.sent != Some(Ok(report.index)) {
+            return false;
+        }
+        self.listening
+            .set_verdict(report.rejection.map_or(Ok(()), |why| {
+                let why = printable(&why, MAX_REJECTION);
+                let secrets = self
+                    .with_secrets
+                    .iter()
+                    .flat_map(|resolved| &resolved.secrets);
+                Err(match is_quoted(&why, secrets.map(String::as_str)) {
+                    true => "withheld, because it quotes a secret".to_owned(),
+                    false => why,
+                })
+            }));
+        true
+    }
+
+    fn event(&self) -> v1::ConfigEvent {
+        v1::ConfigEvent {
+            header: Some(self.member.header()),
+            is_stale: !self.has_caught_up || !self.member.has_leader(),
+            catalog_version: self.listening.view.borrow().catalog_version,
+            ..v1::ConfigEvent::default()
+        }
+    }
+
+    /// An event with whatever has changed for this reader.
+    async fn next_event(&mut self) -> v1::ConfigEvent {
+        let mut event = self.event();
+        let (view, choice) = self.listening.choose();
+        event.catalog_version = view.catalog_version;
+        let resolved = async {
+            let choice = choice.as_ref().map_err(Error::clone)?;
+            choice
+                .with_secrets
+                .iter()
+                .try_for_each(|key| self.user.require_on_document(key, Secrets))?;
+            if self.sent == Some(Ok(choice.index)) {
+                return Ok(None);
+            }
+            view.resolve(&self.member, choice, self.form)
+                .await
+                .map(Some)
+        };
+        match resolved.await {
+            Ok(None) => {}
+            Ok(Some(resolved)) => {
+                self.listening.set_sent(choice.ok());
+                self.sent = Some(Ok(resolved.update.index));
+                event.update = Some(resolved.update.clone());
+                self.with_secrets = resolved.update.has_secrets.then_some(resolved);
+            }
+            Err(error) => {
+                // Clients take a missing document for deleted.
+                let error = match error.code() {
+                    ErrorCode::NotFound if event.is_stale => Error::new(
+                        ErrorCode::Unavailable,
+                        format!(
+                            "this member has no leader, so it may lack changes: {}",
+                            error.message()
+                        ),
+                    ),
+                    _ => error,
+                };
+                if self
+                    .sent
+                    .as_ref()
+                    .is_none_or(|sent| sent.as_ref().err() != Some(&error))
+                {
+                    self.listening.set_sent(choice.ok());
+                    self.listening.set_verdict(Err(error.message().to_owned()));
+                    event.refusal = Some(v1::ConfigRefusal {
+                        code: error.code().number().into(),
+                        message: error.message().to_owned(),
+                    });
+                    self.sent = Some(Err(error));
+                }
+            }
+        }
+        event
+    }
+}
+
+/// An open stream.
+struct Conversation<R> {
+    subscription: Subscription,
+    requests: R,
+    heartbeat: Pin<Box<Sleep>>,
+    missed: u32,
+}
+
+impl<R: Requests<v1::ReadConfigRequest>> Conversation<R> {
+    /// `None` when the listener has left.
+    async fn next(&mut self) -> Result<Option<v1::ConfigEvent>, ServiceError> {
+        let subscription = &mut self.subscription;
+        loop {
+            tokio::select! {
+                biased;
+                request = self.requests.try_next() => {
+                    let Some(request) = request? else {
+                        return Ok(None);
+                    };
+                    self.missed = 0;
+                    if let Some(report) = request.report {
+                        subscription.take(report);
+                    }
+                    if request.listener.is_none() {
+                        continue;
+                    }
+                    subscription.describe(request.listener)?;
+                }
+                _ = subscription.listening.view.changed() => {}
+                () = &mut self.heartbeat => {
+                    self.heartbeat.as_mut().reset(Instant::now() + HEARTBEAT_INTERVAL);
+                    self.missed += 1;
+                    if self.missed > MAX_MISSED_HEARTBEATS {
+                        return Err(ServiceError::unavailable("the listener has missed its heartbeats"));
+                    }
+                    if !subscription.has_caught_up {
+                        subscription.has_caught_up = Box::pin(subscription.member.catch_up()).await;
+                    }
+                    return Ok(Some(subscription.next_event().await));
+                }
+            }
+            let event = subscription.next_event().await;
+            if event.update.is_some() || event.refusal.is_some() {
+                return Ok(Some(event));
+            }
+        }
+    }
+}

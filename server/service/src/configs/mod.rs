@@ -1,0 +1,176 @@
+//! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` what
+//! programs get.
+
+mod listen;
+mod read;
+
+use std::sync::Arc;
+
+use quorate_auth::ServiceRight::{self, ReadConfig, WriteConfig};
+use quorate_documents::state::active_release;
+
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::{self, ConfigAction};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version;
+use quorate_server_catalog::catalog;
+use quorate_server_catalog::configs::{self, Request};
+use quorate_server_node::member::Member;
+use quorate_store::Catalog;
+use quorate_types::{Error, ServiceKey};
+
+use super::admin::Admin;
+use super::registry_admission::scope_of;
+use super::{Caller, Service, User, audit};
+
+pub(super) async fn require_version(member: &Member) -> Result<(), ServiceError> {
+    member
+        .require_version(version::CONFIGS, "configuration documents")
+        .await
+}
+
+/// The parts of a change that do not depend on the catalog.
+struct Change {
+    user: User,
+    member: Member,
+    signature: v1::Signature,
+    listeners: Vec<v1::ConfigListenerState>,
+    force: bool,
+}
+
+impl Service {
+    pub async fn publish_config(
+        &self,
+        caller: &Caller,
+        request: v1::PublishConfigRequest,
+    ) -> Result<v1::ConfigChanges, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let right = if request.dry_run {
+            ReadConfig
+        } else {
+            WriteConfig
+        };
+        let keys = request
+            .documents
+            .iter()
+            .map(|one| require(&user, one.document.as_ref(), right));
+        let keys = keys.collect::<Result<Vec<_>, _>>()?;
+        let mut change = Change::new(admin, user, request.signature.clone(), request.force).await?;
+        if let (Some(plan), [key]) = (&request.plan, &keys[..]) {
+            change.count_listeners(key, plan.target.as_ref()).await;
+        }
+        let is_dry_run = request.dry_run;
+        let publish = move |catalog: &Catalog, parts: &Request<'_>| {
+            configs::publish(catalog, &request, parts)
+        };
+        Box::pin(change.make(admin, &keys, is_dry_run, publish)).await
+    }
+
+    pub async fn change_config(
+        &self,
+        caller: &Caller,
+        request: v1::ChangeConfigRequest,
+    ) -> Result<v1::ConfigDocument, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let key = require(&user, request.document.as_ref(), WriteConfig)?;
+        let mut change = Change::new(admin, user, request.signature.clone(), request.force).await?;
+        let stored = configs::document(&admin.member.catalog(), &key).unwrap_or_default();
+        let target = match request.action() {
+            ConfigAction::Release => request.plan.as_ref().map(|plan| &plan.target),
+            ConfigAction::Promote => active_release(&stored).map(|release| &release.target),
+            _ => None,
+        };
+        if let Some(target) = target {
+            change.count_listeners(&key, target.as_ref()).await;
+        }
+        let keys = [key.clone()];
+        let act = move |catalog: &Catalog, parts: &Request<'_>| {
+            configs::change(catalog, &key, &request, parts)
+        };
+        Box::pin(change.make(admin, &keys, false, act)).await
+    }
+
+    /// Admits any user, and waits briefly for the newest documents and rights. The operation checks each document.
+    async fn admit_configs(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
+        self.admit_anyone(caller)?;
+        let admitted = self.admit_operator(caller).map_err(from_error)?;
+        self.catch_up().await;
+        Ok(admitted)
+    }
+}
+
+/// The document that a request names, if the user has a right on it.
+fn require(
+    user: &User,
+    key: Option<&v1::ServiceKey>,
+    right: ServiceRight,
+) -> Result<ServiceKey, ServiceError> {
+    let (namespace, name) = key.map_or(("", ""), |key| (&*key.namespace, &*key.name));
+    let key = ServiceKey::new(namespace, name);
+    let key = key.map_err(|error| {
+        ServiceError::invalid_argument(error.message().replacen("service", "document", 1))
+    })?;
+    user.require_on_document(&key, right).map_err(from_error)?;
+    Ok(key)
+}
+
+impl Change {
+    async fn new(
+        admin: &Admin,
+        user: User,
+        signature: Option<v1::Signature>,
+        force: bool,
+    ) -> Result<Self, ServiceError> {
+        let signature = audit::signed(signature, &user);
+        catalog::check_signature(&signature).map_err(from_error)?;
+        require_version(&admin.member).await?;
+        Ok(Self {
+            user,
+            member: admin.member.clone(),
+            signature,
+            listeners: Vec::new(),
+            force,
+        })
+    }
+
+    async fn count_listeners(&mut self, key: &ServiceKey, target: Option<&v1::ConfigTarget>) {
+        self.listeners = Box::pin(self.member.config_census(key, target))
+            .await
+            .listeners;
+    }
+
+    /// Makes, or only plans, the amendment that `plan` derives from the newest catalog.
+    async fn make<T: Send + 'static>(
+        self,
+        admin: &Admin,
+        keys: &[ServiceKey],
+        is_dry_run: bool,
+        plan: impl Fn(&Catalog, &Request<'_>) -> Result<(Option<Amendment>, T), Error>
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<T, ServiceError> {
+        let user = self.user.clone();
+        let planner = Arc::new(move |catalog: &Catalog| {
+            let request = Request {
+                signature: &self.signature,
+                require: &|key, right| self.user.require_on_document(key, right),
+                is_root: self.user.is_root(),
+                keys: &self.member.options().secret_keys,
+                listeners: &self.listeners,
+                force: self.force,
+            };
+            plan(catalog, &request).map_err(from_error)
+        });
+        let plan = |catalog: Catalog| {
+            let planner = Arc::clone(&planner);
+            away(move || planner(&catalog))
+        };
+        if is_dry_run {
+            return Ok(plan(admin.member.catalog()).await?.1);
+        }
+        let scopes = keys.iter().map(|key| scope_of(key.namespace(), key.name()));
+        admin.amend_all(&user, scopes.collect(), plan).await
+    }
+}

@@ -1,0 +1,225 @@
+//! A document's versions, and who has which. None of these needs a quorum.
+
+use quorate_auth::ServiceRight::ReadConfig;
+use quorate_documents::state::{active_release, candidate, number};
+use quorate_proto::{convert, v1};
+use quorate_rollout::{Outcome, releases};
+use quorate_server_base::blocking::away;
+use quorate_server_base::clock::now_ms;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version;
+use quorate_server_catalog::configs;
+use quorate_server_node::member::Member;
+use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
+
+use super::require;
+use crate::registry_admission::ALL_NAMESPACES;
+use crate::{Caller, Service};
+
+const DEFAULT_LISTED: usize = 100;
+const MAX_LISTED: usize = 10_000;
+
+impl Service {
+    pub async fn get_config(
+        &self,
+        caller: &Caller,
+        request: v1::GetConfigRequest,
+    ) -> Result<v1::GetConfigResponse, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let (key, catalog) = (
+            require(&user, request.document.as_ref(), ReadConfig)?,
+            admin.member.catalog(),
+        );
+        let document = configs::existing(&catalog, &key)?;
+        let number = match (
+            request.version,
+            document.current.as_ref().or(document.draft.as_ref()),
+        ) {
+            (0, Some(version)) => version.number,
+            // Says why there is none.
+            (0, None) => configs::Lineage::of(&catalog, &key)
+                .choose(None, None)
+                .map(|_| 0)?,
+            (number, _) => number,
+        };
+        let mut version = configs::version(&catalog, &key, number)?;
+        version.body.get_or_insert_default().secrets.clear();
+        Ok(v1::GetConfigResponse {
+            document: Some(document),
+            version: Some(version),
+        })
+    }
+
+    pub async fn list_configs(
+        &self,
+        caller: &Caller,
+        request: v1::ListConfigsRequest,
+    ) -> Result<v1::ListConfigsResponse, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let catalog = admin.member.catalog();
+        away(move || {
+            let namespace = Some(&*request.namespace)
+                .filter(|name| !name.is_empty())
+                .unwrap_or(DEFAULT_NAMESPACE);
+            let all = configs::all(&catalog)
+                .filter(|(key, _)| [ALL_NAMESPACES, key.namespace()].contains(&namespace));
+            let readable = all.filter(|(key, _)| user.require_on_document(key, ReadConfig).is_ok());
+            let mut documents = Vec::from_iter(readable.map(|(_, document)| document));
+            let rollouts = documents
+                .iter_mut()
+                .filter_map(|one| one.release.as_mut()?.rollout.as_mut());
+            rollouts.for_each(|rollout| rollout.events.clear());
+            let filtered = user
+                .require_all(&quorate_auth::all_services(namespace), ReadConfig)
+                .is_err();
+            Ok(v1::ListConfigsResponse {
+                documents,
+                filtered,
+            })
+        })
+        .await
+    }
+
+    pub async fn list_config_versions(
+        &self,
+        caller: &Caller,
+        request: v1::ListConfigVersionsRequest,
+    ) -> Result<v1::ListConfigVersionsResponse, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let (key, catalog) = (
+            require(&user, request.document.as_ref(), ReadConfig)?,
+            admin.member.catalog(),
+        );
+        let document = Some(configs::existing(&catalog, &key)?);
+        away(move || {
+            Ok(v1::ListConfigVersionsResponse {
+                document,
+                versions: configs::versions(&catalog, &key),
+            })
+        })
+        .await
+    }
+
+    pub async fn diff_config(
+        &self,
+        caller: &Caller,
+        request: v1::DiffConfigRequest,
+    ) -> Result<v1::DiffConfigResponse, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let (key, catalog) = (
+            require(&user, request.document.as_ref(), ReadConfig)?,
+            admin.member.catalog(),
+        );
+        let document = configs::existing(&catalog, &key)?;
+        let newest = document
+            .draft
+            .as_ref()
+            .or(candidate(&document))
+            .map(|version| version.number);
+        let to = Some(request.to)
+            .filter(|to| *to > 0)
+            .or(newest)
+            .or(document.history.last().copied());
+        let to = configs::version(&catalog, &key, to.unwrap_or(0))?;
+        let from = match request.from {
+            0 => configs::version(&catalog, &key, to.base).unwrap_or_default(),
+            number => configs::version(&catalog, &key, number)?,
+        };
+        away(move || {
+            Ok(v1::DiffConfigResponse {
+                from: from.number,
+                to: to.number,
+                diff: quorate_documents::diff(&from, &to),
+            })
+        })
+        .await
+    }
+
+    pub async fn config_status(
+        &self,
+        caller: &Caller,
+        request: v1::ConfigStatusRequest,
+    ) -> Result<v1::ConfigStatusResponse, ServiceError> {
+        let (admin, user) = self.admit_configs(caller).await?;
+        let (key, member) = (
+            require(&user, request.document.as_ref(), ReadConfig)?,
+            &admin.member,
+        );
+        let mut document = configs::existing(&member.catalog(), &key).map_err(from_error)?;
+        if member.options().cluster_version.get() < version::CONFIGS {
+            super::require_version(member).await?;
+        }
+        let target = active_release(&document).and_then(|release| release.target.as_ref());
+        let v1::ConfigCensus {
+            mut listeners,
+            unreachable,
+        } = Box::pin(member.config_census(&key, target)).await;
+        if active_release(&document).is_some()
+            && let Some(release) = &mut document.release
+        {
+            Box::pin(add_evidence(member, &key, release, &listeners)).await;
+        }
+        let version = number(candidate(&document).or(document.current.as_ref()));
+        let count = |counts: &dyn Fn(&v1::ConfigListenerState) -> bool| {
+            listeners.iter().filter(|one| counts(one)).count() as u32
+        };
+        let total = count(&|one| !one.is_gone);
+        let in_force = count(&|one| !one.is_gone && one.version == version && one.is_in_force);
+        let rejected = count(&|one| one.version == version && one.rejection.is_some());
+        listeners.sort_by_cached_key(|one| {
+            (
+                one.rejection.is_none(),
+                one.is_in_force,
+                one.version != version,
+                one.host.clone(),
+            )
+        });
+        listeners.truncate(if request.limit == 0 {
+            DEFAULT_LISTED
+        } else {
+            MAX_LISTED.min(request.limit as usize)
+        });
+        for one in &mut listeners {
+            let own = convert::service_key(one.document.as_ref());
+            if own
+                .and_then(|own| user.require_on_document(&own, ReadConfig))
+                .is_err()
+            {
+                one.rejection = one
+                    .rejection
+                    .take()
+                    .map(|_| "withheld: you may not read its document".to_owned());
+                one.instances.clear();
+            }
+        }
+        Ok(v1::ConfigStatusResponse {
+            document: Some(document),
+            version,
+            total,
+            in_force,
+            rejected,
+            listeners,
+            unreachable,
+        })
+    }
+}
+
+/// Replaces an active release's stored evidence and reason by the current ones.
+async fn add_evidence(
+    member: &Member,
+    key: &ServiceKey,
+    release: &mut v1::ConfigRelease,
+    listeners: &[v1::ConfigListenerState],
+) {
+    let observed = member.observe_release(key, release, listeners).await;
+    let rollout = release.rollout.get_or_insert_default();
+    match observed.map(|observation| releases::look(rollout, &observation, now_ms())) {
+        _ if member.catalog().is_standby() || !member.has_leader() => {
+            "on hold: the cluster is a standby, or has no leader".clone_into(&mut rollout.reason);
+        }
+        Ok(Outcome::Waiting(live)) => *rollout = live,
+        // Only the leader's own look makes a transition.
+        Ok(Outcome::Changed(_)) => {}
+        Err(error) => rollout.reason = format!("waiting: {error}"),
+    }
+}

@@ -1,0 +1,81 @@
+"""Documents and releases in a cluster, after a restart, in a restored backup, and on a promoted standby."""
+
+import signal
+
+import pytest
+import quorate
+from canary import FAST, cli, leader_of
+from documents_support import KEY, Fleet, await_listeners, config, failure, key_flags, publish, shown
+from edge_support import FLAGS, Edge
+from servers import QUORATE, TIMEOUT, run, until
+
+
+def test_a_release_outlasts_its_leader_and_reads_need_no_quorum(servers):
+    members = servers.cluster("serve", 3, *FAST)
+    publish(members[0], "app.yaml", "n: 1")
+    with Fleet(members, "app", 4) as fleet:
+        publish(members[0], fleet.name, "n: 2", "--steps", 50, "--hold", "1ms", "--paused")
+        await_listeners(members[0], fleet.name, 2)
+        chosen, leader = fleet.having(2), leader_of(members)
+        leader.kill()
+        alone, other = (member for member in members if member is not leader)
+        leader_of([alone, other])
+        until("all have moved", lambda: shown(alone, "status", fleet.name)["total"] == 4)
+        assert fleet.having(2) == chosen
+        config(alone, "resume", fleet.name, "--wait")
+
+    other.pause()
+    until("the last member has no leader", lambda: alone.http("/health")[0] != 200)
+    with quorate.Client(alone.client, request_timeout=TIMEOUT) as client, client.config("document://app.yaml") as live:
+        assert (live["n"], live.freshness.state) == (b"2", "stale")
+        # It may only lack the document.
+        assert alone.http("/v1/configs/absent.yaml/content")[0] == 503
+        other.process.send_signal(signal.SIGCONT)
+        until("the values are live", lambda: live.freshness.state == "live")
+
+
+def test_a_restart_a_restore_and_a_standby_keep_a_release_and_need_the_key_for_secrets(servers, tmp_path):
+    key = key_flags(servers, KEY)
+    primary = servers.start("serve", *FAST, *key)
+    (secret := tmp_path / "secret").write_text("hunter2\n")
+    publish(primary, "app.yaml", "n: 1\np: ${secret:p}", "--secret", f"p={secret}")
+    standby, restored = servers.start("serve", *FAST, *key), servers.member("serve", *FAST)
+    with Fleet([primary], "app", 2) as fleet:
+        publish(primary, fleet.name, "n: 2\np: ${secret:p}", "--hold", "1ms", "--steps", 50, "--paused")
+        await_listeners(primary, fleet.name, 1)
+        chosen = fleet.having(2)
+    run(QUORATE, "mirror", "--from", primary.url, "--to", standby.url, "--once", "--request-timeout", TIMEOUT)
+    assert "standby" in failure(config(standby, "abort", "app.yaml", check=False))[1]
+    cli(standby, "standby", "promote")
+    cli(primary, "snapshot", "save", tmp_path / "backup.db")
+    run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
+    with (
+        quorate.Client(restored.start().wait().client) as client,
+        pytest.raises(quorate.QuorateError, match="key-file"),
+    ):
+        client.config("document://app.yaml", timeout=TIMEOUT)
+    restored.command += map(str, key_flags(servers, "cd" * 32, KEY))
+
+    for server in (primary, restored):
+        server.kill()
+        server.start().wait()
+    for server in (primary, restored, standby):
+        with Fleet([server], "app", 2, in_force=1) as fleet:
+            assert fleet.having(2) == chosen
+            config(server, "resume", fleet.name, "--wait")
+            assert [dict(one.snapshot()) for one in fleet.configs.values()] == [{"n": 2, "p": "hunter2"}] * 2
+
+
+def test_a_program_reads_through_an_edge_node_and_starts_from_its_cache_without_the_secrets(servers, tmp_path):
+    member = servers.start("serve", *FLAGS, *key_flags(servers, KEY))
+    node = Edge(servers, member, "--read-only").start().wait()
+    (secret := tmp_path / "secret").write_text("hunter2")
+    publish(member, "app.yaml", "n: 1\np: ${secret:p}", "--secret", f"p={secret}")
+    assert "read-only" in failure(publish(node, "app.yaml", "n: 9", check=False))[1]
+    options = {"cache_dir": tmp_path / "cache", "request_timeout": TIMEOUT}
+    with quorate.Client(node.client, **options) as client, client.config("document://app.yaml") as live:
+        publish(member, "app.yaml", "n: 2\np: ${secret:p}", "--wait")
+        assert dict(live.snapshot()) == {"n": b"2", "p": b"hunter2"}
+    node.kill()
+    with quorate.Client(node.client, **options) as client, client.config("document://app.yaml") as live:
+        assert (dict(live.snapshot()), live.freshness.state) == ({"n": b"2"}, "snapshot")
