@@ -61,7 +61,8 @@ final class ConfigRefresher implements SmartLifecycle {
       if (source instanceof ConfigSource imported) {
         states.put(imported.prefix(), () -> "unavailable");
         String prefix = imported.prefix();
-        executor.execute(ConfigSource.isDocument(prefix) ? () -> listen(prefix) : () -> watch(prefix));
+        executor.execute(
+            ConfigSource.isDocument(prefix) ? () -> listen(prefix) : () -> watch(prefix));
       }
     }
     WatchedImports.record(List.copyOf(states.keySet()), sources);
@@ -95,7 +96,8 @@ final class ConfigRefresher implements SmartLifecycle {
           try (Config config = client.config(prefix).open();
               var changes = config.changes()) {
             for (ConfigSnapshot snapshot : changes) {
-              boolean accepted = apply(new ConfigSource(prefix, snapshot), snapshot.revision()).isEmpty();
+              boolean accepted =
+                  apply(new ConfigSource(prefix, snapshot), snapshot.revision()).isEmpty();
               if (accepted) {
                 lastGood.save(client, prefix);
               }

@@ -6,8 +6,8 @@ import java.util.Map;
 import org.springframework.core.env.MapPropertySource;
 
 /**
- * The keys under a prefix at one revision, as properties: {@code db/url} is {@code db.url}. The keys
- * of a document are properties as they are.
+ * The keys under a prefix at one revision, as properties: {@code db/url} is {@code db.url}. The
+ * keys of a document are properties as they are.
  */
 final class ConfigSource extends MapPropertySource {
   static final String SCHEME = "quorate:";
