@@ -79,3 +79,16 @@ def test_a_program_reads_through_an_edge_node_and_starts_from_its_cache_without_
     node.kill()
     with quorate.Client(node.client, **options) as client, client.config("document://app.yaml") as live:
         assert (dict(live.snapshot()), live.freshness.state) == ({"n": b"2"}, "snapshot")
+
+
+def test_a_version_whose_key_is_gone_does_not_become_current(servers, tmp_path):
+    server = servers.start("serve", *key_flags(servers, KEY))
+    (secret := tmp_path / "secret").write_text("hunter2\n")
+    publish(server, "app.yaml", "p: ${secret:p}", "--secret", f"p={secret}")
+    publish(server, "app.yaml", "p: none")
+    publish(server, "app.yaml", "q: ${secret:q}", "--secret", f"q={secret}", "--draft")
+    server.stop()
+    key_flags(servers, KEY)[1].write_text("cd" * 32)
+    server.start().wait()
+    for action in "revert", "release":
+        assert "cannot decrypt" in failure(config(server, action, "app.yaml", check=False))[1]

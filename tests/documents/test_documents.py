@@ -1,6 +1,8 @@
 """Publishing, checking and reading documents, from the command line, the HTTP API and an SDK."""
 
 import concurrent.futures
+import contextlib
+import http.client
 import json
 
 import pytest
@@ -162,5 +164,69 @@ def test_a_file_is_kept_current_and_gets_its_content_back_if_the_command_fails(s
     await_listeners(server, "site.conf", 1)
     publish(server, "site.conf", "good 2", "--wait")
     assert "exit status: 1" in failure(publish(server, "site.conf", "bad", "--wait", check=False))[1]
-    assert (file.read_text(), file.stat().st_mode & 0o777, loaded.read_text()) == ("good 2", 0o640, "good 2\n")
+    assert (file.read_text(), file.stat().st_mode & 0o777, loaded.read_text()) == ("good 2", 0o640, "good 1\ngood 2\n")
     assert watcher.stop() == 0
+
+
+def test_a_watch_that_was_killed_neither_counts_nor_confirms_what_its_command_has_not_passed(server, servers, tmp_path):
+    file = tmp_path / "killed.yaml"
+    publish(server, file.name, "good: 1")
+    command = QUORATE, "config", "watch", file.name, file, "--endpoints", server.url, "--listener", "web-1", "--"
+    servers.spawn("killed", *command, "sh", "-c", f"grep -q good {file} || kill -9 $PPID")
+    await_listeners(server, file.name, 1)
+    publish(server, file.name, "bad: 1")
+    until("the file is replaced", lambda: file.read_text() == "bad: 1")
+    servers.spawn("restarted", *command, "grep", "-q", "good", file)
+    until("the version is rejected", lambda: shown(server, "status", file.name)["rejected"] == 1)
+    assert "in force at 1 of 1" in publish(server, file.name, "good: 2", "--wait").stdout
+
+
+def test_a_reader_that_breaks_off_its_long_poll_has_left(server):
+    publish(server, "left.yaml", "n: 1")
+    path = "/v1/configs/left.yaml/content"
+    index = json.loads(server.http(path)[1])["index"]
+    with contextlib.closing(http.client.HTTPConnection(server.client)) as connection:
+        connection.request("GET", f"{path}?index={index}&listener=web-1&wait=10m")
+        await_listeners(server, "left.yaml", 1)
+    # Sooner than a reader whose poll has ended, and which may come back.
+    until("it has left", lambda: shown(server, "status", "left.yaml")["total"] == 0, timeout=12)
+
+
+def test_a_revert_keeps_the_schema_unless_it_is_forced(server, tmp_path):
+    (schema := tmp_path / "schema.json").write_text(SCHEMA)
+    publish(server, "kept.yaml", "limit: many")
+    publish(server, "kept.yaml", "limit: 4")
+    publish(server, "kept.yaml", "limit: 5", "--schema", schema)
+    config(server, "revert", "kept.yaml")
+    assert "want integer" in failure(publish(server, "kept.yaml", "limit: 7x", check=False))[1]
+    assert "--force" in failure(config(server, "revert", "kept.yaml", "--to", 1, check=False))[1]
+    config(server, "revert", "kept.yaml", "--to", 1, "--force")
+    assert config(server, "get", "kept.yaml").stdout == "limit: many"
+
+
+def test_pull_and_push_overwrite_no_change_of_the_other_side(server, tmp_path):
+    def sync(command, *flags):
+        return config(server, command, tmp_path, "-n", "git", *flags, check=False).returncode
+
+    def contents():
+        return [(tmp_path / name).read_text() for name in ("a.yaml", "b.yaml")]
+
+    for name in "git/a.yaml", "git/b.yaml":
+        publish(server, name, "n: 1")
+    assert sync("pull") == 0
+    (tmp_path / "a.yaml").write_text("n: edited")
+    publish(server, "git/b.yaml", "n: hotfix")
+    assert (sync("push"), sync("pull"), contents()) == (8, 0, ["n: edited", "n: hotfix"])
+    (tmp_path / "b.yaml").write_text("n: pushed")
+    assert sync("push") == 0
+    (tmp_path / "b.yaml").write_text("n: pushed again")
+    assert sync("push") == 0
+
+    (tmp_path / "b.yaml").write_text("n: mine")
+    for name in "git/a.yaml", "git/b.yaml":
+        publish(server, name, "n: theirs")
+    assert (sync("pull"), contents()) == (8, ["n: edited", "n: mine"])
+    assert (sync("pull", "--overwrite"), contents()) == (0, ["n: theirs", "n: theirs"])
+    publish(server, "git/b.yaml", "n: later")
+    assert sync("push", "--overwrite") == 0
+    assert config(server, "get", "git/b.yaml").stdout == "n: theirs"

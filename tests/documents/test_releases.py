@@ -1,5 +1,7 @@
 """Releases in steps: who gets a version, and when the server takes it back."""
 
+import sys
+
 import pytest
 from canary import FAST
 from documents_support import QUICK, Fleet, await_listeners, config, failure, publish, shown
@@ -73,3 +75,17 @@ def test_a_rejection_or_the_loss_of_the_chosen_listeners_takes_a_version_back(se
         fleet.clients[chosen].close()
         assert "have disappeared" in failure(config(server, "status", fleet.name, "--wait", check=False))[1]
     assert [one["state"] for one in shown(server, "versions", fleet.name)] == ["withdrawn", "withdrawn", "current"]
+
+
+def test_waiting_fails_if_a_version_ends_its_listeners(server, servers):
+    publish(server, "fatal.yaml", "n: 1")
+    program = (
+        "import os, sys, threading, quorate\n"
+        "validator = lambda values: None if values['n'] == 1 else os._exit(1)\n"
+        "config = quorate.Client(sys.argv[1]).config('document://fatal.yaml', json=True, validator=validator)\n"
+        "threading.Event().wait()"
+    )
+    servers.spawn("fatal", sys.executable, "-c", program, server.client)
+    await_listeners(server, "fatal.yaml", 1)
+    code, message = failure(publish(server, "fatal.yaml", "n: 2", "--wait", check=False))
+    assert (code, "0 of the 1 listeners" in message) == (11, True), message

@@ -58,6 +58,30 @@ fn every_format_gives_the_same_keys_and_keeps_a_numbers_spelling() {
 }
 
 #[test]
+fn an_heir_replaces_a_value_or_a_list_in_any_spelling() {
+    for (format, parent, heir, expected) in [
+        (Yaml, "a.b: 1", "a: {b: 2}", r#"{"a":{"b":2}}"#),
+        (Yaml, "a: {b: [1, 2]}", "a.b: [3]", r#"{"a.b":[3]}"#),
+        (
+            Properties,
+            "l[0].x=1\nl[1].x=2\nm[k]=3",
+            "l[0].y=4\nm[j]=5",
+            r#"{"l[0].y":4,"m[j]":5,"m[k]":3}"#,
+        ),
+    ] {
+        let mut merged = tree(format, parent);
+        merged.merge(parse(format, heir, 1).unwrap());
+        assert_eq!(serde_json::to_string(&merged).unwrap(), expected);
+    }
+}
+
+#[test]
+fn digits_after_a_zero_stay_a_string() {
+    let tree = tree(Yaml, "zip: 01234\nzero: 0");
+    assert_eq!(flat(&tree, true), ["zero=0", r#"zip="01234""#]);
+}
+
+#[test]
 fn a_mistake_has_its_line() {
     let aliases = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1));
     let bomb = format!("a0: &a0 x\n{}", String::from_iter(aliases));
@@ -69,6 +93,7 @@ fn a_mistake_has_its_line() {
             "line 3: a: this key is given twice",
         ),
         (Yaml, "a: 1\n---\nb: 2\n", "line 3: a second YAML document"),
+        (Yaml, "v: @project.version@\n", "put the value in quotes"),
         (Yaml, "limit 10\n", "line 1: expected keys"),
         (Yaml, &bomb, "stand for more than 16 MiB"),
         (

@@ -1,7 +1,7 @@
 //! A document's values, with the place of each in its text.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 
 use serde::{Serialize, Serializer};
@@ -99,14 +99,44 @@ impl Kind {
 }
 
 impl Node {
-    /// Lays a later document over this one. Maps are merged key by key; any other value is replaced.
+    /// Lays a later document over this one. Maps are merged key by key; any other value is replaced, also where
+    /// the two spell its key differently, as `a.b` and `a: {b}`, or `list[0]` and `list[1]`.
     pub fn merge(&mut self, later: Self) {
+        let mut replaced = HashSet::new();
+        later.collect_keys("", &mut replaced);
+        self.remove_keys("", &replaced);
+        self.merge_maps(later);
+    }
+
+    fn collect_keys(&self, key: &str, keys: &mut HashSet<String>) {
+        match &self.kind {
+            Kind::Map(map) => {
+                for (name, value) in map {
+                    value.collect_keys(&field(key, name), keys);
+                }
+            }
+            _ => drop(keys.insert(without_index(key).to_owned())),
+        }
+    }
+
+    /// Returns whether anything is left of this value.
+    fn remove_keys(&mut self, key: &str, keys: &HashSet<String>) -> bool {
+        match &mut self.kind {
+            Kind::Map(map) if !map.is_empty() => {
+                map.retain(|name, value| value.remove_keys(&field(key, name), keys));
+                !map.is_empty()
+            }
+            _ => !keys.contains(without_index(key)),
+        }
+    }
+
+    fn merge_maps(&mut self, later: Self) {
         self.place = later.place;
         match (&mut self.kind, later.kind) {
             (Kind::Map(own), Kind::Map(later)) => {
                 for (key, value) in later {
                     match own.entry(key) {
-                        Entry::Occupied(old) => old.into_mut().merge(value),
+                        Entry::Occupied(old) => old.into_mut().merge_maps(value),
                         Entry::Vacant(new) => drop(new.insert(value)),
                     }
                 }
@@ -147,6 +177,13 @@ pub(crate) fn field(parent: &str, key: &str) -> String {
         "" => key.to_owned(),
         parent => format!("{parent}.{key}"),
     }
+}
+
+/// The key of the list, for a key like `hosts[0].name`.
+fn without_index(key: &str) -> &str {
+    let mut brackets = key.match_indices('[').map(|(at, _)| at);
+    let index = brackets.find(|at| key[at + 1..].starts_with(|next: char| next.is_ascii_digit()));
+    &key[..index.unwrap_or(key.len())]
 }
 
 /// As JSON, with every digit of its numbers.

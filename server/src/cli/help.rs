@@ -6,7 +6,7 @@ use clap::Command;
 use clap::builder::StyledStr;
 
 /// Commands that are not named here are listed last, under "Other".
-const GROUPS: [(&str, &str); 8] = [
+const GROUPS: [(&str, &str); 9] = [
     ("Server", "serve edge etcd"),
     (
         "Service discovery",
@@ -16,7 +16,8 @@ const GROUPS: [(&str, &str); 8] = [
         "Traffic",
         "policy rollout top graph alerts gateway envoy xds",
     ),
-    ("Keys and leases", "get put del watch lease config"),
+    ("Keys and leases", "get put del watch lease"),
+    ("Configuration", "config"),
     ("Coordination", "lock elect locks queue barrier once"),
     (
         "Cluster",

@@ -202,7 +202,18 @@ impl Change<'_> {
             .or(previous);
         let wanted = *wanted
             .ok_or_else(|| rejected(format!("{key} has no earlier version that was current")))?;
-        let old = store::version(catalog, key, wanted)?;
+        let mut old = store::version(catalog, key, wanted)?;
+        // A version from before the first schema must not switch the checks off unnoticed.
+        let latest = self.document.history.last().copied().unwrap_or(0);
+        let latest = store::version(catalog, key, latest)
+            .ok()
+            .and_then(|one| one.body);
+        let body = old.body.get_or_insert_default();
+        let schema = latest.map(|body| body.schema).unwrap_or_default();
+        let keeps_schema = body.schema.is_empty() && !schema.is_empty() && !self.request.force;
+        if keeps_schema {
+            body.schema = schema;
+        }
         if self.document.requires_approval && !self.document.history.contains(&wanted) {
             return Err(rejected(format!(
                 "version {wanted} of {key} has never been current, so it needs approval; publish it as a draft"
@@ -220,7 +231,13 @@ impl Change<'_> {
             restores: wanted,
             ..old
         };
-        check(catalog, (key, Some(&copy)), self.request)?;
+        check(catalog, (key, Some(&copy)), self.request).map_err(|error| match error.code() {
+            ErrorCode::InvalidArgument if keeps_schema => rejected(format!(
+                "{}; version {wanted} had no schema, and --force restores it without one",
+                error.message()
+            )),
+            _ => error,
+        })?;
         self.editor.put_version(key, &copy);
         release::start(key, &mut self.document, &copy, None, self.request)?;
         Ok(copy.number)

@@ -9,6 +9,7 @@ use quorate_proto::v1::{self, ConfigFormat, ConfigVersion};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
+use super::resolve::open_secrets;
 use super::{Request, invalid, rejected, store};
 
 /// Of one document. Its every change checks them all.
@@ -26,6 +27,7 @@ pub(super) fn check(
 ) -> Result<(), Error> {
     let (key, version) = changed;
     if let Some(version) = version {
+        open_secrets(key, version, request.keys)?;
         check_merged(catalog, key, version, changed)?;
     }
     let own = v1::ServiceKey::from(key);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_documents::{render, secrets, values};
-use quorate_proto::v1::{ConfigForm, ConfigUpdate};
+use quorate_proto::v1::{ConfigForm, ConfigUpdate, ConfigVersion};
 use quorate_server_base::secret_keys::SecretKeys;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
@@ -29,6 +29,26 @@ pub(super) fn unreadable(key: &ServiceKey, name: &str) -> Error {
     ))
 }
 
+/// By name.
+pub(super) fn open_secrets<'a>(
+    key: &ServiceKey,
+    version: &'a ConfigVersion,
+    keys: &SecretKeys,
+) -> Result<BTreeMap<&'a str, String>, Error> {
+    let sealed = version.body.iter().flat_map(|body| &body.secrets);
+    let opened = version
+        .secret_names
+        .iter()
+        .zip(sealed)
+        .map(|(name, sealed)| {
+            let (value, _) = keys
+                .open(&context(key, name), sealed)
+                .ok_or_else(|| unreadable(key, name))?;
+            Ok((name.as_str(), value))
+        });
+    opened.collect()
+}
+
 /// # Errors
 /// `NotFound` if the catalog no longer has a version; `FailedPrecondition` without the key of a secret; `InvalidArgument`
 /// if a forced change has broken the document.
@@ -44,17 +64,7 @@ pub fn resolve(
     let mut layers = layers.collect::<Result<Vec<_>, Error>>()?;
     let mut revealed = Vec::new();
     let tree = merge(&layers, |(key, version), tree| {
-        let sealed = version
-            .secret_names
-            .iter()
-            .zip(version.body.iter().flat_map(|body| &body.secrets));
-        let opened = sealed.map(|(name, sealed)| {
-            let (value, _) = keys
-                .open(&context(key, name), sealed)
-                .ok_or_else(|| unreadable(key, name))?;
-            Ok((name.as_str(), value))
-        });
-        let opened = opened.collect::<Result<BTreeMap<_, _>, Error>>()?;
+        let opened = open_secrets(key, version, keys)?;
         secrets::fill(tree, &opened);
         revealed.extend(opened.into_values());
         Ok(())

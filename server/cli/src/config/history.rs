@@ -90,7 +90,7 @@ pub(super) async fn list(context: &Context, prefix: &str, options: &Options) -> 
         ));
     }
     if history.revisions.is_empty() {
-        current.existing("check the prefix")?;
+        current.existing("check the prefix; for a document, use 'quorate config versions'")?;
     }
     let columns = &["revision", "change", "key", "value"][..3 + usize::from(options.values)];
     let mut rows = Vec::new();
@@ -119,7 +119,7 @@ pub(super) async fn latest_change(context: &Context, current: &Stored) -> Result
     let latest = history.revisions.back().map(|(revision, _)| *revision);
     latest.ok_or_else(|| {
         let message = format!(
-            "no change under {:?} since revision {}, where the history begins; check the prefix, or import an export",
+            "no change under {:?} since revision {}, where the history begins; check the prefix, or import an export; for a document, use 'quorate config revert'",
             current.prefix, history.start
         );
         Failure::new(Exit::NotFound, message)

@@ -114,8 +114,9 @@ pub(crate) struct Revert {
     /// Version to restore [default: the one that was current before]
     #[arg(long, value_name = "VERSION", value_parser = version)]
     to: Option<u64>,
-    #[command(flatten)]
-    force: Force,
+    /// Skip the checks of the documents that inherit this one, and drop the schema if that version had none
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Args, Debug)]
@@ -190,7 +191,7 @@ impl From<Revert> for Request {
             .awaited
             .to(ConfigAction::Revert)
             .of(given.to)
-            .with(given.force)
+            .with(Force { force: given.force })
     }
 }
 
@@ -209,13 +210,14 @@ pub(super) fn act(
     context: &Context,
     Request {
         name,
-        waiting,
+        mut waiting,
         mut wire,
     }: Request,
 ) -> LocalBoxFuture<'_, Ending> {
     Box::pin(async move {
         let (key, action) = (name.key(context)?, wire.action());
         wire.document = Some(key.clone());
+        waiting.count_listeners(context, &key).await;
         let document = send(context, |server| server.change_config(wire)).await?;
         let state = match action {
             ConfigAction::Purge => "deleted with its versions".to_owned(),

@@ -1,7 +1,7 @@
 //! The files that documents come from and go to.
 
 use std::fs::{self, Permissions};
-use std::io::{Read, Write as _};
+use std::io::{ErrorKind, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
@@ -86,10 +86,14 @@ pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<
         new.as_file().sync_all()?;
         new.persist(path).map(drop).map_err(|error| error.error)
     };
-    write().map_err(|error| {
+    write().map_err(|error: std::io::Error| {
+        let why = match error.kind() {
+            ErrorKind::NotFound => "its directory does not exist".to_owned(),
+            kind => kind.to_string(),
+        };
         Failure::new(
             Exit::Failed,
-            format!("cannot write {}: {}", path.display(), error.kind()),
+            format!("cannot write {}: {why}", path.display()),
         )
     })
 }

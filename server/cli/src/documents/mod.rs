@@ -1,9 +1,10 @@
 //! The commands of `quorate config` for configuration documents.
 //!
-//! `publish`: new versions, from a file or a directory; `actions`: all other changes; `read`: versions and diffs;
+//! `publish`: new versions; `directory`: `push` and `pull`; `actions`: all other changes; `read`: versions and diffs;
 //! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `files`: reading and replacing files.
 
 mod actions;
+mod directory;
 mod files;
 mod publish;
 mod read;
@@ -30,9 +31,9 @@ pub(super) enum Command {
     /// Check a file, and store it as a version of a document
     Publish(publish::Publish),
     /// Publish the files of a directory as the documents of --namespace: all of them, or none
-    Push(publish::Push),
+    Push(directory::Push),
     /// Write the current documents of --namespace into a directory, without the values of secrets
-    Pull(read::Pull),
+    Pull(directory::Pull),
     /// List the documents of --namespace, which may be '*'
     List,
     /// Print a document as its author wrote it
@@ -148,8 +149,8 @@ pub(super) async fn run(context: &Context, command: Command) -> Ending {
     let either = |is_set, set, unset| if is_set { set } else { unset };
     match command {
         Command::Publish(given) => Box::pin(publish::publish(context, given)).await,
-        Command::Push(given) => Box::pin(publish::push(context, given)).await,
-        Command::Pull(given) => Box::pin(read::pull(context, given)).await,
+        Command::Push(given) => Box::pin(directory::push(context, given)).await,
+        Command::Pull(given) => Box::pin(directory::pull(context, given)).await,
         Command::List => Box::pin(read::list(context)).await,
         Command::Get(given) => Box::pin(read::get(context, given)).await,
         Command::Versions(name) => Box::pin(read::versions(context, name)).await,

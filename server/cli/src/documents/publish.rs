@@ -1,4 +1,4 @@
-//! `quorate config publish` and `push`.
+//! `quorate config publish`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,17 +56,8 @@ pub(crate) struct Publish {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Push {
-    /// Each file below it is the document of its relative name. Hidden files are left out
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
-    #[command(flatten)]
-    options: Options,
-}
-
-#[derive(Args, Debug)]
 #[group(id = "publishing")]
-struct Options {
+pub(super) struct Options {
     /// Store a draft, which no program gets until 'quorate config release'
     #[arg(long, conflicts_with = "wait")]
     draft: bool,
@@ -159,6 +150,7 @@ pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
         vec![publication],
         given.plan.given(),
         given.options,
+        |_| Ok(()),
     )
     .await
 }
@@ -192,38 +184,24 @@ fn secret(argument: &str) -> Result<(String, String), Failure> {
     Ok((name.to_owned(), value.ok_or_else(unreadable)?))
 }
 
-pub(super) async fn push(context: &Context, Push { directory, options }: Push) -> Ending {
-    let publications = files::below(&directory)?.into_iter().map(|(name, path)| {
-        let namespace = context.connection.namespace.replace('/', "%2F");
-        Ok(ConfigPublication {
-            document: Some(key(&format!("{namespace}/{name}"), "")?),
-            content: Some(files::read(&path)?),
-            ..ConfigPublication::default()
-        })
-    });
-    let publications = publications.collect::<Result<Vec<_>, Failure>>()?;
-    if publications.is_empty() {
-        return Err(usage(format!(
-            "{} has no file to publish",
-            directory.display()
-        )));
-    }
-    submit(context, publications, None, options).await
-}
-
-async fn submit(
+/// `stored` gets the changes before any waiting, unless this is a dry run.
+pub(super) async fn submit(
     context: &Context,
     documents: Vec<ConfigPublication>,
     plan: Option<ConfigPlan>,
     options: Options,
+    stored: impl FnOnce(&[ConfigChange]) -> Result<(), Failure>,
 ) -> Ending {
     let Options {
         draft,
         dry_run,
         force: Force { force },
-        waiting,
+        mut waiting,
         signing,
     } = options;
+    for key in documents.iter().flat_map(|one| &one.document) {
+        waiting.count_listeners(context, key).await;
+    }
     let request = PublishConfigRequest {
         documents,
         draft,
@@ -244,6 +222,9 @@ async fn submit(
             print_diff(context, &change.diff)?;
         }
         line(context, &outcome(change, dry_run))?;
+    }
+    if !dry_run {
+        stored(&changes)?;
     }
     let versions = changes
         .into_iter()

@@ -50,14 +50,7 @@ pub(crate) struct Diff {
     to: Option<u64>,
 }
 
-#[derive(Args, Debug)]
-pub(crate) struct Pull {
-    /// It is created if necessary. Files of other names stay
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
-}
-
-async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, Failure> {
+pub(super) async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, Failure> {
     let request = ListConfigsRequest {
         namespace: context.connection.namespace.clone(),
     };
@@ -71,7 +64,7 @@ async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, Failure> {
     Ok(listed.documents)
 }
 
-async fn source(
+pub(super) async fn source(
     context: &Context,
     document: ServiceKey,
     version: u64,
@@ -266,62 +259,5 @@ pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
         Format::Table if diff.is_empty() => line(context, "no difference"),
         Format::Table => print_diff(context, &diff),
     }?;
-    Ok(0.into())
-}
-
-pub(super) async fn pull(context: &Context, Pull { directory }: Pull) -> Ending {
-    let namespace = &context.connection.namespace;
-    if namespace == "*" {
-        return Err(Failure::new(
-            Exit::Usage,
-            "a directory has the documents of one namespace; name it with --namespace",
-        ));
-    }
-    let mut files = Vec::new();
-    for document in documents(context).await? {
-        let Some((key, current)) = document.key.zip(document.current) else {
-            continue;
-        };
-        // Such a part could leave the directory, and 'push' would not read it.
-        if key
-            .name
-            .split('/')
-            .any(|part| part.is_empty() || part.starts_with('.'))
-        {
-            warn(format!(
-                "left out {}, whose name is no plain file name",
-                full_name(&key)
-            ));
-            continue;
-        }
-        let body = source(context, key.clone(), current.number)
-            .await?
-            .version
-            .and_then(|version| version.body);
-        files.push((key, current.number, body.unwrap_or_default().content));
-    }
-    if files.is_empty() {
-        return Err(Failure::new(
-            Exit::NotFound,
-            format!("the namespace {namespace:?} has no document; choose another with --namespace"),
-        ));
-    }
-    for (key, version, content) in files {
-        let path = directory.join(&key.name);
-        let parent = path.parent().unwrap_or(&directory);
-        std::fs::create_dir_all(parent).map_err(|error| {
-            Failure::new(
-                Exit::Failed,
-                format!("cannot create {}: {error}", parent.display()),
-            )
-        })?;
-        files::replace(&path, content.as_bytes(), false)?;
-        let file = path.display().to_string();
-        let json =
-            json!({"namespace": key.namespace, "name": key.name, "version": version, "file": file});
-        context
-            .printer
-            .step(&[&format!("{file}: version {version}")], &json)?;
-    }
     Ok(0.into())
 }

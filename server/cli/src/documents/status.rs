@@ -44,6 +44,9 @@ pub(super) struct Waiting {
     /// Stop waiting after this long; a release continues [default: no limit]
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = seconds)]
     timeout: Option<Duration>,
+    /// Each document's listeners before the change.
+    #[arg(skip)]
+    before: Vec<(ServiceKey, u32)>,
 }
 
 async fn get(
@@ -181,6 +184,14 @@ fn warn_if_partial(status: &ConfigStatusResponse) {
 }
 
 impl Waiting {
+    /// To be called before a change. A listener that the change kills never rejects it.
+    pub(super) async fn count_listeners(&mut self, context: &Context, key: &ServiceKey) {
+        if self.wait
+            && let Ok(status) = get(context, key, 1).await
+        {
+            self.before.push((key.clone(), status.total));
+        }
+    }
     /// With `--wait`, follows each document until that version is in force everywhere.
     pub(super) async fn wait_for(
         &self,
@@ -190,7 +201,9 @@ impl Waiting {
         let shown = RefCell::new(String::new());
         let following = async {
             for (key, version) in versions.iter().filter(|_| self.wait) {
-                follow(context, key, *version, &shown).await?;
+                let before = self.before.iter().find(|(one, _)| one == key);
+                let before = before.map_or(0, |(_, count)| *count);
+                follow(context, key, *version, before, &shown).await?;
             }
             Ok(0.into())
         };
@@ -212,6 +225,7 @@ async fn follow(
     context: &Context,
     key: &ServiceKey,
     version: u64,
+    listeners_before: u32,
     shown: &RefCell<String>,
 ) -> Result<(), Failure> {
     let (mut printed, name) = (Vec::new(), full_name(key));
@@ -244,6 +258,11 @@ async fn follow(
             }
             ConfigVersionState::Current if status.version == version => {
                 warn_if_partial(&status);
+                let total = status.total;
+                // A release in steps takes long, and its judge has watched the listeners.
+                let has_lost_most = rollout.events.is_empty()
+                    && status.unreachable.is_empty()
+                    && total < listeners_before.div_ceil(2);
                 let first = status
                     .listeners
                     .iter()
@@ -253,16 +272,21 @@ async fn follow(
                     &[&format!("{name}: {}", reach(&status))],
                     &json!(json::Status::from(status)),
                 )?;
-                let Some(first) = first else {
-                    return Ok(());
+                let why = match first {
+                    Some(first) => {
+                        let why = first.rejection.unwrap_or_default();
+                        format!("is rejected on {}: {why}", first.host)
+                    }
+                    None if has_lost_most => {
+                        format!(
+                            "has left only {total} of the {listeners_before} listeners connected"
+                        )
+                    }
+                    None => return Ok(()),
                 };
-                let why = first.rejection.unwrap_or_default();
                 (
                     Exit::RolledBack,
-                    format!(
-                        "is rejected on {}: {why}; correct it, or run 'quorate config revert'",
-                        first.host
-                    ),
+                    format!("{why}; correct it, or run 'quorate config revert'"),
                 )
             }
             _ => (

@@ -47,7 +47,7 @@ pub(crate) struct Watch {
     /// Kill the command after this long
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     command_timeout: Duration,
-    /// Runs after each change. If it fails, the file gets its former content back, and the version counts as rejected
+    /// Runs at the start, and after each change. If it fails, the file gets its former content back, and the version counts as rejected
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -64,7 +64,11 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
     };
     let host = given.listener.clone().unwrap_or_else(host);
     let listener = ConfigListener {
-        id: format!("{:032x}", fastrand::u128(..)),
+        // Hosts may share a name. One that the user has given is unique, so a restart replaces its entry.
+        id: match &given.listener {
+            Some(name) => format!("{name} {}", given.file.display()),
+            None => format!("{:032x}", fastrand::u128(..)),
+        },
         host,
         zone: given.zone.clone().unwrap_or_default(),
         labels: selection::labels(&given.label.join(","))
@@ -78,6 +82,8 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
         ..ReadConfigRequest::default()
     };
     let (mut catalog, mut outage) = ((0, 0), None);
+    // Whether the command has passed the file's content. An earlier process may have died before it did.
+    let mut has_passed = false;
     loop {
         let polled = tokio::select! {
             polled = poll(context, &request) => polled,
@@ -115,7 +121,8 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
         let Some(update) = event.update else {
             continue;
         };
-        let rejection = apply(&given, &update).await?.err();
+        let rejection = apply(&given, &update, has_passed).await?.err();
+        has_passed |= rejection.is_none();
         let (version, state) = (
             update.version,
             if rejection.is_some() {
@@ -186,10 +193,18 @@ async fn poll(context: &Context, request: &ReadConfigRequest) -> Result<ConfigEv
 }
 
 /// The inner error is why the command has rejected the version.
-async fn apply(given: &Watch, update: &ConfigUpdate) -> Result<Result<(), String>, Failure> {
+async fn apply(
+    given: &Watch,
+    update: &ConfigUpdate,
+    has_passed: bool,
+) -> Result<Result<(), String>, Failure> {
     let (file, former) = (&given.file, std::fs::read(&given.file).ok());
     if former.as_deref() == Some(&update.data) {
-        return Ok(Ok(()));
+        return if has_passed {
+            Ok(Ok(()))
+        } else {
+            reload(given).await
+        };
     }
     files::replace(file, &update.data, update.has_secrets)?;
     if update.has_secrets

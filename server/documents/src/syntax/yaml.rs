@@ -54,10 +54,14 @@ impl Reader<'_> {
     fn next(&mut self) -> Result<(Event, Place), Problem> {
         match self.parser.next_token() {
             Ok((event, mark)) => Ok((event, self.source.line(mark.line()))),
-            Err(error) => Err(self
-                .source
-                .line(error.marker().line())
-                .problem("", error.info())),
+            Err(error) => {
+                let hint = match error.info().starts_with("unexpected character") {
+                    true => "; put the value in quotes",
+                    false => "",
+                };
+                let place = self.source.line(error.marker().line());
+                Err(place.problem("", format!("{}{hint}", error.info())))
+            }
         }
     }
 
@@ -163,6 +167,8 @@ fn charge(copied: &mut usize, node: &Node, place: Place, depth: usize) -> Result
 
 fn plain(text: String) -> Kind {
     let literal = match Yaml::from_str(&text) {
+        // A postal code or a file mode, whose zero matters.
+        _ if matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]) => None,
         Yaml::Null => Some("null".to_owned()),
         Yaml::Boolean(flag) => Some(flag.to_string()),
         Yaml::Integer(number) => Some(number.to_string()),

@@ -58,7 +58,7 @@ impl Service {
                 "the wait is longer than 10m; poll again instead",
             ));
         }
-        let (key, mut subscription) = Box::pin(self.subscribe(caller, &mut request, true)).await?;
+        let (key, mut subscription) = Box::pin(self.subscribe(caller, &mut request)).await?;
         let (mut event, mut rights) =
             (subscription.open(request.report).await, self.auth_changes());
         let (deadline, stopping) = (Instant::now() + wait, subscription.member.stopping());
@@ -66,12 +66,17 @@ impl Service {
             tokio::select! {
                 _ = subscription.listening.view.changed() => {}
                 _ = rights.changed() => {}
-                () = tokio::time::sleep_until(deadline) => return Ok(subscription.event()),
+                () = tokio::time::sleep_until(deadline) => {
+                    event = subscription.event();
+                    break;
+                }
                 () = stopping.cancelled() => return Err(server_stopped()),
             }
             subscription.user.require_on_document(&key, ReadConfig)?;
             event = subscription.next_event().await;
         }
+        // A reader that breaks off its poll does not get here, and has left.
+        subscription.listening.expect_return();
         match subscription.sent.take() {
             Some(Err(error)) => Err(error.into()),
             _ => Ok(event),
@@ -101,7 +106,7 @@ impl Service {
         else {
             return Ok(stream::empty().boxed());
         };
-        let (key, mut subscription) = self.subscribe(caller, &mut first, false).await?;
+        let (key, mut subscription) = self.subscribe(caller, &mut first).await?;
         let (opened, member) = (
             subscription.open(first.report).await,
             subscription.member.clone(),
@@ -132,7 +137,6 @@ impl Service {
         &self,
         caller: &Caller,
         request: &mut v1::ReadConfigRequest,
-        is_polling: bool,
     ) -> Result<(ServiceKey, Subscription), ServiceError> {
         let member = self.admit_anyone(caller)?.clone();
         let (_, user) = self.admit_operator(caller)?;
@@ -145,7 +149,6 @@ impl Service {
             holder: Holder::of(&user, key.namespace()),
             user: user.identity().name().unwrap_or_default().to_owned(),
             source: caller.source,
-            is_polling,
         };
         let listening = member.listen_to_config(key.clone(), reader);
         let mut subscription = Subscription {

@@ -32,8 +32,6 @@ pub struct Reader {
     /// Empty while authentication is off.
     pub user: String,
     pub source: Option<IpAddr>,
-    /// Whether it comes back with another request, instead of keeping a stream.
-    pub is_polling: bool,
 }
 
 #[derive(Default)]
@@ -57,6 +55,8 @@ struct State {
     listener: Arc<ConfigListener>,
     opened: Instant,
     ended: Option<Instant>,
+    /// Whether it has the response to a long poll, and so comes back with another.
+    will_return: bool,
     sent: Option<Choice>,
     /// On what it was sent: `None` until it reports.
     verdict: Option<Result<(), String>>,
@@ -85,15 +85,15 @@ impl Audience {
     }
 }
 
-impl Entry {
+impl State {
     /// Whether it is listed, and whether it is gone all the same.
-    fn presence(&self, state: &State) -> (bool, bool) {
-        let Some(absence) = state.ended.map(|ended| ended.elapsed()) else {
+    fn presence(&self) -> (bool, bool) {
+        let Some(absence) = self.ended.map(|ended| ended.elapsed()) else {
             return (true, false);
         };
-        let is_gone = !self.reader.is_polling || absence >= POLL_GAP;
+        let is_gone = !self.will_return || absence >= POLL_GAP;
         (
-            !is_gone || (matches!(state.verdict, Some(Err(_))) && absence < REJECTION_RETENTION),
+            !is_gone || (matches!(self.verdict, Some(Err(_))) && absence < REJECTION_RETENTION),
             is_gone,
         )
     }
@@ -140,7 +140,7 @@ impl Member {
         audiences.retain(|_, audience| {
             audience.view.borrow().forget();
             audience.entries.retain(|(holder, _), (entry, size)| {
-                let (is_listed, _) = entry.presence(&entry.state.lock());
+                let (is_listed, _) = entry.state.lock().presence();
                 bytes.remove(holder, if is_listed { 0 } else { *size });
                 is_listed
             });
@@ -167,7 +167,7 @@ impl Member {
         }
         let states = entries.into_iter().filter_map(|(document, entry)| {
             let (reader, state) = (&entry.reader, entry.state.lock());
-            let (is_listed, is_gone) = entry.presence(&state);
+            let (is_listed, is_gone) = state.presence();
             let mut versions = state.sent.iter().flat_map(|choice| &choice.versions);
             let version = versions
                 .find(|(one, _)| one == key)
@@ -219,6 +219,7 @@ impl Listening {
                 listener: Arc::new(listener.clone()),
                 opened: Instant::now(),
                 ended: None,
+                will_return: false,
                 sent: None,
                 verdict: None,
             };
@@ -271,6 +272,13 @@ impl Listening {
         if let Some(entry) = &self.entry {
             let mut state = entry.state.lock();
             (state.sent, state.verdict) = (choice, None);
+        }
+    }
+
+    /// Keeps the listener counted until its next long poll is due.
+    pub fn expect_return(&self) {
+        if let Some(entry) = &self.entry {
+            entry.state.lock().will_return = true;
         }
     }
 

@@ -36,7 +36,7 @@ pub(super) struct Reading {
     #[param(value_type = Option<String>, default = "30s")]
     #[serde(deserialize_with = "fields::duration")]
     wait: Option<Duration>,
-    /// Why the version of `index` is not in force. It rolls a release back.
+    /// Why the version of `index` is not in force. It rolls a release back. Repeat it in each request with that index.
     rejected: Option<String>,
     /// A name that is unique to this reader and stays when it restarts, such as its host's. With one, the reader is a
     /// listener: the status lists it, and a release can choose it.
