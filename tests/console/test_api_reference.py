@@ -35,6 +35,8 @@ def closed(schema, is_whole=True):
         schema[keyword] = [closed(part, is_whole=False) for part in schema[keyword]]
     if "items" in schema:
         schema["items"] = closed(schema["items"])
+    if isinstance(schema.get("additionalProperties"), dict):
+        schema["additionalProperties"] = closed(schema["additionalProperties"])
     if "properties" in schema:
         schema["properties"] = {name: closed(field) for name, field in schema["properties"].items()}
     if is_whole and schema.keys() & {"properties", "allOf", "oneOf"}:
@@ -140,6 +142,8 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
 
     with connect(server, "root").lock("jobs/nightly"):
         call.each("putKey", "listKeys", "getKey", "deleteKey", "getKeyHistory", "deleteKeys", "listLocks", "getLock")
+    connect(server, "root").queue("thumbnails").put("cat.png")
+    assert call("listQueues")["queues"]
     lease = connect(server, "root").lease(600, keep=True)
     call.each("getLease", "revokeLease", id=f"{lease.id:x}")
 

@@ -160,6 +160,7 @@ pub(crate) const METHODS: Methods = Methods {
         "GET /v1/lock",
         "GET /v1/leases/{id}",
         "DELETE /v1/leases/{id}",
+        "GET /v1/queues",
         "GET /v1/roles",
         "POST /v1/roles",
         "GET /v1/role",

@@ -26,6 +26,7 @@ mod me;
 mod page;
 mod policies;
 mod prometheus;
+mod queues;
 mod quotas;
 mod registration;
 mod roles;
@@ -79,6 +80,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Configuration", configs::routes()),
         Group::new("Keys", keys::routes()),
         Group::new("Locks", locks::routes()),
+        Group::new("Queues", queues::routes()),
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),
         Group::new("Quotas", quotas::routes()),
