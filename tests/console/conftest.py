@@ -21,7 +21,8 @@ def server(session_servers):
 
 @pytest.fixture(scope="session")
 def secured(session_servers):
-    return secure(session_servers.start("serve", *FAST))
+    (key := session_servers.directory / "secrets.key").write_text("ab" * 32)
+    return secure(session_servers.start("serve", *FAST, "--secrets-key-file", key))
 
 
 @pytest.fixture(scope="session")

@@ -28,6 +28,13 @@ def test_root_manages_a_role_and_its_user(secured, visit, name):
         "services with the prefix web in the namespace shop"
     )
 
+    page.get_by_role("button", name="Grant on services").click()
+    for label, text in {"Namespace": "shop", "Service": "web*"}.items():
+        page.get_by_role("dialog").get_by_label(label, exact=True).fill(text)
+    page.get_by_role("checkbox", name="write_config").check()
+    page.get_by_role("button", name="Grant", exact=True).click()
+    expect(page.get_by_role("row", name="write_config")).to_contain_text("services and documents with the prefix web")
+
     page.get_by_role("link", name="Access", exact=True).click()
     submit(page, "New user", "Create", {"Name": user, "Password": "first", "Repeat the password": "first"})
     submit(page, "Grant a role", "Grant", {"Role": role})

@@ -1,5 +1,7 @@
 """The Locks page: holders, waiters, and taking a lock from its holder."""
 
+import re
+
 from console_support import HOSTILE, add_user, check_accessibility, screenshot
 from key_support import at, audited, contend, put, stored
 from playwright.sync_api import expect
@@ -16,6 +18,7 @@ def test_a_holder_is_released_with_its_effect_stated(cluster, visit, connect, na
     contend(server, f"{name}/stuck")
     page = visit(cluster[1], at("/locks", prefix=name))
     expect(page.get_by_role("row", name="nightly")).to_contain_text("of 10 min")
+    expect(page.get_by_role("row", name="nightly")).to_contain_text(re.compile("lease [0-9a-f]{16}"))
     expect(page.get_by_role("row", name="stuck")).to_contain_text("Blocked")
     expect(page.get_by_role("row", name="gnp.exe")).to_contain_text("Held")
     check_accessibility(page)

@@ -6,9 +6,11 @@ import type { Schema } from './client';
 
 export type Me = Schema<'Me'>;
 
-type ServiceRight = 'discover' | 'register' | 'operate';
+type ServiceRight = Schema<'ServiceRight'>;
 type KeyAccess = 'read' | 'write';
 type Key = string | Uint8Array;
+
+const INCLUDED_IN: Partial<Record<ServiceRight, ServiceRight>> = { discover: 'operate', read_config: 'write_config' };
 
 export const MeContext = createContext<Me | null>(null);
 
@@ -54,7 +56,7 @@ function rights({ root, keys, services }: Me) {
     return root || reached >= to;
   }
 
-  const granted = (right: ServiceRight) => services.filter((s) => s[right] || (right === 'discover' && s.operate));
+  const granted = (right: ServiceRight) => services.filter((s) => s[right] || s[INCLUDED_IN[right] ?? right]);
   const grantedIn = (right: ServiceRight, namespace: string) =>
     granted(right).filter((scope) => scope.namespace === '*' || scope.namespace === (namespace || 'default'));
 

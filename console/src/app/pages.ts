@@ -22,6 +22,7 @@ const page = (
 
 const seesServices = (can: Can) => can.anyService('discover');
 const seesKeys = (can: Can) => can.anyKey('read');
+const seesDocuments = (can: Can) => can.anyService('read_config');
 const isRoot = (can: Can) => can.root;
 
 export const SECTIONS: { title?: string; pages: Entry[] }[] = [
@@ -39,8 +40,10 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
   {
     title: 'Coordination',
     pages: [
+      page('configuration', 'Configuration', () => import('../pages/configuration'), seesDocuments),
       page('keys', 'Keys', () => import('../pages/keys'), seesKeys),
       page('locks', 'Locks', () => import('../pages/locks'), seesKeys),
+      page('queues', 'Queues', () => import('../pages/queues'), seesKeys),
     ],
   },
   {

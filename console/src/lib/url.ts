@@ -36,6 +36,8 @@ export const links = {
   graph: ofService('/graph'),
   policy: ofService('/policies'),
   rollout: ofService('/rollouts'),
+  document: (namespace: string, document: string, more?: Values) =>
+    href('/configuration', { namespace, document, ...more }),
   key: (key: string) => href('/keys', { key }),
 };
 

@@ -9,6 +9,7 @@ import { Name } from '../keys/paths';
 export type Permission = Schema<'KeyPermission'> | Schema<'ServicesPermission'>;
 
 const UNBOUNDED = '\0';
+const DOCUMENT_RIGHTS = ['read_config', 'write_config', 'secrets'];
 
 export const permissionsOf = (role: Pick<Schema<'RoleRights'>, 'keys' | 'services'>): Permission[] => [
   ...role.keys,
@@ -36,7 +37,9 @@ function keyScope(permission: Schema<'KeyPermission'>): ReactNode {
   );
 }
 
-function serviceScope({ namespace, service, prefix }: Schema<'ServicesPermission'>): ReactNode {
+function serviceScope({ rights, namespace, service, prefix }: Schema<'ServicesPermission'>): ReactNode {
+  const kinds = [...new Set(rights.map((right) => (DOCUMENT_RIGHTS.includes(right) ? 'document' : 'service')))];
+  const [one, many] = [kinds.join(' and '), kinds.map((kind) => `${kind}s`).join(' and ')];
   const name = <Text mono>{service}</Text>;
   const where =
     namespace === '*' ? (
@@ -49,15 +52,17 @@ function serviceScope({ namespace, service, prefix }: Schema<'ServicesPermission
   if (!prefix)
     return (
       <>
-        the service {name} in {where}
+        the {one} {name} in {where}
       </>
     );
   return service ? (
     <>
-      services with the prefix {name} in {where}
+      {many} with the prefix {name} in {where}
     </>
   ) : (
-    <>all services in {where}</>
+    <>
+      all {many} in {where}
+    </>
   );
 }
 

@@ -9,7 +9,7 @@ import { roleHref } from './names';
 import { type Permission, permissionsOf, Scope } from './permissions';
 
 export const KEY_RIGHTS = ['read', 'write'] as const;
-export const SERVICE_RIGHTS = ['discover', 'register', 'operate'] as const;
+export const SERVICE_RIGHTS = ['discover', 'register', 'operate', 'read_config', 'write_config', 'secrets'] as const;
 
 const MEANINGS = {
   read: 'get and watch keys, and see locks',
@@ -17,6 +17,9 @@ const MEANINGS = {
   discover: 'look up instances, policies and traffic',
   register: 'register instances',
   operate: 'change overrides, persistent instances, policies and rollouts',
+  read_config: 'read the configuration documents with such names',
+  write_config: 'publish, approve, release and delete those documents',
+  secrets: 'get and set their secrets',
 };
 
 interface Props {

@@ -7,7 +7,7 @@ import { useCursor, useParam } from '../../lib/url';
 import { Badge, Card, type Column, Empty, Link, Loaded, Page, Pager, SearchField, Table, Toolbar } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { lockHref } from '../keys/paths';
-import { held, holderOf, LockName, Value } from './cells';
+import { Holder, held, holderOf, LockName } from './cells';
 
 const PAGE = 50;
 
@@ -25,7 +25,7 @@ const COLUMNS: Column<Schema<'Lock'>>[] = [
     cell: (lock) =>
       lock.blocked_by === null ? <Badge tone="ok">{held(lock)}</Badge> : <Badge tone="warn">Blocked</Badge>,
   },
-  { header: 'Holder’s value', wide: true, cell: (lock) => <Value of={holderOf(lock)} /> },
+  { header: 'Holder', wide: true, cell: (lock) => <Holder of={holderOf(lock)} /> },
   { header: 'Token', align: 'right', wide: true, cell: (lock) => holderOf(lock)?.token ?? '–' },
   { header: 'Waiters', align: 'right', cell: (lock) => count(lock.contender_count - lock.holder_count) },
   {

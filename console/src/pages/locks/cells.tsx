@@ -20,3 +20,16 @@ export function LockName({ name, mono }: { name: AnyBytes; mono?: boolean }) {
 export function Value({ of }: { of: Schema<'LockContender'> | undefined }) {
   return of?.size ? <Name mono value={of.value} /> : <span className="muted">–</span>;
 }
+
+/** The holder's value, such as a leader's address, and its lease. */
+export function Holder({ of }: { of: Schema<'LockContender'> | undefined }) {
+  if (!of) return <span className="muted">–</span>;
+  return (
+    <>
+      {of.size > 0 && <Name mono value={of.value} />}
+      <div className="small muted nowrap">
+        lease <span className="mono">{of.lease.id}</span>
+      </div>
+    </>
+  );
+}

@@ -2,8 +2,7 @@
 
 import { useMemo, useState } from 'react';
 import { CodeEditor, DiffView } from '../../editor';
-import { plural } from '../../lib/format';
-import { Badge, Button, Card, ErrorNotice, Notice, Text } from '../../ui';
+import { Button, Card, Notice } from '../../ui';
 import { ChangeDialog } from './ChangeDialog';
 import { useCheck } from './check';
 import { type Draft, rebase } from './draft';
@@ -12,6 +11,7 @@ import { applying, nameOf, type Scope, type Stored, useDenied } from './policy';
 import { SplitControl } from './SplitControl';
 import { outlineOf } from './splits';
 import { template } from './templates';
+import { Verdict } from './Verdict';
 
 interface Props {
   scope: Scope;
@@ -83,7 +83,14 @@ export function Editor({ scope, stored, draft, onDraft, onApplied }: Props) {
         </div>
         <div className="stack">
           <SplitControl text={text} outline={outline} onChange={edit} denied={denied} />
-          {!denied && <DryRun check={check} isEdited={draft !== undefined} />}
+          {!denied && (
+            <Verdict title="Dry run" check={check} isEdited={draft !== undefined}>
+              {!draft && (
+                <p className="muted">As you type, the server checks the text and estimates its effect on calls.</p>
+              )}
+              {check.outcome && <Effects outcome={check.outcome} />}
+            </Verdict>
+          )}
         </div>
       </div>
       {isReviewing && (
@@ -99,29 +106,5 @@ export function Editor({ scope, stored, draft, onDraft, onApplied }: Props) {
         />
       )}
     </>
-  );
-}
-
-function DryRun({ check, isEdited }: { check: ReturnType<typeof useCheck>; isEdited: boolean }) {
-  const { problems, outcome, isCurrent, error } = check;
-  let badge = <Badge tone="neutral">{error ? 'not checked' : 'checking'}</Badge>;
-  if (isCurrent && problems.length > 0) badge = <Badge tone="bad">{plural(problems.length, 'problem')}</Badge>;
-  else if (isCurrent) badge = <Badge tone="ok">valid</Badge>;
-  return (
-    <Card title="Dry run" actions={<span role="status">{isEdited && badge}</span>}>
-      {!isEdited && <p className="muted">As you type, the server checks the text and estimates its effect on calls.</p>}
-      {error && <ErrorNotice error={error} />}
-      {problems.length > 0 && (
-        <ul className="policies-list" aria-label="Problems">
-          {problems.map(({ line, message }) => (
-            <li key={`${line} ${message}`}>
-              {line !== null && <strong className="tone-bad">Line {line}: </strong>}
-              <Text>{message}</Text>
-            </li>
-          ))}
-        </ul>
-      )}
-      {outcome && <Effects outcome={outcome} />}
-    </Card>
   );
 }

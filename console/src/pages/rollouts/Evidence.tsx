@@ -4,7 +4,7 @@ import { count, duration, percent } from '../../lib/format';
 import { Card, Meter, Table } from '../../ui';
 import { isActive, type Rollout } from './state';
 
-export function Evidence({ rollout }: { rollout: Rollout }) {
+export function Evidence({ rollout, isRelease }: { rollout: Rollout; isRelease?: boolean }) {
   const { evidence, plan } = rollout;
   const { canary, stable, rollback_score: limit } = evidence;
   const share = (part: number, calls: number) => (calls > 0 ? `${percent(part / calls)} (${count(part)})` : '–');
@@ -13,10 +13,11 @@ export function Evidence({ rollout }: { rollout: Rollout }) {
     { name: 'Failed', of: (side: typeof canary) => share(side.failures, side.calls) },
   ];
   const scores = [{ name: 'Failure score', score: evidence.failure_score }];
-  if (plan.slow_ms !== null) {
+  // A release always judges latency, and counts slow periods instead of slow calls.
+  if (plan.slow_ms !== null && !isRelease) {
     measures.push({ name: `Slower than ${duration(plan.slow_ms)}`, of: (side) => share(side.slow, side.calls) });
-    scores.push({ name: 'Latency score', score: evidence.slow_score });
   }
+  if (plan.slow_ms !== null || isRelease) scores.push({ name: 'Latency score', score: evidence.slow_score });
   if (!isActive(rollout) && canary.calls + stable.calls + evidence.outage_calls === 0) {
     return (
       <Card title="Canary against baseline">
@@ -79,8 +80,9 @@ export function Evidence({ rollout }: { rollout: Rollout }) {
           </div>
         ))}
         <p className="muted small">
-          A score grows with the evidence that the canary is {plan.worse} times as bad as the route's other targets. A
-          step passes only while no score is above 0.
+          A score grows with the evidence that the canary is {plan.worse} times as bad as{' '}
+          {isRelease ? "the other listeners' instances" : "the route's other targets"}. A step passes only while no
+          score is above 0.
         </p>
       </div>
     </Card>

@@ -1,0 +1,91 @@
+// Confirms a publication: its diff, how it reaches the listeners, and a reason.
+
+import { useId, useState } from 'react';
+import { type Schema, useAction, useLiveQuery } from '../../api';
+import { links, navigate } from '../../lib/url';
+import { Confirm, Loaded, Notice, Segmented } from '../../ui';
+import { Changes } from './Changes';
+import { type Document, nameOf, newestOf, publish, readSource, type Scope } from './document';
+import { MODES, usePlan, useSignature } from './fields';
+
+interface Props {
+  scope: Scope;
+  document: Document | undefined;
+  publication: Schema<'ConfigPublication'>;
+  onPublished: () => Promise<void>;
+  onClose: () => void;
+}
+
+/** Why the document takes only a draft, if so. */
+function draftReason(document: Document | undefined): string | undefined {
+  // Only a new draft keeps the secrets of the one that was edited.
+  if (document?.draft) return `It replaces the draft, version ${document.draft.version}.`;
+  if (document?.releasing) return 'During a release, a document takes only drafts.';
+  if (document?.requires_approval) return 'Another user must approve it.';
+}
+
+function summary({ version, state, changed }: Schema<'ConfigChange'>): string {
+  if (!changed) return `Nothing differs from version ${version}`;
+  return `Version ${version} is ${{ draft: 'a draft', releasing: 'being released' }[state] ?? state}`;
+}
+
+export function PublishDialog({ scope, document, publication, onPublished, onClose }: Props) {
+  const [onlyDraft] = useState(draftReason(document));
+  const [mode, setMode] = useState<keyof typeof MODES>(onlyDraft ? 'draft' : 'once');
+  const [plan, planFields] = usePlan();
+  const [signature, signatureFields] = useSignature(mode === 'draft');
+  const review = useLiveQuery(
+    ['config review', useId()],
+    async (signal) => {
+      const { diff } = await publish(scope, publication, { draft: true, dry_run: true }, signal);
+      return { diff, before: await readSource(scope, document?.current?.version ?? 0, signal) };
+    },
+    { interval: false },
+  );
+  const action = useAction(
+    async () => {
+      const body = { ...publication, plan: mode === 'steps' ? plan : undefined };
+      const change = await publish(scope, body, { draft: mode === 'draft', ...signature });
+      await onPublished();
+      if (change.state === 'releasing') navigate(links.document(scope.namespace, scope.name, { tab: 'release' }));
+      return change;
+    },
+    { success: summary },
+  );
+  const isOutdated =
+    (newestOf(document)?.version ?? 0) !== publication.if_version && !action.isPending && !action.isSuccess;
+  return (
+    <Confirm
+      wide
+      title={`Publish ${nameOf(scope)}`}
+      confirm={mode === 'draft' ? 'Save the draft' : 'Publish'}
+      disabled={!review.data || isOutdated}
+      action={action}
+      onConfirm={() => action.mutateAsync()}
+      onClose={onClose}
+    >
+      <section className="policies-review stack" aria-label="Changes to the current version">
+        <Loaded query={review}>
+          {(data) => (
+            <Changes {...data} after={{ content: publication.content ?? '', schema: publication.schema ?? '' }} />
+          )}
+        </Loaded>
+      </section>
+      <div className="row">
+        {!onlyDraft && (
+          <Segmented label="How to publish" value={mode} options={Object.values(MODES)} onChange={setMode} />
+        )}
+        <span className="muted">
+          {MODES[mode].effect} {onlyDraft}
+        </span>
+      </div>
+      {mode === 'steps' && planFields}
+      {signatureFields}
+      {isOutdated && (
+        <Notice tone="warn" title="Somebody changed this document meanwhile">
+          Nothing of yours is published or lost. Cancel to see their change.
+        </Notice>
+      )}
+    </Confirm>
+  );
+}
