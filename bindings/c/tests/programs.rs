@@ -147,6 +147,7 @@ fn exit_is_bounded_when_no_server_answers() {
 }
 
 #[test]
+#[ignore = "it takes minutes: make verify-valgrind"]
 fn valgrind() {
     require("valgrind");
     let server = Server::start().expect("a server starts");
