@@ -52,6 +52,7 @@ def test_a_reader_sees_only_their_locks_and_cannot_release_them(secured, visit, 
         contend(secured, f"{name}/{folder}/job", user="root")
     page = visit(secured, "/locks", user=user)
     expect(page.get_by_role("table").get_by_role("link")).to_have_text([f"{name}/shared/job"])
+    expect(page.get_by_role("row", name="shared/job")).to_contain_text("user root")
     page.get_by_role("link", name="shared/job").click()
     expect(page.get_by_role("button", name="Release")).to_be_disabled()
 

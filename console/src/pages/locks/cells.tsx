@@ -21,12 +21,17 @@ export function Value({ of }: { of: Schema<'LockContender'> | undefined }) {
   return of?.size ? <Name mono value={of.value} /> : <span className="muted">–</span>;
 }
 
-/** The holder's value, such as a leader's address, and its lease. */
+/** The holder's value, such as a leader's address, its user and its lease. */
 export function Holder({ of }: { of: Schema<'LockContender'> | undefined }) {
   if (!of) return <span className="muted">–</span>;
   return (
     <>
       {of.size > 0 && <Name mono value={of.value} />}
+      {of.user && (
+        <div className="small">
+          user <Name value={of.user} />
+        </div>
+      )}
       <div className="small muted nowrap">
         lease <span className="mono">{of.lease.id}</span>
       </div>

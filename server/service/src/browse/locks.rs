@@ -75,6 +75,9 @@ struct LockContender {
     /// The whole value's length in bytes.
     size: usize,
     lease: LeaseTime,
+    /// The user who has granted its lease; null without authentication.
+    #[schema(required)]
+    user: Option<String>,
 }
 
 impl Service {
@@ -147,6 +150,7 @@ impl Reading<'_> {
             key: kv.key[..].into(),
             value: start_of(&kv.value).into(),
             size: kv.value.len(),
+            user: self.member.store().leases().user(kv.lease),
             lease: self.lease_time(kv.lease).await,
         }
     }

@@ -128,6 +128,12 @@ impl Leases<'_> {
         Some(look(&self.shared.leases.read().get(id)?.keys))
     }
 
+    /// The user who has granted a lease, if this member knows one.
+    #[must_use]
+    pub fn user(&self, id: i64) -> Option<String> {
+        Some(self.shared.leases.read().row(id)?.holder?.to_string())
+    }
+
     /// Whether the rights allow writing every key of a lease; `None` if it does not exist here.
     #[must_use]
     pub fn is_writable(&self, id: i64, rights: &Rights<'_>) -> Option<bool> {

@@ -56,7 +56,7 @@ pub(super) struct Publication {
     schema: Option<String>,
     /// Values for the content's `${secret:NAME}`. They need the right `secrets`.
     secrets: BTreeMap<String, String>,
-    /// Fail with 409 unless this is the newest version: the draft if one is stored, and otherwise the current one, or 0.
+    /// Fail with 409 unless this is the version that is replaced: for a draft the stored draft, if there is one; otherwise the current version, or 0.
     if_version: Option<u64>,
     /// Release it in steps. By default, all listeners get it at once.
     plan: Option<Plan>,
