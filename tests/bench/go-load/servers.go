@@ -32,8 +32,12 @@ type member struct {
 
 type cluster []*member
 
+var urls int
+
+// freeURL has a loopback address of its own. On 127.0.0.1, another URL or an outgoing connection could take its port.
 func freeURL() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	urls++
+	listener := must(net.Listen("tcp", fmt.Sprintf("127.0.1.%d:0", 1+urls%254)))
 	defer listener.Close()
 	return "http://" + listener.Addr().String()
 }
