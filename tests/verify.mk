@@ -122,7 +122,7 @@ part-upgrade-%:
 part-interop-%:
 	$(MAKE) interop-$*
 
-# Checked first, because the build takes an hour.
+# Checked first, because the build takes hours.
 PACKAGE_TEST_TOOLS := readelf cmake curl fish git ip man openssl ps prometheus rpm strace systemd-analyze umoci zsh
 part-packages:
 	$(call need,test $$(uname -m) = x86_64,the packages are built on x86-64)
