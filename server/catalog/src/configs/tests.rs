@@ -66,5 +66,6 @@ fn a_user_that_fills_the_catalog_loses_its_own_history_and_leaves_room_for_the_o
     assert_eq!(full.unwrap().code(), ErrorCode::ResourceExhausted);
     put(&mut catalog, "quiet", "quiet.txt", large(0)).unwrap();
     put(&mut catalog, "flood", "old.txt", large(4)).unwrap();
-    assert_eq!(versions(&catalog, &key("old.txt")).len(), 4);
+    // The other user has made its share smaller, so the new version displaces two.
+    assert_eq!(versions(&catalog, &key("old.txt")).len(), 3);
 }

@@ -349,7 +349,7 @@ mod tests {
 
     /// Twelve periods of an instance, each with these successes, failures and mean latency.
     fn row(id: usize, (ok, fail, mean_us): (u64, u64, u64)) -> TrafficRow {
-        let point = |n| TrafficPoint {
+        let point = |n: u64| TrafficPoint {
             from_ms: n * 10_000,
             to_ms: (n + 1) * 10_000,
             calls: ok + fail,
