@@ -221,6 +221,7 @@ class ConfigTest {
   }
 
   private Object configuration(ConfigurableApplicationContext application) {
-    return ((Map<?, ?>) health(application).getDetails().get("configuration")).get(name);
+    var states = (Map<?, ?>) health(application).getDetails().get("configuration");
+    return states.get(states.containsKey(name) ? name : "document://" + name + ".yaml");
   }
 }
