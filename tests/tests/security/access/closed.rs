@@ -534,6 +534,7 @@ fn http_requests(document: &Value) -> Vec<(String, String, Option<Rule>)> {
 /// The path, with the parameters that have an example. A request must be valid to reach the check of its rights.
 fn example_uri(template: &str, operation: &Value) -> String {
     let mut path = template.replace("{service}", "web");
+    path = path.replace("{document}", "web.yaml");
     path = path.replace("{instance}", "127.0.0.1:1");
     path = path.replace("/leases/{id}", "/leases/9");
     let mut query = Vec::new();
