@@ -2,7 +2,6 @@
 
 import signal
 
-import pytest
 import quorate
 from canary import FAST, cli, leader_of
 from documents_support import KEY, Fleet, await_listeners, config, failure, key_flags, publish, shown
@@ -49,11 +48,8 @@ def test_a_restart_a_restore_and_a_standby_keep_a_release_and_need_the_key_for_s
     cli(standby, "standby", "promote")
     cli(primary, "snapshot", "save", tmp_path / "backup.db")
     run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
-    with (
-        quorate.Client(restored.start().wait().client) as client,
-        pytest.raises(quorate.QuorateError, match="key-file"),
-    ):
-        client.config("document://app.yaml", timeout=TIMEOUT)
+    # Not a listener: a chosen one that cannot read the version would roll the release back.
+    assert "key-file" in failure(config(restored.start().wait(), "get", "app.yaml", "--effective", check=False))[1]
     restored.command += map(str, key_flags(servers, "cd" * 32, KEY))
 
     for server in (primary, restored):
