@@ -131,7 +131,7 @@ def test_a_draft_with_a_secret_needs_a_second_user(secured, document, name):
     act(page, "Require approval")
     expect(button(page, "Waive approval")).to_be_disabled()
     editor(page).fill("limit: 1\nurl: db://${secret:password}\n")
-    page.get_by_label("password").fill("hunter2")
+    page.get_by_label("password").fill("hunter\n2")
     expect(review(page, "Save the draft")).to_contain_text("secret password: added")
     confirm(page, "Save the draft")
     expect(page.get_by_placeholder("unchanged")).to_have_value("")
@@ -148,7 +148,7 @@ def test_a_draft_with_a_secret_needs_a_second_user(secured, document, name):
     button(other, "Release").click()
     button(other, "At once").click()
     confirm(other, "Release")
-    assert api(secured, "GET", route(name, "/content", values="true"), user=author)["values"]["url"] == "db://hunter2"
+    assert api(secured, "GET", route(name, "/content", values="true"), user=author)["values"]["url"] == "db://hunter\n2"
 
 
 def test_a_reader_is_offered_no_change(secured, document, name):
@@ -199,3 +199,27 @@ def test_a_release_is_steered_and_a_rejected_one_is_taken_back(server, document,
     expect(page.get_by_role("row", name=re.compile("4 rejects it.*the limit is too high"))).to_have_count(4)
     expect(page.get_by_text("in force at 0 of 4 listeners")).to_be_visible()
     screenshot(page, "document-listeners")
+
+
+def test_a_release_by_selector_is_promoted_fully_and_a_draft_and_the_document_are_removed(
+    server, document, connect, name
+):
+    publish(server, name, "limit: 1\n")
+    configs = [connect(server, zone=zone).config(f"document://{name}/app.yaml", json=True) for zone in "abc"]
+    until("all listen", lambda: api(server, "GET", route(name, "/status"))["in_force"] == 3)
+    page = document(server)
+    editor(page).fill("limit: 2\n")
+    dialog = review(page)
+    button(dialog, "In steps").click()
+    dialog.get_by_label("Steps", exact=True).fill("70")
+    dialog.get_by_label("First by selector").fill("zone=b")
+    confirm(page, "Publish")
+    until("the zone has it", lambda: [one["limit"] for one in configs] == [1, 2, 1])
+    act(page, "Promote fully")
+    until("all have it", lambda: [one["limit"] for one in configs] == [2, 2, 2])
+
+    api(server, "PUT", route(name, draft="true"), {"content": "limit: 3\n"})
+    refresh(page)
+    for label in ("Discard draft", "Delete", "Purge"):
+        act(page, label)
+    api(server, "GET", route(name, "/versions"), status=404)

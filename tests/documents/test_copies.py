@@ -1,5 +1,6 @@
 """Documents and releases in a cluster, after a restart, in a restored backup, and on a promoted standby."""
 
+import json
 import signal
 
 import quorate
@@ -48,7 +49,6 @@ def test_a_restart_a_restore_and_a_standby_keep_a_release_and_need_the_key_for_s
     cli(standby, "standby", "promote")
     cli(primary, "snapshot", "save", tmp_path / "backup.db")
     run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
-    # Not a listener: a chosen one that cannot read the version would roll the release back.
     assert "key-file" in failure(config(restored.start().wait(), "get", "app.yaml", "--effective", check=False))[1]
     restored.command += map(str, key_flags(servers, "cd" * 32, KEY))
 
@@ -88,3 +88,33 @@ def test_a_version_whose_key_is_gone_does_not_become_current(servers, tmp_path):
     server.start().wait()
     for action in "revert", "release":
         assert "cannot decrypt" in failure(config(server, action, "app.yaml", check=False))[1]
+
+
+def test_doctor_finds_a_member_without_the_key_whose_listener_holds_a_release_back(servers, tmp_path):
+    def findings():
+        report = json.loads(cli(first, "doctor", "--output", "json", check=False).stdout)
+        return {one["code"] for one in report["findings"] if one["code"].startswith("secrets")}
+
+    def restart(member, *keys):
+        member.stop()
+        key[1].write_text("\n".join(keys))
+        member.start().wait()
+
+    key = key_flags(servers, KEY)
+    first, _, last = servers.cluster("serve", 3, *FAST, *key)
+    (secret := tmp_path / "secret").write_text("hunter2")
+    publish(first, "app.yaml", "n: 1")
+    assert findings() == set()
+    restart(last, "cd" * 32)
+    assert findings() == {"secrets_keys_differ"}
+    with Fleet([last], "app", 2):
+        publish(first, "app.yaml", "p: ${secret:p}", "--secret", f"p={secret}", "--steps", 50, "--hold", "1ms")
+        until("the release waits", lambda: "in force at 0 of 1" in config(first, "status", "app.yaml").stdout)
+        assert "secrets_undecryptable" in findings()
+        assert "missing" in config(last, "list").stdout
+        config(first, "promote", "app.yaml", "--full")
+    restart(last, "cd" * 32, KEY)
+    assert "secrets_old_key" in findings()
+    assert shown(last, "list")[0]["secrets_key"] == "old"
+    config(last, "publish", "--name", "app.yaml")
+    assert "secrets_key" not in shown(last, "list")[0]

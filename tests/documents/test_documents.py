@@ -230,3 +230,20 @@ def test_pull_and_push_overwrite_no_change_of_the_other_side(server, tmp_path):
     publish(server, "git/b.yaml", "n: later")
     assert sync("push", "--overwrite") == 0
     assert config(server, "get", "git/b.yaml").stdout == "n: theirs"
+
+
+def test_a_name_without_a_document_is_the_prefix_of_its_keys(server):
+    with quorate.Client(server.client) as client:
+        client.put("document://keys/db/url", "one")
+        with client.config("document://keys") as live:
+            assert dict(live.snapshot()) == {"db/url": b"one"}
+            client.put("document://keys/db/url", "two")
+            until("the change arrives", lambda: live["db/url"] == b"two")
+
+
+def test_a_revert_can_name_the_version_that_it_replaces(server):
+    for number in 1, 2, 3:
+        publish(server, "compared.yaml", f"n: {number}")
+    assert failure(config(server, "revert", "compared.yaml", "--if-version", 2, check=False))[0] == 8
+    config(server, "revert", "compared.yaml", "--if-version", 3, "--to", 1)
+    assert config(server, "get", "compared.yaml").stdout.strip() == "n: 1"

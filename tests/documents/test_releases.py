@@ -1,5 +1,7 @@
 """Releases in steps: who gets a version, and when the server takes it back."""
 
+import json
+import re
 import sys
 
 import pytest
@@ -89,3 +91,23 @@ def test_waiting_fails_if_a_version_ends_its_listeners(server, servers):
     await_listeners(server, "fatal.yaml", 1)
     code, message = failure(publish(server, "fatal.yaml", "n: 2", "--wait", check=False))
     assert (code, "0 of the 1 listeners" in message) == (11, True), message
+
+
+def test_a_rollback_raises_an_alert_until_another_version_is_current(servers):
+    def validator(values):
+        if values["n"] == 2:
+            raise ValueError("a private reason")
+
+    def alerts():
+        return [one for one in json.loads(server.http("/v1/alerts")[1])["alerts"] if one["service"] == "app.yaml"]
+
+    server = servers.start("serve", *FAST)
+    publish(server, "app.yaml", "n: 1")
+    with Fleet([server], "app", 2, validator):
+        publish(server, "app.yaml", "n: 2", "--steps", 50)
+        until("the alert fires", alerts)
+        assert alerts()[0]["name"] == "ReleaseFailed"
+        assert "private" not in str(alerts())
+        assert re.search(r'release_percent\{.*"app.yaml".*rolled', str(server.http("/metrics")[1]))
+        publish(server, "app.yaml", "n: 3")
+        until("the alert resolves", lambda: not alerts())

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use quorate_types::{Error, ErrorCode};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hmac;
 use ring::rand::{SystemRandom, generate};
 
 /// The first one encrypts, and all decrypt.
@@ -75,6 +76,15 @@ impl SecretKeys {
                 .ok()?;
             Some((str::from_utf8(secret).ok()?.to_owned(), index == 0))
         })
+    }
+
+    /// Identifies each key without revealing it.
+    pub fn ids(&self) -> Vec<u64> {
+        let id = |key: &[u8; 32]| {
+            let hash = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), b"key id");
+            hash.as_ref().first_chunk().copied().map(u64::from_be_bytes)
+        };
+        self.0.iter().filter_map(id).collect()
     }
 
     fn keys(&self) -> impl Iterator<Item = LessSafeKey> {

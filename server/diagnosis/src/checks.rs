@@ -112,6 +112,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
             own.extend(security::certificates(member));
             own.extend(security::auth_lag(cluster, member));
             own.extend(issuers::failures(member));
+            own.extend(super::secrets::keys(cluster, member));
             let checks = [sick_disk, fsync, quota, disk, no_report];
             own.extend(checks.iter().filter_map(|check| check(member)));
             findings.extend(own.into_iter().map(|finding| Finding {

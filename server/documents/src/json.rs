@@ -44,6 +44,18 @@ pub struct Document {
     /// Null unless the document is deleted.
     #[schema(required)]
     deleted: Option<Author>,
+    /// Only in a list: `old` if its secrets need another of the member's keys than the first, `missing` if one that it lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    secrets_key: Option<&'static str>,
+}
+
+pub fn secrets_key(document: &v1::ConfigDocument) -> Option<&'static str> {
+    match document.secrets_key() {
+        v1::ConfigSecretsKey::Unspecified => None,
+        v1::ConfigSecretsKey::Old => Some("old"),
+        v1::ConfigSecretsKey::Missing => Some("missing"),
+    }
 }
 
 /// A version, without its content.
@@ -206,6 +218,7 @@ impl From<v1::ConfigDocument> for Document {
             document.draft.as_ref(),
         ]
         .map(|version| Some(Version::of(&document, version?)));
+        let secrets_key = secrets_key(&document);
         let v1::ServiceKey { namespace, name } = document.key.unwrap_or_default();
         let release = document.release.map(|release| {
             let target = release.target.unwrap_or_default();
@@ -218,6 +231,7 @@ impl From<v1::ConfigDocument> for Document {
             }
         });
         Self {
+            secrets_key,
             namespace,
             name,
             current,

@@ -29,10 +29,11 @@ impl Service {
         let (catalog, user, filtered) = self.admit_alerts(caller, &request.namespace).await?;
         let mut alerts = firing(&catalog);
         alerts.retain(|alert| {
-            alert.service.as_ref().is_none_or(|key| {
-                is_in(&request.namespace, &key.namespace)
-                    && (!filtered || user.may_discover(Some(key)))
-            })
+            alert
+                .service
+                .as_ref()
+                .is_none_or(|key| is_in(&request.namespace, &key.namespace))
+                && may_see(&user, alert)
         });
         Ok(v1::ListAlertsResponse { alerts, filtered })
     }
@@ -51,10 +52,7 @@ impl Service {
         let mut alerts = firing(&catalog);
         alerts.extend(alert_history::all(&catalog));
         alerts.retain(|alert| {
-            silence::targets_of(alert).any(|one| one == target)
-                && (!filtered
-                    || alert.service.is_none()
-                    || user.may_discover(alert.service.as_ref()))
+            silence::targets_of(alert).any(|one| one == target) && may_see(&user, alert)
         });
         alerts.sort_by_key(|alert| Reverse(alert.ends_at_ms.max(alert.starts_at_ms)));
         let matching = alerts.len() as u32;
@@ -224,4 +222,12 @@ async fn test(member: &Member, receiver: &Receiver) -> v1::AlertReceiverResult {
         }
     }
     result
+}
+
+fn may_see(user: &User, alert: &v1::Alert) -> bool {
+    match &alert.service {
+        None => true,
+        Some(key) if quorate_alert::is_of_document(alert) => user.may_read_document(key),
+        Some(key) => user.may_discover(Some(key)),
+    }
 }

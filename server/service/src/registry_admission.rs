@@ -238,6 +238,12 @@ impl User {
         Err(self.lacks(right, &format!("document {document}")))
     }
 
+    pub fn may_read_document(&self, key: &v1::ServiceKey) -> bool {
+        let may_read =
+            self.holds(|rights| rights.allows(&key.namespace, &key.name, ServiceRight::ReadConfig));
+        may_read.unwrap_or(false)
+    }
+
     /// Requires a right on every service of a scope.
     pub(super) fn require_all(
         &self,

@@ -6,7 +6,8 @@ import type { Alert } from './model';
 
 export function AlertSummary({ alert }: { alert: Alert }) {
   const { name, namespace, service, summary, silence, ends_at_ms } = alert;
-  const link = name.startsWith('Rollout') ? links.rollout : links.service;
+  const ofService = name.startsWith('Rollout') ? links.rollout : links.service;
+  const link = name.startsWith('Release') ? links.document : ofService;
   return (
     <>
       <div className="row">

@@ -60,16 +60,15 @@ function ActionDialog(props: Props & { hasMoved: boolean; onClose: () => void })
   const [signature, signatureFields] = useSignature(action === 'approve');
   const hasPlan = action === 'release' && mode === 'steps';
   const params = { path: { document: name, action }, query: { namespace } };
-  const change = useAction(
-    () => call(api.POST(PATH, { params, body: { version, plan: hasPlan ? plan : undefined, ...signature } })),
-    {
-      success: props.done,
-      onSuccess: () => {
-        if (hasPlan) navigate(links.document(namespace, name, { tab: 'release' }));
-        if (action === 'purge') navigate('/configuration', { replace: true });
-      },
+  const if_current = action === 'revert' ? document.current?.version : undefined;
+  const body = { version, if_current, plan: hasPlan ? plan : undefined, ...signature };
+  const change = useAction(() => call(api.POST(PATH, { params, body })), {
+    success: props.done,
+    onSuccess: () => {
+      if (hasPlan) navigate(links.document(namespace, name, { tab: 'release' }));
+      if (action === 'purge') navigate('/configuration', { replace: true });
     },
-  );
+  });
   const isVoid = props.hasMoved && !change.isPending && !change.isSuccess;
   return (
     <Confirm

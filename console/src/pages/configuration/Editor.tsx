@@ -157,6 +157,7 @@ function Settings({ edit, onChange }: { edit: Edit; onChange: OnChange | undefin
   );
 }
 
+/** A password field would drop the line breaks of a pasted key. */
 function Secrets({ scope, edit, onChange }: { scope: Scope; edit: Edit; onChange: OnChange }) {
   const denied = [useDenied(scope), useDenied(scope, 'secrets')].find(Boolean);
   const names = secretNames(edit.content);
@@ -170,9 +171,12 @@ function Secrets({ scope, edit, onChange }: { scope: Scope; edit: Edit; onChange
       )}
       {names.map((name) => (
         <Field key={name} label={<Text mono>{name}</Text>}>
-          <input
-            type="password"
-            autoComplete="new-password"
+          <textarea
+            className="configuration-secret"
+            rows={1}
+            autoComplete="off"
+            autoCapitalize="off"
+            spellCheck={false}
             disabled={!!denied}
             placeholder={edit.base.secrets.includes(name) ? 'unchanged' : 'not set'}
             value={values.get(name) ?? ''}

@@ -19,6 +19,7 @@ use crate::driver::duplex::{Duplex, Event, Inbound, Outbound, inbound};
 use crate::driver::now;
 use crate::engine::config::ConfigValue;
 use crate::error::{NO_QUORUM, Reach};
+use crate::kv::RangeOptions;
 
 const SCHEME: &str = "document://";
 /// A server sends an event at least every 5 s.
@@ -61,6 +62,10 @@ pub(super) struct Listener<'a> {
     refusal: Option<Error>,
     /// The latest failure to reach a server while the configuration opens.
     outage: Option<Error>,
+    /// The name as a prefix, until the listener has searched it for keys.
+    directory: Option<String>,
+    /// Why there is no document to open, until that search.
+    absence: Option<Error>,
 }
 
 #[derive(Clone, Copy)]
@@ -71,7 +76,7 @@ struct Known {
 }
 
 impl<'a> Listener<'a> {
-    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey) -> Self {
+    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey, directory: String) -> Self {
         let inner = &subscriber.client.inner;
         Self {
             stream: Duplex::new(
@@ -87,17 +92,32 @@ impl<'a> Listener<'a> {
             is_reported: false,
             refusal: None,
             outage: None,
+            directory: Some(directory),
+            absence: None,
             subscriber,
             document,
         }
     }
 
-    /// Never returns.
-    pub(super) async fn listen(&mut self) {
+    /// Returns only if no document can be opened, and there are keys under the name: then it is a prefix, as in release 0.2.
+    pub(super) async fn listen(&mut self) -> String {
         let (shared, mut deadline) = (&self.subscriber.shared, None);
         // Opening must not take longer because the stream waits for a server.
         let mut opening = Some(self.opened + shared.request_timeout);
         loop {
+            if let Some(error) = self.absence.take()
+                && let Some(directory) = self.directory.take()
+            {
+                let count = self
+                    .subscriber
+                    .client
+                    .range(RangeOptions::prefix(&*directory).count_only());
+                if Box::pin(count).await.is_ok_and(|found| found.count > 0) {
+                    self.stream.give_up();
+                    return directory;
+                }
+                self.subscriber.interrupted(error);
+            }
             self.stream.open();
             let awaits_verdict = self.known.is_some() && !self.is_reported;
             let verdict = shared.wait(|| shared.state.lock().verdict().map(drop));
@@ -210,7 +230,7 @@ impl<'a> Listener<'a> {
             (self.is_reported, self.refusal) = (false, None);
         }
         match self.refusal.clone() {
-            Some(refusal) => self.subscriber.interrupted(refusal),
+            Some(refusal) => self.fail(refusal.code(), refusal.message()),
             None if event.is_stale => self.fail(ErrorCode::Unavailable, NO_QUORUM),
             None if is_heartbeat => shared.update(|state| state.resume(SystemTime::now())),
             None => {}
@@ -231,8 +251,17 @@ impl<'a> Listener<'a> {
         true
     }
 
-    fn fail(&self, code: ErrorCode, cause: &str) {
-        self.subscriber.interrupted(Error::new(code, cause));
+    fn fail(&mut self, code: ErrorCode, cause: &str) {
+        let error = Error::new(code, cause);
+        let is_absent = matches!(
+            code,
+            ErrorCode::NotFound | ErrorCode::PermissionDenied | ErrorCode::Unimplemented
+        );
+        if is_absent && self.known.is_none() && self.directory.is_some() {
+            self.absence = Some(error);
+        } else {
+            self.subscriber.interrupted(error);
+        }
     }
 
     /// Sends the verdict on the latest update, if there is one.

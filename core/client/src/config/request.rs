@@ -2,8 +2,8 @@
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -99,10 +99,10 @@ impl ConfigRequest {
         let inner = Arc::clone(&self.client.inner);
         let options = &inner.options;
         let document = document::named_by(&self.prefix, &options.namespace)?;
-        let prefix = match &document {
-            Some(key) => document::prefix_of(key),
-            None => directory(&self.prefix)?,
-        };
+        let directory = directory(&self.prefix)?;
+        let prefix = document
+            .as_ref()
+            .map_or_else(|| directory.clone(), document::prefix_of);
         let cache = options.cache_dir.clone().map(|directory| CacheFile {
             disk: Disk::new(directory, inner.session.disk_counts()),
             name: config_file::file_name(options, &prefix, self.json, has_validator).into(),
@@ -110,7 +110,8 @@ impl ConfigRequest {
         let state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
         let stop = inner.closing.child_token();
         let shared = Arc::new(Shared {
-            prefix,
+            name: prefix,
+            directory: OnceLock::new(),
             current: ArcSwap::default(),
             state: Mutex::new(state),
             changed: Notify::new(),
@@ -128,9 +129,10 @@ impl ConfigRequest {
             cache,
             timeout: self.timeout,
         };
-        inner
-            .tasks
-            .spawn_on(Box::pin(subscriber.run(document)), &inner.runtime);
+        inner.tasks.spawn_on(
+            Box::pin(subscriber.run(document, directory)),
+            &inner.runtime,
+        );
         Ok(Config {
             shared,
             _stop: Arc::new(stop.drop_guard()),

@@ -89,7 +89,11 @@ struct Change<'a> {
 impl Change<'_> {
     /// Fails if the request is meant for another version than this one, which has a `role`.
     fn expect(&self, role: &str, actual: u64) -> Result<u64, Error> {
-        let (key, expected) = (self.key, self.given.version);
+        self.compare(role, self.given.version, actual)
+    }
+
+    fn compare(&self, role: &str, expected: u64, actual: u64) -> Result<u64, Error> {
+        let key = self.key;
         if expected == 0 || expected == actual {
             return Ok(actual);
         }
@@ -192,6 +196,7 @@ impl Change<'_> {
         let (key, catalog) = (self.key, &self.editor.after);
         release::require_no_release(key, &self.document)?;
         let current = number(self.document.current.as_ref());
+        self.compare("the current version", self.given.if_current, current)?;
         let previous = self
             .document
             .history
@@ -265,6 +270,10 @@ impl Change<'_> {
         if !is_required {
             self.require_root("stop requiring approval for")?;
         }
+        self.expect(
+            "the current version",
+            number(self.document.current.as_ref()),
+        )?;
         self.document.requires_approval = is_required;
         Ok(0)
     }

@@ -22,8 +22,8 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 pub use self::change::change;
 pub use self::lineage::{Choice, Lineage};
 pub use self::publish::publish;
-pub use self::release::advance;
-pub use self::resolve::{Resolved, resolve};
+pub use self::release::{advance, unsettled};
+pub use self::resolve::{Resolved, resolve, secrets_key};
 pub use self::store::{all, changed, document, existing, version, versions};
 
 /// Who makes a change, and what it needs from outside the catalog.

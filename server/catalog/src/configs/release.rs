@@ -137,3 +137,15 @@ pub fn advance(
     editor.put_document(key, &mut document);
     editor.finish()
 }
+
+/// The releases that are running or paused, and those that were rolled back and have no newer version or deletion yet.
+pub fn unsettled(catalog: &Catalog) -> impl Iterator<Item = (ServiceKey, Rollout)> {
+    store::all(catalog).filter_map(|(key, document)| {
+        let rollout = document.release?.rollout?;
+        let has_failed = rollout.state() == RolloutState::RolledBack
+            && document
+                .current
+                .is_some_and(|current| current.number < rollout.number);
+        (has_failed || quorate_rollout::is_active(&rollout)).then_some((key, rollout))
+    })
+}

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
+use quorate_documents::state::candidate;
 use quorate_documents::{render, secrets, values};
-use quorate_proto::v1::{ConfigForm, ConfigUpdate, ConfigVersion};
+use quorate_proto::v1::{
+    ConfigDocument, ConfigForm, ConfigSecretsKey, ConfigUpdate, ConfigVersion,
+};
 use quorate_server_base::secret_keys::SecretKeys;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
@@ -27,6 +30,38 @@ pub(super) fn unreadable(key: &ServiceKey, name: &str) -> Error {
     rejected(format!(
         "this server cannot decrypt the secret {name} of {key}; start it with the cluster's --secrets-key-file, or set the secret again"
     ))
+}
+
+/// The worst case among the secrets of the versions that are in use.
+pub fn secrets_key(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    document: &ConfigDocument,
+    keys: &SecretKeys,
+) -> ConfigSecretsKey {
+    let in_use = [
+        document.current.as_ref(),
+        document.draft.as_ref(),
+        candidate(document),
+    ];
+    let in_use = in_use
+        .into_iter()
+        .flatten()
+        .filter(|one| !one.secret_names.is_empty());
+    let whole = in_use.filter_map(|one| store::version(catalog, key, one.number).ok());
+    let secrets = whole.flat_map(|one| {
+        one.secret_names
+            .into_iter()
+            .zip(one.body.unwrap_or_default().secrets)
+    });
+    let needs = secrets.map(
+        |(name, sealed)| match keys.open(&context(key, &name), &sealed) {
+            Some((_, true)) => ConfigSecretsKey::Unspecified,
+            Some((_, false)) => ConfigSecretsKey::Old,
+            None => ConfigSecretsKey::Missing,
+        },
+    );
+    needs.max().unwrap_or_default()
 }
 
 /// By name.

@@ -19,6 +19,9 @@ use crate::{Context, Ending};
 pub(crate) struct Action {
     #[command(flatten)]
     name: Name,
+    /// Exit with 8 unless this version is the draft or the release in question, or else the current one
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    if_version: Option<u64>,
     #[command(flatten)]
     signing: Signing,
 }
@@ -98,9 +101,6 @@ impl Plan {
 pub(crate) struct Release {
     #[command(flatten)]
     awaited: Awaited,
-    /// Exit with 8 unless the draft is this version
-    #[arg(long, value_name = "VERSION", value_parser = version)]
-    if_version: Option<u64>,
     #[command(flatten)]
     force: Force,
     #[command(flatten)]
@@ -141,6 +141,7 @@ impl Action {
     pub(super) fn to(self, action: ConfigAction) -> Request {
         let wire = ChangeConfigRequest {
             action: action.into(),
+            version: self.if_version.unwrap_or(0),
             signature: Some(self.signing.into()),
             ..Default::default()
         };
@@ -175,11 +176,7 @@ impl Request {
 
 impl From<Release> for Request {
     fn from(given: Release) -> Self {
-        let mut request = given
-            .awaited
-            .to(ConfigAction::Release)
-            .of(given.if_version)
-            .with(given.force);
+        let mut request = given.awaited.to(ConfigAction::Release).with(given.force);
         request.wire.plan = Some(given.plan.given().unwrap_or_default());
         request
     }
@@ -187,11 +184,9 @@ impl From<Release> for Request {
 
 impl From<Revert> for Request {
     fn from(given: Revert) -> Self {
-        given
-            .awaited
-            .to(ConfigAction::Revert)
-            .of(given.to)
-            .with(Force { force: given.force })
+        let mut request = given.awaited.to(ConfigAction::Revert);
+        request.wire.if_current = request.wire.version;
+        request.of(given.to).with(Force { force: given.force })
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use quorate_documents::format_name;
-use quorate_documents::json::{Document, Source, Version, full_name, state_name};
+use quorate_documents::json::{Document, Source, Version, full_name, secrets_key, state_name};
 use quorate_documents::state::{candidate, state_of};
 use quorate_proto::v1::{
     ConfigDocument, ConfigPublication, ConfigVersion, DiffConfigRequest, GetConfigRequest,
@@ -106,6 +106,7 @@ pub(super) async fn list(context: &Context) -> Ending {
             number(candidate(&one)),
             number(one.draft.as_ref()),
             one.requires_approval.then_some("required").into(),
+            secrets_key(&one).into(),
         ]
     });
     context.printer.rows(
@@ -116,6 +117,7 @@ pub(super) async fn list(context: &Context) -> Ending {
             "releasing",
             "draft",
             "approval",
+            "key",
         ],
         rows.collect(),
     )?;

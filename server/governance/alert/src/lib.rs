@@ -21,7 +21,9 @@ pub use self::backups::Backups;
 pub use self::delivery::{Notification, Outbox, Retention, mark_delivered};
 pub use self::payload::{AlertDocument, SilenceDocument, Source, test_alert, to_json};
 pub use self::problems::{Problem, problems};
-pub use self::rules::{Condition, Finding, eviction_budget, instances, rollout, traffic};
+pub use self::rules::{
+    Condition, Finding, eviction_budget, instances, is_of_document, release, rollout, traffic,
+};
 pub use self::servers::{Servers, disk_problem};
 pub use self::stopwatch::Now;
 pub use self::tracker::{MAX_ALERTS, Tracker};

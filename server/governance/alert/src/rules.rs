@@ -17,14 +17,18 @@ const REFUSAL_RATE: &str = "ServiceHighRefusalRate";
 const LATENCY: &str = "ServiceHighLatency";
 const ROLLOUT_FAILED: &str = "RolloutFailed";
 const ROLLOUT_PAUSED: &str = "RolloutPaused";
+const RELEASE_FAILED: &str = "ReleaseFailed";
+const RELEASE_PAUSED: &str = "ReleasePaused";
 pub(crate) const EVICTION_BUDGET: &str = "EvictionBudgetExhausted";
-pub(crate) const NAMES: [&str; 7] = [
+pub(crate) const NAMES: [&str; 9] = [
     TOO_FEW_INSTANCES,
     ERROR_RATE,
     REFUSAL_RATE,
     LATENCY,
     ROLLOUT_FAILED,
     ROLLOUT_PAUSED,
+    RELEASE_FAILED,
+    RELEASE_PAUSED,
     EVICTION_BUDGET,
 ];
 
@@ -186,6 +190,33 @@ pub fn rollout(service: &ServiceKey, rules: &Alerts, rollout: &v1::Rollout) -> O
         }
         _ => None,
     }
+}
+
+/// As [`rollout`], for a configuration document. The summary omits the reason, which may quote a validator.
+pub fn release(document: &ServiceKey, rollout: &v1::Rollout) -> Option<Finding> {
+    let (name, state, pending) = match rollout.state() {
+        RolloutState::RolledBack => (RELEASE_FAILED, "was rolled back", Some(Duration::ZERO)),
+        RolloutState::Paused => (RELEASE_PAUSED, "is paused", None),
+        _ => return None,
+    };
+    let summary = format!(
+        "the release of version {} of the document {document} {state}; see 'quorate config status'",
+        rollout.number
+    );
+    Some(Finding {
+        pending,
+        ..finding(
+            name,
+            document,
+            &Alerts::default(),
+            Condition::Holds(summary),
+        )
+    })
+}
+
+/// Whether the alert's `service` is the name of a configuration document.
+pub fn is_of_document(alert: &v1::Alert) -> bool {
+    [RELEASE_FAILED, RELEASE_PAUSED].contains(&&*alert.name)
 }
 
 /// Holds while the nodes that respond keep expired instances.

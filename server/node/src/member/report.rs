@@ -4,12 +4,16 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
 use quorate_proto::etcdserverpb::{AlarmMember, StatusResponse};
-use quorate_proto::v1::{Done, MemberReport, MemberStatus, Refusal, RefusalReason, ResourceReport};
+use quorate_proto::v1::{
+    ConfigSecretsKey, Done, MemberReport, MemberStatus, Refusal, RefusalReason, ResourceReport,
+    SecretsReport,
+};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::no_leader;
 use quorate_server_base::standby_lag::Lag;
 use quorate_server_base::version::ETCD_VERSION;
+use quorate_server_catalog::configs;
 
 use super::Member;
 use super::quota::Space;
@@ -91,11 +95,28 @@ impl Member {
                 .get()
                 .map(Auth::issuer_reports)
                 .unwrap_or_default(),
+            secrets: Some(self.secrets_report()),
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
         }
+    }
+
+    fn secrets_report(&self) -> SecretsReport {
+        let (catalog, keys) = (self.catalog(), &self.options().secret_keys);
+        let mut report = SecretsReport {
+            key_ids: keys.ids(),
+            ..SecretsReport::default()
+        };
+        for (key, document) in configs::all(&catalog) {
+            match configs::secrets_key(&catalog, &key, &document, keys) {
+                ConfigSecretsKey::Unspecified => {}
+                ConfigSecretsKey::Old => report.with_old_key += 1,
+                ConfigSecretsKey::Missing => report.with_missing_key += 1,
+            }
+        }
+        report
     }
 
     fn resource_report(&self) -> ResourceReport {

@@ -10,10 +10,11 @@ use quorate_policy::{Alerts, Scope};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
 use quorate_registry::Registry;
+use quorate_server_base::blocking::away;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::quota::DISK_RESERVE;
 use quorate_server_base::version;
-use quorate_server_catalog::{alert_history, alerts, policies, rollouts};
+use quorate_server_catalog::{alert_history, alerts, configs, policies, rollouts};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 use tokio::time::Instant;
@@ -82,7 +83,9 @@ async fn check(
         }
         let catalog = member.catalog();
         let stored = alerts::all(&catalog);
-        let firing = stored.iter().filter(|alert| alert.ends_at_ms == 0);
+        let firing = stored
+            .iter()
+            .filter(|alert| alert.ends_at_ms == 0 && !quorate_alert::is_of_document(alert));
         let alerting = firing
             .flat_map(|alert| &alert.service)
             .chain(tracker.pending());
@@ -179,6 +182,14 @@ impl Round<'_> {
             let rules = self.rules(&service).unwrap_or_default();
             findings.extend(quorate_alert::rollout(&service, &rules, &rollout));
         }
+        let catalog = self.catalog.clone();
+        let releases = move || {
+            let all = configs::unsettled(&catalog);
+            Ok(Vec::from_iter(all.filter_map(|(key, rollout)| {
+                quorate_alert::release(&key, &rollout)
+            })))
+        };
+        findings.extend(away(releases).await.unwrap_or_default());
         for (namespace, services) in self.namespaces() {
             self.check_namespace(&namespace, services, &mut findings)
                 .await;

@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use quorate_documents::state::active_release;
 use quorate_proto::v1::{Rollout, RolloutState};
@@ -15,7 +14,7 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
 use super::leading;
-use super::rollouts::{CONCURRENCY, MAX_ABSENCES};
+use super::rollouts::MAX_ABSENCES;
 use crate::member::Member;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -66,41 +65,18 @@ async fn deliver(member: &Member, active: &Active) {
 }
 
 async fn judge(member: &Member, active: &Active) {
-    let (mut last_term, mut since_ms) = (None, 0);
-    let mut missing_since = HashMap::<(ServiceKey, u64), u64>::new();
-    loop {
-        tokio::time::sleep(member.traffic().interval()).await;
-        let term = leading::term(member);
-        if std::mem::replace(&mut last_term, term) != term {
-            since_ms = steady_ms();
-            missing_since.clear();
+    // With its number, so that a release does not inherit the absences of the one before.
+    let release = |(key, rollout): (&ServiceKey, &Rollout)| ((key.clone(), rollout.number), ());
+    let all = || Vec::from_iter(active.lock().iter().map(release));
+    let look = |(key, _): (ServiceKey, u64), (), missing_since, since_ms| {
+        let member = member.clone();
+        async move {
+            let looked = Box::pin(look(&member, &key, missing_since, since_ms)).await;
+            let warn = |error: &Error| tracing::warn!(document = %key, %error, "cannot judge or update a release; will retry");
+            looked.inspect_err(warn).ok()?
         }
-        if term.is_none() {
-            continue;
-        }
-        let all = Vec::from_iter(
-            active
-                .lock()
-                .iter()
-                .map(|(key, rollout)| (key.clone(), rollout.number)),
-        );
-        let looks = all.into_iter().map(|release| {
-            let (member, missing) = (member.clone(), missing_since.get(&release).copied());
-            async move {
-                let looked = Box::pin(look(&member, &release.0, missing, since_ms)).await;
-                let warn = |error: &Error| tracing::warn!(document = %release.0, %error, "cannot judge or update a release; will retry");
-                let missing = looked.inspect_err(warn).ok()??;
-                Some((release, missing))
-            }
-        });
-        let looks = stream::iter(Vec::from_iter(looks)).buffer_unordered(CONCURRENCY);
-        missing_since = looks
-            .collect::<Vec<_>>()
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
-    }
+    };
+    leading::judge_each(member, all, look).await;
 }
 
 /// Returns since when the chosen listeners have been missing, if they are.

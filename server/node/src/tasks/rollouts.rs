@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
 use quorate_proto::v1::{Rollout, RolloutState};
 use quorate_registry::Registry;
 use quorate_rollout::{Outcome, Side};
@@ -14,8 +13,6 @@ use quorate_types::{Error, ServiceKey};
 use super::leading;
 use crate::member::Member;
 
-/// Rollouts that are looked at concurrently, so that an unreachable replica does not delay the others.
-pub(super) const CONCURRENCY: usize = 32;
 /// A canary has vanished when it is missing at so many looks in a row.
 pub(super) const MAX_ABSENCES: u32 = 3;
 /// For how long a rollout is kept after its split has left the policy.
@@ -23,7 +20,18 @@ const RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Runs until this future is dropped.
 pub async fn advance(member: Member, registry: Registry) {
-    tokio::join!(time_steps(&member), judge(&member, &registry));
+    let all = || Vec::from_iter(rollouts::all(&member.catalog()));
+    let look = |service, rollout, absences: Option<u32>, since_ms| {
+        look(
+            member.clone(),
+            registry.clone(),
+            service,
+            rollout,
+            absences.unwrap_or(0),
+            since_ms,
+        )
+    };
+    tokio::join!(time_steps(&member), leading::judge_each(&member, all, look));
 }
 
 /// Every member notes when a step begins, so that a new leader continues with the same hold and evidence.
@@ -41,42 +49,7 @@ async fn time_steps(member: &Member) {
     }
 }
 
-async fn judge(member: &Member, registry: &Registry) {
-    let (mut last_term, mut since_ms) = (None, 0);
-    let mut absences = HashMap::<ServiceKey, u32>::new();
-    loop {
-        tokio::time::sleep(member.traffic().interval()).await;
-        let term = leading::term(member);
-        if std::mem::replace(&mut last_term, term) != term {
-            since_ms = steady_ms();
-            absences.clear();
-        }
-        if term.is_none() {
-            continue;
-        }
-        let all = Vec::from_iter(rollouts::all(&member.catalog()));
-        let looks = all.into_iter().map(|(service, rollout)| {
-            let absent = absences.get(&service).copied().unwrap_or(0);
-            look(
-                member.clone(),
-                registry.clone(),
-                service,
-                rollout,
-                absent,
-                since_ms,
-            )
-        });
-        let looks = stream::iter(Vec::from_iter(looks)).buffer_unordered(CONCURRENCY);
-        absences = looks
-            .collect::<Vec<_>>()
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
-    }
-}
-
-/// Returns the service and its count of absences while the canary is missing.
+/// Returns the count of absences while the canary is missing.
 async fn look(
     member: Member,
     registry: Registry,
@@ -84,7 +57,7 @@ async fn look(
     rollout: Rollout,
     absences: u32,
     since_ms: u64,
-) -> Option<(ServiceKey, u32)> {
+) -> Option<u32> {
     let mut is_missing = false;
     let looked = async {
         if let Some(next) = rollouts::released(&member.catalog(), &service, &rollout, now_ms()) {
@@ -111,7 +84,7 @@ async fn look(
     if let Err(error) = looked.await {
         tracing::warn!(%service, %error, "cannot judge or update a rollout; will retry");
     }
-    is_missing.then_some((service, absences + 1))
+    is_missing.then_some(absences + 1)
 }
 
 /// Replaces or deletes a rollout, unless an operator or a change of policy has come first.

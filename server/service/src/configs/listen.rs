@@ -270,8 +270,12 @@ impl Subscription {
                     .as_ref()
                     .is_none_or(|sent| sent.as_ref().err() != Some(&error))
                 {
+                    // That this member lacks a key is no fault of the version, so a release only waits.
+                    let lacks_key = choice.is_ok() && error.code() == ErrorCode::FailedPrecondition;
                     self.listening.set_sent(choice.ok());
-                    self.listening.set_verdict(Err(error.message().to_owned()));
+                    if !lacks_key {
+                        self.listening.set_verdict(Err(error.message().to_owned()));
+                    }
                     event.refusal = Some(v1::ConfigRefusal {
                         code: error.code().number().into(),
                         message: error.message().to_owned(),

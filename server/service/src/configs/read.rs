@@ -56,7 +56,7 @@ impl Service {
         request: v1::ListConfigsRequest,
     ) -> Result<v1::ListConfigsResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
-        let catalog = admin.member.catalog();
+        let (member, catalog) = (admin.member.clone(), admin.member.catalog());
         away(move || {
             let namespace = Some(&*request.namespace)
                 .filter(|name| !name.is_empty())
@@ -64,7 +64,12 @@ impl Service {
             let all = configs::all(&catalog)
                 .filter(|(key, _)| [ALL_NAMESPACES, key.namespace()].contains(&namespace));
             let readable = all.filter(|(key, _)| user.require_on_document(key, ReadConfig).is_ok());
-            let mut documents = Vec::from_iter(readable.map(|(_, document)| document));
+            let keys = &member.options().secret_keys;
+            let mut documents =
+                Vec::from_iter(readable.map(|(key, document)| v1::ConfigDocument {
+                    secrets_key: configs::secrets_key(&catalog, &key, &document, keys).into(),
+                    ..document
+                }));
             let rollouts = documents
                 .iter_mut()
                 .filter_map(|one| one.release.as_mut()?.rollout.as_mut());

@@ -99,7 +99,7 @@ pub(crate) struct Position {
 
 #[derive(Debug)]
 pub(crate) struct ConfigState {
-    prefix: String,
+    pub(crate) prefix: String,
     json: bool,
     request_timeout: Duration,
     mirror: Mirror,

@@ -6,7 +6,7 @@ use quorate_policy::qualified_name;
 use quorate_proto::v1::TrafficCounts;
 use quorate_rollout::state_name;
 use quorate_server_api::sheet::Sheet;
-use quorate_server_catalog::rollouts;
+use quorate_server_catalog::{configs, rollouts};
 use quorate_server_service::User;
 use quorate_traffic::{Counts, Refusals, SeriesTotal};
 use quorate_types::ServiceKey;
@@ -88,6 +88,21 @@ impl Watched {
             "quorate_traffic_rollout_percent",
             "The canary's share of its route's calls, with the rollout's state, while the rollout's split is in force; the same on every member",
             splits,
+        )?;
+        let releases = configs::unsettled(&catalog).filter_map(|(document, rollout)| {
+            let labels = vec![
+                ("document_namespace", document.namespace().to_owned()),
+                ("document_name", document.name().to_owned()),
+                ("state", state_name(rollout.state()).to_owned()),
+            ];
+            user?
+                .may_read_document(&(&document).into())
+                .then(|| (labels, i64::from(rollout.percent.unwrap_or(0))))
+        });
+        to.gauges(
+            "quorate_traffic_release_percent",
+            "The share of a configuration document's listeners that its release has reached, while that is running, paused, or rolled back with no newer current version; the same on every member",
+            releases,
         )?;
         to.counters(
             "quorate_traffic_reports",

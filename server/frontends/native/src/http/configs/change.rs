@@ -245,6 +245,8 @@ pub(super) struct Details {
     /// For `revert`, the version to restore; by default the one that was current before. For any other action: fail with
     /// 409 unless this is the draft, the version in release, or the current one. `approve` needs it.
     version: u64,
+    /// For `revert`: fail with 409 unless this is the current version.
+    if_current: u64,
     /// For `release`. By default, all listeners get the draft at once.
     plan: Option<Plan>,
     /// Skip the checks of the documents that inherit this one.
@@ -273,6 +275,7 @@ pub(super) async fn change_config(
     Asked(place): Asked<InNamespace>,
     Given(Details {
         version,
+        if_current,
         plan,
         force,
         by,
@@ -298,6 +301,7 @@ pub(super) async fn change_config(
         document: Some(key(&place.namespace, &name)),
         action: action.into(),
         version,
+        if_current,
         plan: plan.map(Plan::read).transpose()?,
         force,
         signature: Some(v1::Signature {

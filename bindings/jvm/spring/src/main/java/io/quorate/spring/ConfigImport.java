@@ -58,7 +58,10 @@ final class ConfigImport
     ConfigSource source;
     try (QuorateClient client = prefix.properties.clientBuilder().build();
         Config config = client.config(prefix.name).open()) {
-      source = new ConfigSource(prefix.name, config.snapshot());
+      // The name of a document that does not exist is a prefix, if there are keys under it.
+      boolean hasKeys =
+          ConfigSource.isDocument(prefix.name) && !ConfigSource.isDocument(config.prefix());
+      source = new ConfigSource(hasKeys ? config.prefix() : prefix.name, config.snapshot());
     } catch (QuorateException failure) {
       boolean isAbsent = failure.retryable() || failure.code() == ErrorCode.NOT_FOUND;
       if (!prefix.optional || !isAbsent) {
