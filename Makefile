@@ -265,7 +265,7 @@ test-recipes: debug python $(VENV)/etcdctl
 test-documents: debug python
 	$(VENV_PYTHON) -m pytest -q tests/documents
 
-test-frontends: debug python
+test-frontends: debug python target/interop/nacos-python/installed
 	$(VENV_PYTHON) -m pytest -q tests/frontends
 
 test-edge: debug python $(VENV)/etcdctl
@@ -304,14 +304,14 @@ ETCD ?= $(ETCD_DIR)/etcd
 QUORATE ?= $(TARGET)/quorate
 # etcd's Go queue is measured only if Go builds etcd too.
 GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
-bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 and Consul (needs Go and micromamba), and compare the SDKs
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call jars,eureka-server) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4, Consul, r-nacos and Eureka (needs Go, Maven and micromamba), and compare the SDKs
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
 	echo -Dquorate.library=$(abspath $(TARGET))/libquorate_jvm.so \
 		-cp $(JVM)/sdk/target/classes:$$(cat $(JVM)/sdk/target/classpath) >$(TARGET)/bench-java
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
-		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --python $(VENV_PYTHON) \
+		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --rnacos $(RNACOS) --eureka $(INTEROP_DIR)/eureka-server --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load))
 

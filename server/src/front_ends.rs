@@ -11,12 +11,23 @@ pub(crate) fn all() -> Vec<Box<dyn FrontEnd>> {
         Box::new(quorate_server_xds::Xds),
         Box::new(quorate_server_dns::Dns::default()),
         Box::new(quorate_server_consul::Consul::default()),
+        Box::new(quorate_server_nacos::Nacos::default()),
+        Box::new(quorate_server_eureka::Eureka::default()),
     ]
 }
 
 /// The flags that they add to `quorate serve`.
 pub(crate) fn flags() -> Vec<Arg> {
     all().iter().flat_map(|one| one.flags()).collect()
+}
+
+/// The same for `quorate edge`, which hides and rejects those of a front end that it lacks.
+pub(crate) fn edge_flags() -> Vec<Arg> {
+    let of = |one: &dyn FrontEnd| {
+        let (flags, is_shown) = (one.flags().into_iter(), one.runs_on_edge());
+        flags.map(move |flag| if is_shown { flag } else { flag.hide(true) })
+    };
+    all().iter().flat_map(|one| of(&**one)).collect()
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ def test_a_version_whose_key_is_gone_does_not_become_current(servers, tmp_path):
 def test_doctor_finds_a_member_without_the_key_whose_listener_holds_a_release_back(servers, tmp_path):
     def findings():
         report = json.loads(cli(first, "doctor", "--output", "json", check=False).stdout)
-        return {one["code"] for one in report["findings"] if one["code"].startswith("secrets")}
+        return {one["code"] for one in report if one["code"].startswith("secrets")}
 
     def restart(member, *keys):
         member.stop()

@@ -40,6 +40,11 @@ pub trait FrontEnd {
         None
     }
 
+    /// Whether `quorate edge` has this front end and its flags.
+    fn runs_on_edge(&self) -> bool {
+        true
+    }
+
     /// Its requests that need no member. An edge node forwards all others.
     fn local_requests(&self) -> IsLocal {
         |_, _| false

@@ -12,7 +12,8 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
 pub use self::audit::{
-    AUDIT_RECORDS, CONSUL_AUTHOR, SYNC_AUTHOR, audit, audited, check_signature, numbered_audit,
+    AUDIT_RECORDS, CONSUL_AUTHOR, NACOS_AUTHOR, SYNC_AUTHOR, audit, audited, check_signature,
+    numbered_audit,
 };
 pub(crate) use self::instances::INSTANCES;
 pub use self::instances::{

@@ -133,6 +133,8 @@ pub struct Config {
     /// `None`: never.
     pub corruption_check_interval: Option<Duration>,
     pub registry_warm_up: Duration,
+    /// A front end whose clients take longer to register again may then lengthen it.
+    pub is_warm_up_default: bool,
     /// Zero: every change is told at once.
     pub push_interval: Duration,
     pub traffic_interval: Duration,
@@ -282,6 +284,7 @@ impl Config {
                 .map_or(Some(Duration::from_secs(12 * 3600)), |period| {
                     (!period.0.is_zero()).then_some(period.0)
                 }),
+            is_warm_up_default: settings.registry_warm_up.is_none(),
             registry_warm_up: settings
                 .registry_warm_up
                 .map_or(Duration::from_secs(15), |period| period.0),

@@ -69,6 +69,22 @@ impl ListenAddress {
         }
     }
 
+    /// The same host at a port that is higher by `offset`; port 0 stays. `None` if there is no such port.
+    pub fn with_port_offset(&self, offset: u16) -> Option<Self> {
+        let (host, port) = self
+            .address
+            .rsplit_once(':')
+            .filter(|_| self.socket_path().is_none())?;
+        let port = match port.parse().ok()? {
+            0 => 0,
+            port => offset.checked_add(port)?,
+        };
+        Some(Self {
+            address: format!("{host}:{port}"),
+            ..self.clone()
+        })
+    }
+
     pub fn is_http_only(&self) -> bool {
         self.is_http_only
     }

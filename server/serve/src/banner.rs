@@ -57,7 +57,7 @@ fn text(
     };
     let lines = front_ends
         .iter()
-        .map(|&(name, addresses)| format!("\n  {name:<9}{}", list(addresses)));
+        .map(|&(name, addresses)| format!("\n  {name:<8} {}", list(addresses)));
     let front_ends = lines.collect::<Vec<_>>().concat();
     format!(
         "\nQuorate {version} is ready.\n\

@@ -8,6 +8,7 @@
 //! - `v2`: those of etcd's v2 API; `identify`: the callers of protocols without a login;
 //! - `consul`: Consul's keys, sessions and transactions;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `connection_session`, `list_clients`: for protocols whose clients have a connection, or only get lists;
 //! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
 //! - `browse`: keys, locks, users and roles for operators;
@@ -18,7 +19,7 @@
 //! - `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
-//! - `site`: a member or an edge node; `throttle`: load shedding;
+//! - `site`: a member or an edge node; `throttle`: load shedding; `probe_target`: which host a client may have probed;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -36,6 +37,7 @@ mod certificates;
 mod cluster;
 mod complete;
 mod configs;
+mod connection_session;
 pub mod consul;
 
 mod diagnosis;
@@ -47,11 +49,13 @@ mod inventory;
 mod key_events;
 mod kv;
 mod lease;
+pub mod list_clients;
 mod lock;
 mod maintenance;
 mod overrides;
 mod permitted;
 mod policies;
+mod probe_target;
 mod quotas;
 mod range_stream;
 mod recent;
@@ -82,6 +86,8 @@ pub use self::admission::Service;
 pub use self::audit_log::{AuditFilter, AuditPage};
 pub use self::caller::{Caller, read_only_edge};
 pub use self::complete::ServiceVersion;
+pub use self::configs::{ChosenConfig, ConfigWatch};
+pub use self::connection_session::ConnectionSession;
 pub use self::edges::{EdgeNodeFilter, EdgeNodePage, list_edges};
 pub use self::inventory::{
     InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,

@@ -31,7 +31,7 @@ It waits until a member responds. Signals and exit codes are those of 'quorate s
 
 /// The flags beside those of `ServeArguments`.
 pub(super) fn flags() -> Vec<Arg> {
-    [front_ends::flags(), edge::flags()].concat()
+    [front_ends::edge_flags(), edge::flags()].concat()
 }
 
 pub(super) fn command(serve: Command) -> Command {

@@ -35,6 +35,8 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_xds_", "xDS"),
     ("quorate_consul_", "Consul API"),
     ("quorate_dns_", "DNS"),
+    ("quorate_nacos_", "Nacos API"),
+    ("quorate_eureka_", "Eureka API"),
     ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
     ("quorate_wal_", "Raft"),

@@ -141,7 +141,7 @@ pub fn retry_after(error: &Error) -> Option<[(header::HeaderName, &'static str);
         .then_some([(header::RETRY_AFTER, "1")])
 }
 
-fn status(code: ErrorCode) -> StatusCode {
+pub fn status(code: ErrorCode) -> StatusCode {
     match code {
         ErrorCode::InvalidArgument => StatusCode::BAD_REQUEST,
         ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,

@@ -16,6 +16,8 @@ pub const AUDIT_RECORDS: usize = 1_000;
 pub const SYNC_AUTHOR: &str = "quorate sync";
 /// The author of the changes through Consul's API.
 pub const CONSUL_AUTHOR: &str = "Consul API";
+/// The author of the changes through Nacos's API.
+pub const NACOS_AUTHOR: &str = "Nacos API";
 /// How the actions of changes of keys and documents start.
 const KEY_ACTIONS: [&str; 4] = ["put key ", "delete key", "revoke lease ", "config publish"];
 
@@ -73,7 +75,9 @@ impl Kind {
         let author = record.signature.as_ref().map(|signature| &*signature.by);
         match author {
             _ if is_any(&KEY_ACTIONS) => Self::Keys,
-            Some(SYNC_AUTHOR | CONSUL_AUTHOR) if is_any(&[instances::ADD, instances::REMOVE]) => {
+            Some(SYNC_AUTHOR | CONSUL_AUTHOR | NACOS_AUTHOR)
+                if is_any(&[instances::ADD, instances::REMOVE]) =>
+            {
                 Self::Registrations
             }
             _ => Self::Other,

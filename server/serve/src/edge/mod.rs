@@ -47,6 +47,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     arguments.check(&config)?;
     settings::restrict(&mut config)?;
     label_requests(&front_ends);
+    front_ends.retain(|one| one.runs_on_edge());
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;
     }

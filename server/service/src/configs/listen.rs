@@ -33,11 +33,11 @@ const MAX_NAME: usize = 128;
 const MAX_REJECTION: usize = 400;
 
 /// One reader of one document.
-struct Subscription {
-    member: Member,
-    user: User,
+pub(super) struct Subscription {
+    pub(super) member: Member,
+    pub(super) user: User,
     form: v1::ConfigForm,
-    listening: Listening,
+    pub(super) listening: Listening,
     /// The index that the reader has, or why it has none.
     sent: Option<Result<u64, Error>>,
     /// Of that index, if it has secrets.
@@ -138,9 +138,19 @@ impl Service {
         caller: &Caller,
         request: &mut v1::ReadConfigRequest,
     ) -> Result<(ServiceKey, Subscription), ServiceError> {
+        let member = self.admit_anyone(caller)?;
+        self.admit_operator(caller)?;
+        self.subscribe_as_is(caller, request, member.catch_up().await)
+    }
+
+    pub(super) fn subscribe_as_is(
+        &self,
+        caller: &Caller,
+        request: &mut v1::ReadConfigRequest,
+        has_caught_up: bool,
+    ) -> Result<(ServiceKey, Subscription), ServiceError> {
         let member = self.admit_anyone(caller)?.clone();
         let (_, user) = self.admit_operator(caller)?;
-        let has_caught_up = member.catch_up().await;
         self.auth()
             .recheck(user.identity(), |_| true)
             .map_err(denied)?;

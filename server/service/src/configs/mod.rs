@@ -1,7 +1,8 @@
-//! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` what
-//! programs get.
+//! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` and
+//! `local` what programs get.
 
 mod listen;
+mod local;
 mod read;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
+pub use self::local::{ChosenConfig, ConfigWatch};
 use super::admin::Admin;
 use super::registry_admission::scope_of;
 use super::{Caller, Service, User, audit};

@@ -9,6 +9,7 @@ mod consul_agent;
 mod dns;
 mod etcd;
 mod etcd_fleet;
+mod eureka;
 mod fairness;
 mod fleet;
 mod floods;
@@ -30,6 +31,7 @@ mod recipes;
 mod registry;
 mod rollout;
 mod rows;
+mod same_protocol;
 mod side;
 mod state;
 mod watches;
@@ -60,8 +62,11 @@ struct Arguments {
     #[arg(long, required = true)]
     etcd: Option<PathBuf>,
     /// The r-nacos binary (cargo install rnacos --locked); without it, the r-nacos comparison is skipped.
-    #[arg(long)]
+    #[arg(long, overrides_with = "rnacos")]
     rnacos: Option<PathBuf>,
+    /// The directory with a Eureka server's classes and jars; without it, the comparison with Eureka is skipped.
+    #[arg(long)]
+    eureka: Option<PathBuf>,
     /// The Consul binary; without it, the comparisons with Consul are skipped.
     #[arg(long)]
     consul: Option<PathBuf>,
@@ -143,6 +148,10 @@ enum Part {
     Dns,
     /// Consul's health query, beside Consul.
     Consul,
+    /// Nacos's API, beside r-nacos. Needs --rnacos and 5,000 open files.
+    Nacos,
+    /// Eureka's API, beside Eureka. Needs --eureka.
+    Eureka,
     /// A quiet team, while another floods each API in turn. Needs 2,000 open files.
     Flood,
     /// Client memory use.
@@ -196,9 +205,6 @@ async fn main() -> Result<()> {
         registrations(&arguments, &ours, &theirs).await?;
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         rollout::of_a_thousand(binary).await?;
-        if let Some(rnacos) = &arguments.rnacos {
-            nacos::beside(binary, rnacos, &arguments.plan()?).await?;
-        }
     }
     if wanted(Part::Picks) {
         picks(&programs).await?;
@@ -225,6 +231,14 @@ async fn main() -> Result<()> {
     if let Some(theirs) = arguments.consul.as_deref().filter(|_| wanted(Part::Consul)) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         consul::health_queries(binary, theirs, &arguments.plan()?).await?;
+    }
+    if let Some(theirs) = arguments.rnacos.as_deref().filter(|_| wanted(Part::Nacos)) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        Box::pin(nacos::beside(binary, theirs, &arguments.plan()?)).await?;
+    }
+    if let Some(theirs) = arguments.eureka.as_deref().filter(|_| wanted(Part::Eureka)) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        Box::pin(eureka::beside(binary, theirs, &arguments.plan()?)).await?;
     }
     if wanted(Part::Governance) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;

@@ -19,9 +19,7 @@ mod writes;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::middleware::map_request_with_state;
-use axum::response::IntoResponse;
+
 use axum::routing::{get, put};
 use http::StatusCode;
 use quorate_server_api::http::{BrowserPolicy, for_browsers};
@@ -87,22 +85,12 @@ pub(crate) fn routes(
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(async || unsupported())
-        .layer(map_request_with_state(Arc::clone(browsers), check_host))
         .with_state(Api {
             consul,
             datacenter: datacenter.into(),
             node_name: node_name.into(),
         });
     for_browsers(router, browsers).into()
-}
-
-/// Only pages are checked, because programs reach Consul under names such as `consul`.
-async fn check_host(
-    State(browsers): State<Arc<BrowserPolicy>>,
-    request: Request,
-) -> Result<Request, impl IntoResponse> {
-    let rejection = browsers.rebinding_rejection(&request);
-    rejection.map_or(Ok(request), Err)
 }
 
 /// Not 404, which Consul's clients take for a key that does not exist.

@@ -9,6 +9,8 @@ mod form;
 mod json;
 mod keys;
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
@@ -23,7 +25,7 @@ use quorate_server_service::V2Service;
 use tonic::service::Routes;
 
 /// Adds the paths below `/v2` to the routes of a listener.
-pub(crate) fn add(v2: V2Service, browsers: &BrowserPolicy, routes: Routes) -> Routes {
+pub(crate) fn add(v2: V2Service, browsers: &Arc<BrowserPolicy>, routes: Routes) -> Routes {
     let keys = get(keys::handle)
         .put(keys::handle)
         .post(keys::handle)

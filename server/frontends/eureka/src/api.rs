@@ -1,0 +1,228 @@
+//! The routes, below `/eureka` or `/NAMESPACE/eureka`. As in Eureka, `v2` may follow, and extra slashes do not count.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
+use http::request::Parts;
+use http::{HeaderName, StatusCode};
+use percent_encoding::percent_decode_str;
+use quorate_server_api::caller;
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::{BrowserPolicy, LARGEST_BODY, basic, for_browsers};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
+use serde_json::Value;
+
+use crate::changes::{Change, Writer};
+use crate::directory::Directory;
+use crate::lists::{self, Format, Query};
+use crate::registration::{Status, VIPS};
+use crate::{invalid, xml};
+
+const MAX_BATCH_BYTES: usize = 8 << 20;
+const JSON: &str = "application/json";
+
+pub(crate) fn routes(directory: Arc<Directory>, browsers: &Arc<BrowserPolicy>) -> Router {
+    let handle = async |State(directory): State<Arc<Directory>>, request: Request| {
+        Box::pin(handle(&directory, request))
+            .await
+            .map_err(HttpError::accepting_basic)
+    };
+    for_browsers(
+        Router::new().fallback(handle).with_state(directory),
+        browsers,
+    )
+}
+
+async fn handle(directory: &Directory, request: Request) -> Result<Response, HttpError> {
+    let (parts, body) = request.into_parts();
+    let segments = parts
+        .uri
+        .path()
+        .split('/')
+        .filter(|segment| !segment.is_empty());
+    let segments =
+        Vec::from_iter(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy()));
+    let segments = Vec::from_iter(segments.iter().map(AsRef::<str>::as_ref));
+    let (namespace, path) = match &segments[..] {
+        [namespace, "eureka", path @ ..] => (*namespace, path),
+        ["eureka", path @ ..] => (DEFAULT_NAMESPACE, path),
+        _ => return Err(no_route().into()),
+    };
+    let (method, path) = (
+        parts.method.as_str(),
+        path.strip_prefix(&["v2"]).unwrap_or(path),
+    );
+    ServiceKey::new(namespace, "any")?;
+
+    let mut caller = caller::from_headers(&parts.headers);
+    caller.namespace = Some(namespace.into());
+    if let ("PUT", ["apps", _, _]) = (method, path) {
+        caller.exempt();
+    }
+    let caller = Box::pin(directory.service.identify(&caller, basic(&parts.headers))).await?;
+    let user = directory.service.permit(&caller)?;
+
+    if method == "GET" {
+        let request = lists::Request {
+            query: query_of(path).ok_or_else(no_route)?,
+            format: if has(&parts, ACCEPT, "json") {
+                Format::Json
+            } else {
+                Format::Xml
+            },
+            is_gzip: has(&parts, ACCEPT_ENCODING, "gzip"),
+        };
+        let kind = [(
+            CONTENT_TYPE,
+            if request.format == Format::Json {
+                JSON
+            } else {
+                "application/xml"
+            },
+        )];
+        let encoding = request.is_gzip.then_some([(CONTENT_ENCODING, "gzip")]);
+        let is_filtered = user.admit_listing(namespace)?;
+        let body = lists::read(
+            directory.snapshot(namespace).await?,
+            (&user, is_filtered),
+            request,
+        )
+        .await?;
+        return Ok((kind, encoding, body).into_response());
+    }
+
+    let is_batch = path == ["peerreplication", "batch"];
+    let is_peer = is_batch
+        || has(
+            &parts,
+            HeaderName::from_static("x-netflix-discovery-replication"),
+            "true",
+        );
+    let writer = Writer {
+        directory,
+        caller: &caller,
+        user: &user,
+        namespace,
+        is_peer,
+    };
+    let query = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let query: BTreeMap<String, String> = query.into_owned().collect();
+    let dirty_ms = query
+        .get("lastDirtyTimestamp")
+        .and_then(|text| text.parse().ok());
+    let status = |default| {
+        let status = query
+            .get("value")
+            .map_or(default, |name| Status::named(name));
+        status.ok_or_else(|| {
+            invalid(format!(
+                "'value' must be one of {}",
+                Status::NAMES.join(", ")
+            ))
+        })
+    };
+    let (app, id, change) = match (method, path) {
+        ("POST", _) if is_batch => {
+            let responses = writer
+                .batch(&document(&parts, body, MAX_BATCH_BYTES).await?)
+                .await?;
+            return Ok(([(CONTENT_TYPE, JSON)], responses.to_string()).into_response());
+        }
+        ("POST", ["apps", app]) => {
+            writer
+                .register(
+                    app,
+                    &document(&parts, body, LARGEST_BODY).await?["instance"],
+                )
+                .await?;
+            return Ok(StatusCode::NO_CONTENT.into_response());
+        }
+        ("PUT", ["apps", app, id]) => (app, id, Change::Heartbeat),
+        ("DELETE", ["apps", app, id]) => (app, id, Change::Cancel),
+        ("PUT", ["apps", app, id, "status"]) => (app, id, Change::Override(status(None)?)),
+        ("DELETE", ["apps", app, id, "status"]) => (
+            app,
+            id,
+            Change::DeleteOverride(status(Some(Status::Unknown))?),
+        ),
+        ("PUT", ["apps", app, id, "metadata"]) => (app, id, Change::Metadata(query)),
+        _ => return Err(no_route().into()),
+    };
+    let is_heartbeat = matches!(change, Change::Heartbeat);
+    Ok(match writer.change((app, id), change, dirty_ms).await {
+        // Without a body, which Java's clients would take for an instance.
+        Err(error) if is_heartbeat && error.code() == ErrorCode::NotFound => {
+            StatusCode::NOT_FOUND.into_response()
+        }
+        result => match result? {
+            Some(newer) => (
+                StatusCode::CONFLICT,
+                [(CONTENT_TYPE, JSON)],
+                format!("{{\"instance\":{newer}}}"),
+            )
+                .into_response(),
+            None => StatusCode::OK.into_response(),
+        },
+    })
+}
+
+fn query_of(path: &[&str]) -> Option<Query> {
+    Some(match *path {
+        ["apps"] => Query::All,
+        ["apps", "delta"] => Query::Delta,
+        ["apps", app] => Query::Application(app.to_ascii_uppercase()),
+        ["apps", app, id] => Query::Instance(Some(app.to_ascii_uppercase()), id.to_owned()),
+        ["instances", id] => Query::Instance(None, id.to_owned()),
+        ["vips", vip] => Query::Vip(VIPS[0], vip.to_owned()),
+        ["svips", vip] => Query::Vip(VIPS[1], vip.to_owned()),
+        _ => return None,
+    })
+}
+
+fn has(parts: &Parts, header: HeaderName, word: &str) -> bool {
+    parts
+        .headers
+        .get_all(header)
+        .iter()
+        .any(|value| value.to_str().is_ok_and(|text| text.contains(word)))
+}
+
+/// A body in JSON or XML.
+async fn document(parts: &Parts, body: Body, max_bytes: usize) -> Result<Value, Error> {
+    let unreadable = || {
+        invalid(format!(
+            "the body must be UTF-8 text of up to {} KiB",
+            max_bytes >> 10
+        ))
+    };
+    let mut bytes = to_bytes(body, max_bytes).await.map_err(|_| unreadable())?;
+    if has(parts, CONTENT_ENCODING, "gzip") {
+        let mut inflated = Vec::new();
+        let read = flate2::read::GzDecoder::new(&*bytes)
+            .take(max_bytes as u64 + 1)
+            .read_to_end(&mut inflated);
+        bytes = read
+            .is_ok_and(|length| length <= max_bytes)
+            .then(|| inflated.into())
+            .ok_or_else(unreadable)?;
+    }
+    let text = str::from_utf8(&bytes)
+        .map_err(|_| unreadable())?
+        .trim_start_matches('\u{feff}')
+        .trim_start();
+    if text.starts_with('<') {
+        return xml::read(text);
+    }
+    serde_json::from_str(text).map_err(|error| invalid(format!("invalid JSON: {error}")))
+}
+
+fn no_route() -> Error {
+    let why = "no such route; Eureka's API is below /eureka or /NAMESPACE/eureka, and has apps, instances, vips and svips";
+    Error::new(ErrorCode::NotFound, why)
+}

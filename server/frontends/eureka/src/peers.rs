@@ -1,0 +1,193 @@
+//! Replicates the default namespace to a Eureka server, except for the instances that have come from one.
+//!
+//! Every member sends the differences between its own view and what it has sent. The requests are idempotent, so the loss of
+//! a member needs no handover.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
+use quorate_server_base::http_client::{self, Target};
+use quorate_server_base::probe;
+use quorate_tls::{ClientOptions, Connector};
+use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::directory::{Directory, Entry, Snapshot};
+use crate::registration::Status;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_secs(10);
+const BATCH: usize = 250;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
+/// Eureka's self-preservation expects a heartbeat this often.
+const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(crate) static FAILING: AtomicI64 = AtomicI64::new(0);
+
+pub(crate) struct Peer {
+    target: Target,
+    path: String,
+    /// What the peer has from this member, and when its next heartbeat is due.
+    sent: HashMap<Name, (Arc<Entry>, Instant)>,
+}
+
+type Name = (Arc<ServiceKey>, String);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Action {
+    Register,
+    Heartbeat,
+    Cancel,
+}
+
+fn name_of(entry: &Entry) -> Name {
+    (Arc::clone(&entry.service), entry.instance.id.clone())
+}
+
+impl Peer {
+    pub(crate) fn new(url: &str) -> Option<Self> {
+        let url = url::Url::parse(input::trim(url)).ok()?;
+        let path = Some(url.path().trim_end_matches('/')).filter(|path| !path.is_empty());
+        let path = format!("{}/peerreplication/batch/", path.unwrap_or("/eureka"));
+        Some(Self {
+            target: Target::of(&url)?,
+            path,
+            sent: HashMap::new(),
+        })
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn replicate(mut self, directory: Arc<Directory>) {
+        let mut is_failing = false;
+        loop {
+            sleep(INTERVAL).await;
+            // An incomplete view must cancel nothing.
+            let Ok(snapshot) = directory.snapshot(DEFAULT_NAMESPACE).await else {
+                continue;
+            };
+            for batch in self.due(&snapshot).chunks(BATCH) {
+                let sent = timeout(TIMEOUT, Box::pin(self.send(batch))).await;
+                let sent = sent.context("no response").and_then(|sent| sent);
+                if std::mem::replace(&mut is_failing, sent.is_err()) != is_failing {
+                    FAILING.fetch_add(if is_failing { 1 } else { -1 }, Ordering::Relaxed);
+                    let peer = &self.target.address;
+                    match &sent {
+                        Ok(()) => tracing::info!(peer, "replicating to a Eureka server again"),
+                        Err(error) => tracing::warn!(
+                            peer,
+                            error = probe::output(error),
+                            "cannot replicate to a Eureka server; will retry"
+                        ),
+                    }
+                }
+                if is_failing {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn due(&mut self, snapshot: &Snapshot) -> Vec<(Action, Arc<Entry>)> {
+        let live = snapshot.services.iter().flat_map(|service| &service.live);
+        let live = HashMap::<_, _>::from_iter(live.map(|entry| (name_of(entry), entry)));
+        // Its client has moved to Eureka, which keeps it from now on.
+        self.sent
+            .retain(|name, _| live.get(name).is_none_or(|entry| !entry.is_from_peer));
+        let gone = self
+            .sent
+            .iter()
+            .filter(|(name, _)| !live.contains_key(*name));
+        let mut due =
+            Vec::from_iter(gone.map(|(_, (entry, _))| (Action::Cancel, Arc::clone(entry))));
+        for (name, entry) in live.into_iter().filter(|(_, entry)| !entry.is_from_peer) {
+            match self
+                .sent
+                .get(&name)
+                .filter(|(sent, _)| Arc::ptr_eq(sent, entry))
+            {
+                None => due.push((Action::Register, Arc::clone(entry))),
+                Some((_, next)) if *next <= Instant::now() => {
+                    due.push((Action::Heartbeat, Arc::clone(entry)))
+                }
+                Some(_) => {}
+            }
+        }
+        due
+    }
+
+    async fn send(&mut self, batch: &[(Action, Arc<Entry>)]) -> anyhow::Result<()> {
+        let (entries, leases): (Vec<_>, Vec<_>) = batch
+            .iter()
+            .map(|(action, entry)| replication(*action, entry))
+            .unzip();
+        let response = self
+            .post(json!({"replicationList": entries}).to_string())
+            .await?;
+        let responses = response["responseList"]
+            .as_array()
+            .filter(|all| all.len() == batch.len());
+        let responses = responses.context("the response is not Eureka's; check the URL's path")?;
+        for (((action, entry), lease), response) in batch.iter().zip(leases).zip(responses) {
+            if *action == Action::Cancel
+                || (*action == Action::Heartbeat && response["statusCode"] == 404)
+            {
+                self.sent.remove(&name_of(entry));
+            } else {
+                let next = Instant::now() + (lease / 3).min(MAX_HEARTBEAT_INTERVAL);
+                self.sent.insert(name_of(entry), (Arc::clone(entry), next));
+            }
+        }
+        Ok(())
+    }
+
+    async fn post(&self, body: String) -> anyhow::Result<Value> {
+        let target = &self.target;
+        let mut request = http::Request::post(&self.path)
+            .header(HOST, &target.authority)
+            .header(CONTENT_TYPE, "application/json")
+            .header(ACCEPT, "application/json")
+            .header(CONNECTION, "close");
+        if let Some(login) = &target.login {
+            request = request.header(AUTHORIZATION, http_client::basic(login));
+        }
+        let tls = target
+            .is_tls
+            .then(|| Connector::new(&ClientOptions::default()).map(Connector::for_http1))
+            .transpose()?;
+        let socket = probe::connect(&target.address)
+            .await
+            .context("cannot connect")?;
+        let (response, _connection) =
+            http_client::send(socket, &target.address, tls.as_ref(), request.body(body)?).await?;
+        ensure!(
+            response.status().is_success(),
+            "the response status is {}",
+            response.status()
+        );
+        let body = axum::body::to_bytes(response.into_body(), MAX_RESPONSE_BYTES).await?;
+        Ok(serde_json::from_slice(&body).unwrap_or_default())
+    }
+}
+
+/// An entry of a batch, and the duration of its lease.
+fn replication(action: Action, entry: &Entry) -> (Value, Duration) {
+    let mut registration = entry.registration();
+    // The status has the override's effect already, and no later registration would end an override there.
+    registration.record.overridden = Status::Unknown;
+    let mut replication = json!({
+        "action": format!("{action:?}"),
+        "appName": entry.service.name().to_ascii_uppercase(),
+        "id": registration.id,
+        "lastDirtyTimestamp": registration.record.dirty_ms.min(i64::MAX as u64),
+        "status": registration.status,
+    });
+    if action == Action::Register {
+        replication["instanceInfo"] = registration.document(&entry.service, "ADDED");
+    }
+    (replication, Duration::from_secs(registration.duration_s))
+}

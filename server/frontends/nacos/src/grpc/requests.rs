@@ -1,0 +1,370 @@
+//! The unary requests.
+
+use std::sync::atomic::Ordering;
+
+use futures::{StreamExt as _, stream};
+use quorate_auth::ServiceRight::Register;
+use quorate_server_base::printable::printable;
+use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode};
+
+use super::connection::{Connection, MAX_TOPICS, Topic};
+use super::payload::{Fields, Members, Payload};
+use super::subscription::Subscription;
+use super::{FAILURES, Server};
+use crate::configs::Publication;
+use crate::host::Kind;
+use crate::http::{MAX_MESSAGE, set_token};
+use crate::lists::{Selection, page};
+use crate::{absent_if_probe, failed, invalid, names};
+
+const MAX_BATCH: usize = 1_000;
+const ABSENT: u16 = 300;
+/// Makes the client connect and register again.
+const UNKNOWN_CONNECTION: u16 = 301;
+const UNKNOWN_REQUEST: u16 = 302;
+
+/// Each request's class, with that of its response.
+const CLASSES: [(&str, &str); 12] = [
+    ("HealthCheckRequest", "HealthCheckResponse"),
+    ("ServerCheckRequest", "ServerCheckResponse"),
+    ("InstanceRequest", "InstanceResponse"),
+    ("BatchInstanceRequest", "BatchInstanceResponse"),
+    ("PersistentInstanceRequest", "InstanceResponse"),
+    ("ServiceQueryRequest", "QueryServiceResponse"),
+    ("SubscribeServiceRequest", "SubscribeServiceResponse"),
+    ("ServiceListRequest", "ServiceListResponse"),
+    ("ConfigQueryRequest", "ConfigQueryResponse"),
+    ("ConfigPublishRequest", "ConfigPublishResponse"),
+    ("ConfigRemoveRequest", "ConfigRemoveResponse"),
+    (
+        "ConfigBatchListenRequest",
+        "ConfigChangeBatchListenResponse",
+    ),
+];
+
+/// Nacos's `errorCode`, and a message.
+struct Failure(u16, String);
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let code = match error.code() {
+            ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition => 400,
+            ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => 403,
+            ErrorCode::Unavailable | ErrorCode::Timeout | ErrorCode::ResourceExhausted => 503,
+            _ => 500,
+        };
+        Self(
+            code,
+            format!(
+                "{}: {}",
+                error.code().name(),
+                printable(error.message(), MAX_MESSAGE)
+            ),
+        )
+    }
+}
+
+impl Server {
+    /// A failure has the request's own response class: Java repeats a request that gets an `ErrorResponse`.
+    pub(super) async fn respond(
+        &self,
+        number: usize,
+        mut caller: Caller,
+        request: Payload,
+    ) -> Payload {
+        let class = &*request.metadata.kind;
+        let mut fields = serde_json::from_slice::<Fields>(&request.body.value)
+            .map_err(|error| invalid(format!("invalid request: {error}")));
+        let id = fields
+            .as_mut()
+            .ok()
+            .and_then(|fields| fields.request_id.take())
+            .unwrap_or_default();
+        let response_class = CLASSES
+            .iter()
+            .find(|(known, _)| *known == class)
+            .map(|(_, response)| *response);
+        let result = async {
+            if response_class.is_none() {
+                return Err(Failure(
+                    UNKNOWN_REQUEST,
+                    format!("Quorate does not implement {}", printable(class, 100)),
+                ));
+            }
+            if class == "ServerCheckRequest" {
+                return Ok(
+                    Members::default().with("connectionId", format!("{:016x}", fastrand::u64(..)))
+                );
+            }
+            let unknown = || {
+                Failure(
+                    UNKNOWN_CONNECTION,
+                    "the connection has no stream; use no proxy that spreads HTTP/2 requests"
+                        .to_owned(),
+                )
+            };
+            let connection = self.connections.find(number).await.ok_or_else(unknown)?;
+            if class == "HealthCheckRequest" {
+                return Ok(Members::default());
+            }
+            let (fields, is_config) = (fields?, class.starts_with("Config"));
+            let name = if is_config {
+                fields.config()
+            } else {
+                fields.service()
+            };
+            let mut headers = request.metadata.headers.iter();
+            set_token(
+                &mut caller,
+                headers
+                    .find(|(name, _)| name.eq_ignore_ascii_case("accessToken"))
+                    .map(|(_, token)| &**token),
+            );
+            caller.namespace = Some(names::namespace(&name.namespace).into());
+            let caller = self
+                .api
+                .service
+                .identify(&caller, None)
+                .await
+                .map_err(failed)?;
+            match is_config {
+                true => Box::pin(self.config(class, &connection, &caller, name, fields)).await,
+                false => {
+                    Ok(Box::pin(self.naming(class, &connection, &caller, name, fields)).await?)
+                }
+            }
+        };
+        let (members, code) = match result.await {
+            Ok(members) => (
+                members
+                    .with_json("resultCode", "200")
+                    .with_json("success", "true"),
+                0,
+            ),
+            Err(Failure(code, message)) => {
+                FAILURES.fetch_add((code != ABSENT).into(), Ordering::Relaxed);
+                (
+                    Members::default()
+                        .with_json("resultCode", "500")
+                        .with_json("success", "false")
+                        .with("message", message),
+                    code,
+                )
+            }
+        };
+        let class = response_class
+            .filter(|_| code != UNKNOWN_CONNECTION)
+            .unwrap_or("ErrorResponse");
+        members
+            .with("errorCode", code)
+            .with("requestId", id)
+            .into_payload(class)
+    }
+
+    async fn naming(
+        &self,
+        class: &str,
+        connection: &Connection,
+        caller: &Caller,
+        name: names::Name,
+        fields: Fields,
+    ) -> Result<Members, Error> {
+        let (api, user) = (&self.api, self.api.service.permit(caller)?);
+        let info = |info: &str| Members::default().with_json("serviceInfo", info);
+        let selection = Selection {
+            name,
+            clusters: fields.clusters.or(fields.cluster).unwrap_or_default(),
+            is_healthy_only: fields.healthy_only.unwrap_or(false),
+            has_disabled: false,
+        };
+        let name = &selection.name;
+        match class {
+            "ServiceListRequest" => {
+                let all = api.service_names(caller, name).await?;
+                let members = Members::default().with("count", all.len());
+                return Ok(members.with(
+                    "serviceNames",
+                    page(
+                        all,
+                        fields.page_no.unwrap_or(1),
+                        fields.page_size.unwrap_or(usize::MAX),
+                    ),
+                ));
+            }
+            "SubscribeServiceRequest" => {
+                let topic = Topic::Service(name.clone(), selection.clusters.clone());
+                let key = name
+                    .possible_key()?
+                    .filter(|_| fields.subscribe != Some(false));
+                let new = |key| {
+                    Subscription::new(
+                        api,
+                        connection,
+                        (user, caller.source),
+                        key,
+                        selection.clone(),
+                    )
+                };
+                let Some(mut subscription) = absent_if_probe(key.map(new).transpose(), &name.name)?
+                else {
+                    connection.unfollow(&topic);
+                    return Ok(info(&selection.service_info(
+                        &name.name,
+                        "[]",
+                        connection.clock.next(),
+                    )));
+                };
+                // If the view is incomplete, the request fails, and the list follows as a push.
+                let first = Box::pin(subscription.news()).await;
+                connection.follow(topic, subscription.into_pushes())?;
+                return Ok(info(&first?.unwrap_or_default()));
+            }
+            "ServiceQueryRequest" => {
+                let hosts = selection.hosts(&*api.list(&user, name).await?);
+                return Ok(info(&selection.service_info(
+                    &name.name,
+                    &hosts,
+                    connection.clock.next(),
+                )));
+            }
+            _ => {}
+        }
+        let (service, kind) = (name.key()?, fields.kind.unwrap_or_default());
+        user.require(&service, Register)?;
+        let hosts = match (&*kind.to_ascii_lowercase(), fields.instance) {
+            ("registerinstance", Some(host)) if class == "PersistentInstanceRequest" => {
+                Box::pin(api.register(caller, &service, host, Kind::Persistent)).await?;
+                return Ok(Members::default().with("type", kind));
+            }
+            ("deregisterinstance", Some(host)) if class == "PersistentInstanceRequest" => {
+                Box::pin(api.deregister(caller, &service, host.id()?, Kind::Persistent)).await?;
+                return Ok(Members::default().with("type", kind));
+            }
+            ("registerinstance", Some(host)) => vec![host],
+            // A connection has one registration of a service, so the address does not matter.
+            ("deregisterinstance", _) => Vec::new(),
+            ("batchregisterinstance", _) => fields.instances.unwrap_or_default(),
+            _ => {
+                return Err(invalid(
+                    "the request needs an instance, and the type registerInstance or deregisterInstance",
+                ));
+            }
+        };
+        if hosts.len() > MAX_BATCH {
+            return Err(invalid(format!(
+                "a batch has at most {MAX_BATCH} instances"
+            )));
+        }
+        let instances = hosts
+            .into_iter()
+            .map(|host| host.into_instance(Kind::Connection))
+            .collect::<Result<Vec<_>, _>>()?;
+        connection
+            .replace(self, caller, &service, &instances)
+            .await?;
+        Ok(Members::default().with("type", kind))
+    }
+
+    async fn config(
+        &self,
+        class: &str,
+        connection: &Connection,
+        caller: &Caller,
+        name: names::Name,
+        fields: Fields,
+    ) -> Result<Members, Failure> {
+        match class {
+            "ConfigQueryRequest" => {
+                // In this response, 400 would mean that the configuration is being modified.
+                let read = self
+                    .api
+                    .read(caller, &name, Some(&connection.listener))
+                    .await
+                    .map_err(|error| match error.into() {
+                        Failure(400, message) => Failure(500, message),
+                        other => other,
+                    });
+                let content =
+                    read?.ok_or_else(|| Failure(ABSENT, "config data not exist".to_owned()))?;
+                let members = Members::default()
+                    .with_json("content", &content.json)
+                    .with("contentType", content.kind);
+                return Ok(members
+                    .with("md5", &*content.md5)
+                    .with("lastModified", content.changed_ms));
+            }
+            "ConfigPublishRequest" => {
+                let mut additions = fields.addition_map.unwrap_or_default();
+                let mut addition =
+                    |name: &str| additions.remove(name).flatten().unwrap_or_default();
+                let publication = Publication {
+                    content: fields.content.unwrap_or_default(),
+                    cas_md5: fields.cas_md5.unwrap_or_default(),
+                    kind: addition("type"),
+                    beta_ips: addition("betaIps"),
+                    tag: addition("tag"),
+                    encrypted_data_key: addition("encryptedDataKey"),
+                };
+                Box::pin(self.api.publish(caller, &name, publication)).await?;
+            }
+            "ConfigRemoveRequest" if fields.tag.as_ref().is_some_and(|tag| !tag.is_empty()) => {
+                Box::pin(self.api.stop_gray(caller, &name)).await?
+            }
+            "ConfigRemoveRequest" => Box::pin(self.api.remove(caller, &name)).await?,
+            _ => {
+                return Ok(Members::default().with_json(
+                    "changedConfigs",
+                    &Box::pin(self.listen(connection, caller, fields)).await?,
+                ));
+            }
+        }
+        Ok(Members::default())
+    }
+
+    /// Returns the configurations that differ from the client's, as a JSON array.
+    async fn listen(
+        &self,
+        connection: &Connection,
+        caller: &Caller,
+        fields: Fields,
+    ) -> Result<String, Error> {
+        let mut changed = Vec::new();
+        for one in fields
+            .config_listen_contexts
+            .into_iter()
+            .flatten()
+            .take(MAX_TOPICS + 1)
+        {
+            tokio::task::coop::consume_budget().await;
+            let (name, md5) = (one.config(), one.md5.unwrap_or_default());
+            let listen = || {
+                self.api
+                    .listen(caller, &name, Some(connection.listener.clone()), &md5)
+            };
+            let Some(mut listener) = (fields.listen != Some(false))
+                .then(listen)
+                .transpose()?
+                .flatten()
+            else {
+                connection.unfollow(&Topic::Config(name));
+                continue;
+            };
+            if Box::pin(listener.has_news()).await {
+                changed.push(Members::of_config(&name).object());
+            }
+            let pushes = stream::unfold(
+                (Box::new(listener), name.clone()),
+                |(mut listener, name)| async {
+                    listener.changed().await;
+                    Some((
+                        Ok(Members::of_config(&name).into_push("ConfigChangeNotifyRequest")),
+                        (listener, name),
+                    ))
+                },
+            );
+            connection.follow(Topic::Config(name), pushes.boxed())?;
+        }
+        Ok(format!("[{}]", changed.join(",")))
+    }
+}

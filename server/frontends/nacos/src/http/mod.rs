@@ -1,0 +1,181 @@
+//! Nacos's HTTP API, below `/nacos`: v1, and the client and admin routes of v3, whose responses have an envelope.
+//!
+//! - `request`: the caller and the parameters; `naming`, `configs`: the routes of each subject; `admin`: those of pipelines.
+
+mod admin;
+mod configs;
+mod naming;
+mod request;
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, StatusCode};
+use quorate_server_api::http::retry_after;
+use quorate_server_base::printable::printable;
+use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode};
+use serde_json::{Value, json};
+
+use self::request::Request;
+use crate::{Api, failed};
+
+pub(crate) const MAX_MESSAGE: usize = 1_024;
+const JSON: [(http::HeaderName, &str); 1] = [(CONTENT_TYPE, "application/json;charset=UTF-8")];
+/// In seconds. While authentication is off, clients log in this often, and so notice when it is turned on.
+const OPEN_TOKEN_TTL: u64 = 30;
+
+pub(crate) fn set_token(caller: &mut Caller, token: Option<&str>) {
+    if let Some(token) = token
+        .filter(|token| !token.is_empty())
+        .and_then(|token| HeaderValue::from_str(token).ok())
+    {
+        caller.credentials.set_token(token);
+    }
+}
+
+pub(crate) async fn handle(
+    State(api): State<Arc<Api>>,
+    request: axum::extract::Request,
+) -> Response {
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.path();
+    let path = Vec::from_iter(
+        path.strip_prefix("/nacos")
+            .unwrap_or(path)
+            .split('/')
+            .filter(|segment| !segment.is_empty()),
+    );
+    let is_v3 = path.first() == Some(&"v3");
+    let response = async {
+        route(
+            &api,
+            parts.method.as_str(),
+            &path,
+            Request::read(&parts, body, is_v3).await?,
+        )
+        .await
+    };
+    Box::pin(response)
+        .await
+        .unwrap_or_else(|error| failure(&error, is_v3))
+}
+
+async fn route(
+    api: &Arc<Api>,
+    method: &str,
+    path: &[&str],
+    mut request: Request<'_>,
+) -> Result<Response, Error> {
+    match (method, path) {
+        (
+            "POST",
+            ["v3", "auth", "user", "login"]
+            | ["v1", "auth", "users", "login"]
+            | ["v1", "auth", "login"],
+        ) => {
+            return Box::pin(log_in(api, &request)).await;
+        }
+        (
+            "GET",
+            ["v1", "console", "health", "liveness" | "readiness"]
+            | ["v3", "admin", "core", "state", "liveness" | "readiness"],
+        ) => {
+            return Ok(request.done("OK"));
+        }
+        ("GET", ["v1", "ns", "operator", "metrics"]) => {
+            return Ok(request.data(json!({"status": "UP"})));
+        }
+        _ => {}
+    }
+    let is_beat = path.last() == Some(&"beat") || request.get(&["heartBeat"]) == "true";
+    request.identify(api, is_beat).await?;
+    match path {
+        ["v1", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
+            Box::pin(naming::route(api, method, rest, &request, false)).await
+        }
+        ["v3", "admin", "ns", rest @ ..] => {
+            Box::pin(naming::route(api, method, rest, &request, true)).await
+        }
+        ["v1", "cs", "configs", rest @ ..]
+        | ["v3", "client" | "admin", "cs", "config", rest @ ..] => {
+            Box::pin(configs::route(
+                api,
+                method,
+                rest,
+                request,
+                path[1] == "admin",
+            ))
+            .await
+        }
+        ["v1", "cs", "history", rest @ ..] | ["v3", "admin", "cs", "history", rest @ ..]
+            if method == "GET" =>
+        {
+            Box::pin(admin::history(api, rest, &request)).await
+        }
+        ["v1", "console", "namespaces"]
+        | ["v3", "admin", "core", "namespace"]
+        | ["v3", "admin", "core", "namespace", "list"] => {
+            Box::pin(admin::namespaces(api, method, &request)).await
+        }
+        _ => Err(unsupported()),
+    }
+}
+
+async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+    let [name, password] = ["username", "password"].map(|name| request.get(&[name]).to_owned());
+    let (mut token, mut seconds) = ("none".to_owned(), OPEN_TOKEN_TTL);
+    if api.service.is_auth_enabled() {
+        let (given, lifetime) = api
+            .service
+            .log_in(&request.caller, name.clone(), password)
+            .await
+            .map_err(failed)?;
+        (token, seconds) = (given, lifetime.as_secs());
+    }
+    let body =
+        json!({"accessToken": token, "tokenTtl": seconds, "globalAdmin": false, "username": name});
+    Ok((JSON, body.to_string()).into_response())
+}
+
+/// Not 404, which clients take for a configuration that does not exist.
+fn unsupported() -> Error {
+    let why = "Quorate does not implement this part of Nacos's API; it has the login, instances and configurations of v1 and v3";
+    Error::new(ErrorCode::Unimplemented, why)
+}
+
+fn envelope(code: u32, message: &str, data: &str) -> String {
+    format!(
+        "{{\"code\":{code},\"message\":{},\"data\":{data}}}",
+        Value::from(message)
+    )
+}
+
+fn failure(error: &Error, is_v3: bool) -> Response {
+    let (status, code) = match error.code() {
+        ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition => {
+            (StatusCode::BAD_REQUEST, 20_002)
+        }
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => (StatusCode::FORBIDDEN, 10_001),
+        ErrorCode::NotFound => (StatusCode::NOT_FOUND, 20_004),
+        ErrorCode::Conflict => (StatusCode::CONFLICT, 20_005),
+        code => (quorate_server_api::http::error::status(code), 30_000),
+    };
+    let message = format!(
+        "{}: {}",
+        error.code().name(),
+        printable(error.message(), MAX_MESSAGE)
+    );
+    match is_v3 {
+        true => (
+            status,
+            retry_after(error),
+            JSON,
+            envelope(code, &message, "null"),
+        )
+            .into_response(),
+        false => (status, retry_after(error), message + "\n").into_response(),
+    }
+}

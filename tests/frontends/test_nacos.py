@@ -1,0 +1,191 @@
+"""Nacos's naming, over gRPC and HTTP."""
+
+import json
+
+import nacos_scenario
+import pytest
+import quorate
+from canary import apply, cli
+from consul_support import Backend
+from migration_support import Nacos, as_root, cluster, secure
+from nacos_grpc import Connection
+from servers import QUORATE, ROOT, TOOLS, run, until
+
+
+@pytest.fixture(scope="module")
+def member(module_servers):
+    return cluster(module_servers, 1)[0]
+
+
+@pytest.fixture
+def api(member):
+    return Nacos(member.nacos)
+
+
+def health(info):
+    return {host["port"]: host["healthy"] for host in info["hosts"]}
+
+
+def test_the_python_client_outlasts_each_member(servers):
+    python = TOOLS / "nacos-python/bin/python"
+    nacos_scenario.follow(servers, python, ROOT / "tests/frontends/nacos_python_client.py")
+
+
+def test_a_connection_has_one_registration_of_a_service_and_a_rejected_batch_changes_nothing(servers, member, api):
+    def batch(*instances):
+        fields = {"type": "batchRegisterInstance", "serviceName": "one", "instances": instances}
+        return provider.call("BatchInstanceRequest", **fields)["errorCode"]
+
+    provider = Connection(servers, member)
+    provider.register("one", 1)
+    provider.register("one", 2, weight=2.5, clusterName="eu", metadata={"IPv6": None, "version": "3"}, instanceId="mine")
+    [host] = api.hosts("DEFAULT_GROUP@@one", namespaceId="public").values()
+    assert (host["port"], host["weight"], host["instanceId"], host["metadata"]) == (2, 2.5, "mine", {"version": "3"})
+    with quorate.Client(member.client) as client:
+        assert [(one.weight, one.zone, one.version) for one in client.discover("one").instances] == [(250, "eu", "3")]
+    assert batch({"ip": "::1", "port": 3}, {"ip": "a", "port": 4, "enabled": False}) == 0
+    assert batch({"ip": "a", "port": 5}, {"ip": "a b", "port": 6}) == 400
+    assert [host["ip"] for host in api.hosts("one").values()] == ["::1"]
+    provider.ok("InstanceRequest", type="deregisterInstance", serviceName="one", instance={"ip": "b", "port": 9})
+    assert api.hosts("one") == {}
+
+
+def test_subscribers_get_rising_times_their_own_clusters_and_an_end_that_they_notice(servers, member, api):
+    java, go = Connection(servers, member), Connection(servers, member, version="Nacos-Go-Client:v2.3.5")
+    first = java.subscribe("pushed", groupName="G1")
+    assert (first["name"], first["groupName"], first["hosts"]) == ("pushed", "G1", [])
+    assert go.subscribe("pushed", groupName="G1", clusters="a,b")["clusters"] == "a,b"
+    api.instance("POST", "G1@@pushed", 1, clusterName="c")
+    second = java.push()["serviceInfo"]
+    api.instance("POST", "pushed", 2, clusterName="a", groupName="G1")
+    third = java.push()["serviceInfo"]
+    assert first["lastRefTime"] < second["lastRefTime"] < third["lastRefTime"]
+    assert (health(third), health(go.push()["serviceInfo"])) == ({1: True, 2: True}, {2: True})
+    assert java.ok("ServiceListRequest", groupName="G1", pageNo=1, pageSize=2**31 - 1)["serviceNames"] == ["pushed"]
+
+    api.instance("DELETE", "G1@@pushed", 2, clusterName="a")
+    assert (health(java.push()["serviceInfo"]), health(go.push()["serviceInfo"])) == ({1: True}, {2: False})
+    api.instance("DELETE", "G1@@pushed", 1, clusterName="c")
+    assert java.push()["serviceInfo"]["hosts"] == []
+
+
+def test_an_instance_outlasts_its_connection_until_the_next_one_has_it(servers, member, api):
+    def connections():
+        return [line for line in member.http("/metrics")[1].splitlines() if line.startswith("quorate_nacos_conn")]
+
+    old = Connection(servers, member)
+    old.register("moving", 1)
+    old.register("abandoned", 1)
+    old.channel.close()
+    until("the connection has ended", lambda: connections() == ["quorate_nacos_connections 0"])
+    assert list(api.hosts("moving")) == [1]
+    Connection(servers, member).register("moving", 1)
+    until("the old session has expired", lambda: not api.hosts("abandoned"))
+    assert list(api.hosts("moving")) == [1]
+
+
+def test_bad_requests_get_the_errors_that_clients_understand(servers, member, api):
+    def error(response):
+        return response["class"], response["errorCode"]
+
+    assert error(Connection(servers, member, version=None).register("a", 1)) == ("ErrorResponse", 301)
+    client = Connection(servers, member)
+    assert error(client.call("LockOperationRequest")) == ("ErrorResponse", 302)
+    for service, fields in ("a$b", {}), ("", {}), ("a", {"weight": -1}), ("a", {"ip": None}), ("a", {"weight": "x"}):
+        assert error(client.register(service, 1, **fields)) == ("InstanceResponse", 400)
+    assert client.subscribe("a$b")["hosts"] == []
+    assert api.http("POST", "v1/ns/instance", serviceName="a", ip="a", port=70000)[0] == 400
+    assert json.loads(api.http("POST", "v3/client/ns/instance", serviceName="a")[1])["code"] == 20002
+    assert api.http("GET", "v1/ns/raft/leader")[0] == 501
+    rejected = run(QUORATE, "serve", "--listen-nacos", "127.0.0.1:65000", check=False, cwd=servers.directory)
+    assert "1000 higher" in rejected.stderr
+    assert "only a member" in run(QUORATE, "edge", "--listen-nacos", "127.0.0.1:0", check=False).stderr
+
+
+def test_beats_keep_an_instance_and_register_an_unknown_one(api):
+    def beat(**fields):
+        return api.json("PUT", "v1/ns/instance/beat", serviceName="beating", ip="127.0.0.1", port=1, **fields)
+
+    def renew():
+        fields = {"serviceName": "beating", "ip": "127.0.0.1", "port": 1, "heartBeat": "true"}
+        return api.json("POST", "v3/client/ns/instance", **fields)["code"]
+
+    assert (beat()["code"], renew()) == (20404, 21003)
+    described = {"ip": "127.0.0.1", "port": 1, "cluster": "DEFAULT", "weight": 3}
+    assert beat(beat=json.dumps(described))["code"] == 10200
+    assert (beat()["code"], renew()) == (10200, 0)
+    assert [one["weight"] for one in api.json("GET", "v3/client/ns/instance/list", serviceName="beating")["data"]] == [3]
+    api.instance("POST", "beating", 1, metadata="preserved.heart.beat.timeout=1000,a=b")
+    until("it expires", lambda: not api.hosts("beating"))
+
+
+def test_a_persistent_instance_is_probed_and_an_operators_own_is_left_alone(servers, member, api):
+    port = Backend(servers).port
+    api.instance("POST", "db", port, ephemeral="false")
+    until("it is up", lambda: [(one["healthy"], one["ephemeral"]) for one in api.hosts("db").values()] == [(True, False)])
+    api.instance("DELETE", "db", port, ephemeral="false")
+    until("it has gone", lambda: not api.hosts("db"))
+    cli(member, "instance", "add", "db", "127.0.0.1:1")
+    assert api.http("DELETE", "v1/ns/instance", serviceName="db", ip="127.0.0.1", port=1, ephemeral="false")[0] == 400
+
+
+def test_an_update_is_an_override_that_outlasts_a_registration(servers, member, api):
+    provider = Connection(servers, member)
+    provider.register("updated", 1)
+    api.instance("PUT", "updated", 1, enabled="false", weight=5)
+    provider.register("updated", 1, metadata={"a": "b"})
+    until("it is out", lambda: not api.hosts("updated"))
+    api.instance("PUT", "updated", 1, enabled="true")
+    until("it is back", lambda: [one["weight"] for one in api.hosts("updated").values()] == [5])
+    assert api.http("PUT", "v1/ns/instance", serviceName="updated", ip="127.0.0.1", port=2, weight=1)[0] == 404
+
+
+def test_a_split_is_pushed_as_weights_and_explain_names_the_rest(servers, member, api):
+    for port, version in (1, "1"), (2, "1"), (3, "2"), (4, "3"):
+        api.instance("POST", "split", port, metadata=f"version={version},preserved.heart.beat.timeout=600000")
+    consumer = Connection(servers, member, AppName="web")
+    consumer.subscribe("split")
+    subsets = {"old": {"version": "1"}, "new": {"version": "2"}}
+    routes = [{"name": "main", "to": {"old": 90, "new": 10}, "sticky": "user"}]
+    apply(member, {"service": "split", "subsets": subsets, "routes": routes})
+    assert [host["weight"] for host in consumer.push()["serviceInfo"]["hosts"]] == [1.8, 1.8, 0.4, 0]
+    explained = cli(member, "policy", "explain", "split").stdout
+    assert "routes.main.sticky: each call is split at random" in explained
+    assert "spring.cloud.loadbalancer.nacos.enabled" in explained
+
+
+def test_users_have_their_rights_and_a_restarted_member_gives_no_shorter_list(servers):
+    [member] = cluster(servers, 1, "--registry-warm-up", "10m")
+    secure(member, shop=("discover,register", "shop"), reader=("discover", "*"))
+    shop, reader, stranger = Nacos(member.nacos, "shop"), Nacos(member.nacos, "reader"), Nacos(member.nacos)
+    assert stranger.http("POST", "v1/auth/login", username="shop", password="wrong")[0] == 403
+    provider = Connection(servers, member, shop.token)
+    assert [provider.register(service, 1)["errorCode"] for service in ("shop", "stock")] == [0, 403]
+    assert Connection(servers, member).register("shop", 2)["errorCode"] == 403
+    assert provider.call("SubscribeServiceRequest", serviceName="stock", subscribe=True)["errorCode"] == 403
+    assert (provider.subscribe("Dubbo-Nacos-Test")["hosts"], provider.content("Dubbo-Nacos-Test")) == ([], 300)
+    assert provider.content("other") == 403
+    instance = {"serviceName": "shop", "ip": "127.0.0.1", "port": 1, "enabled": "false", "dataId": "shop", "content": "a"}
+    writes = ["POST v1/ns/instance", "PUT v1/ns/instance", "DELETE v3/admin/ns/instance", "PUT v1/ns/instance/beat"]
+    others = ["GET", "POST", "DELETE"]
+    others = [f"{method} v1/cs/configs" for method in others] + ["GET v3/admin/cs/history/list"]
+    others += [f"GET v3/admin/cs/config/{route}" for route in ("beta", "listener")]
+    for route in writes + others:
+        assert [api.http(*route.split(), **instance)[0] for api in (stranger, reader)] == [403, 403], route
+    for route in "v1/ns/instance/list", "v1/ns/service/list", "v1/console/namespaces", "v3/admin/cs/config/export":
+        assert stranger.http("GET", route, **instance)[0] == 403, route
+    assert shop.http("PUT", "v1/ns/instance", **instance)[0] == 403
+    # It would have the servers probe another host.
+    assert shop.http("POST", "v1/ns/instance", **instance | {"ip": "127.0.0.2", "ephemeral": "false"})[0] == 403
+
+    consumer = Connection(servers, member, reader.token)
+    consumer.subscribe("shop")
+    as_root(member, "user", "delete", "shop")
+    assert (consumer.push()["serviceInfo"]["hosts"], provider.push()["class"]) == ([], "end")
+
+    member.kill()
+    member.start().wait()
+    reader = Nacos(member.nacos, "reader")
+    assert reader.http("GET", "v1/ns/instance/list", serviceName="shop")[0] == 503
+    response = Connection(servers, member, reader.token).call("SubscribeServiceRequest", serviceName="shop")
+    assert (response["errorCode"], "serviceInfo" in response) == (503, False)

@@ -1,0 +1,14 @@
+<!-- Only names the jars that NacosClient.java runs with. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>quorate</groupId>
+  <artifactId>nacos-java-3</artifactId>
+  <version>0</version>
+  <dependencies>
+    <dependency>
+      <groupId>com.alibaba.nacos</groupId>
+      <artifactId>nacos-client</artifactId>
+      <version>3.2.1</version>
+    </dependency>
+  </dependencies>
+</project>

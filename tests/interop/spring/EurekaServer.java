@@ -1,0 +1,14 @@
+package registry;
+
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.cloud.netflix.eureka.server.EnableEurekaServer;
+
+/** Spring's own Eureka server. */
+@SpringBootApplication
+@EnableEurekaServer
+public class EurekaServer {
+  public static void main(String[] arguments) {
+    SpringApplication.run(EurekaServer.class, arguments);
+  }
+}

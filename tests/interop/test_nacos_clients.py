@@ -1,0 +1,45 @@
+"""Nacos's own clients and Dubbo, on three members with users. The Python client is in tests/frontends."""
+
+import pytest
+from jvms import java, spawn
+from migration_support import EVERYTHING, PASSWORD, cluster, secure
+from nacos_scenario import follow
+from servers import ROOT, TIMEOUT, TOOLS
+
+
+@pytest.mark.parametrize("name", ["nacos-java-1", "nacos-java-3"])
+def test_java(servers, name):
+    follow(servers, *java(name, "NacosClient"))
+
+
+def test_go(servers):
+    follow(servers, TOOLS / "nacos-go/client")
+
+
+def test_node(servers):
+    env = {"NODE_PATH": str(TOOLS / "nacos-node/node_modules")}
+    follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env)
+
+
+def test_dubbo_finds_a_new_provider_after_the_loss_of_each_member(servers):
+    def provider():
+        port = servers.address().split(":")[1]
+        return port, spawn(servers, f"provider-{port}", dubbo, url, port)
+
+    members = cluster(servers, 3)
+    secure(members[0], app=(EVERYTHING, "*"))
+    first, *others = (member.nacos for member in members)
+    url = f"nacos://{first}?backup={','.join(others)}&username=app&password={PASSWORD}"
+    dubbo = java("nacos-dubbo", "DubboPair")
+    dubbo.insert(1, "-DDUBBO_IP_TO_BIND=127.0.0.1")
+    dubbo.insert(1, "-DDUBBO_IP_TO_REGISTRY=127.0.0.1")
+    port, program = provider()
+    program.until("it provides", lambda: "is ready" in program.output(), 3 * TIMEOUT)
+    consumer = spawn(servers, "consumer", dubbo, url)
+    consumer.until("it calls the first", lambda: f"called={port}" in consumer.output(), 3 * TIMEOUT)
+    for member in members:
+        member.kill()
+        member.start().wait()
+    port, _ = provider()
+    # The consumer exits at the first call that fails.
+    consumer.until("it calls the second", lambda: f"called={port}" in consumer.output(), 3 * TIMEOUT)
