@@ -3,10 +3,11 @@
 import base64
 import contextlib
 import json
+import os
 import socket
 import urllib.parse
 
-from canary import cli
+from canary import apply, cli
 from servers import fetch, until
 
 PASSWORD = "secret"
@@ -34,9 +35,10 @@ def cluster(servers, size, *flags):
         member.nacos, member.eureka = nacos_address(servers), servers.address()
         member.command += ["--listen-nacos", member.nacos, "--listen-eureka", member.eureka]
         member.command += ["--initial-cluster", initial]
-        if "--registry-warm-up" not in flags:
-            member.command += ["--registry-warm-up", "0s"]
+        # A new cluster has nobody to wait for. A restarted member keeps the default.
+        member.env = {"QUORATE_REGISTRY_WARM_UP": "0s"}
         member.start()
+        member.env = {}
     for member in members:
         member.wait()
     for member in members:
@@ -56,8 +58,15 @@ def secure(member, **users):
     cli(member, "auth", "enable")
 
 
-def as_root(member, *arguments, **options):
-    return cli(member, *arguments, "--user", f"root:{PASSWORD}", **options)
+def as_root(member, *arguments):
+    return cli(member, *arguments, "--user", "root", env=os.environ | {"QUORATE_PASSWORD": PASSWORD})
+
+
+def split(member, service, **route):
+    """Sends 90% of the calls to version 1, and 10% to version 2."""
+    targets = [{"subset": "old", "weight": 90}, {"subset": "new", "weight": 10}]
+    subsets = {"old": "version=1", "new": "version=2"}
+    apply(member, {"service": service, "subsets": subsets, "routes": [{"name": "main", "to": targets} | route]})
 
 
 class Nacos:

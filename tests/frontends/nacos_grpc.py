@@ -60,7 +60,14 @@ class Connection:
         return self.call("InstanceRequest", type="registerInstance", serviceName=service, instance=instance)
 
     def subscribe(self, service, **fields):
-        return self.ok("SubscribeServiceRequest", serviceName=service, subscribe=True, **fields)["serviceInfo"]
+        """Also takes the push that repeats the response."""
+        info = self.ok("SubscribeServiceRequest", serviceName=service, subscribe=True, **fields)["serviceInfo"]
+        assert self.push()["serviceInfo"]["hosts"] == info["hosts"]
+        return info
+
+    def instances(self, service):
+        """Subscribes to a service that nothing is pushed about."""
+        return self.ok("SubscribeServiceRequest", serviceName=service, subscribe=True)["serviceInfo"]["hosts"]
 
     def listen(self, data_id, md5, **fields):
         contexts = [{"dataId": data_id, "group": "DEFAULT_GROUP", "md5": md5} | fields]

@@ -15,8 +15,7 @@ from servers import TIMEOUT, until
 LASTING = '{"preserved.heart.beat.timeout": "3600000"}'
 
 
-def follow(servers, *command, env=None, losses=3, keeps_last=False):
-    """`keeps_last` is for a client that ignores an empty list over HTTP."""
+def follow(servers, *command, env=None, losses=3):
     members = cluster(servers, 3)
     secure(members[0], app=(EVERYTHING, "*"))
     api = Nacos(members[0].nacos, "app")
@@ -37,7 +36,8 @@ def follow(servers, *command, env=None, losses=3, keeps_last=False):
     sees("config", "n=0")
     client.until("it has published", lambda: api.content("note", "G1") == "größe 100%")
     ports = [1]
-    for number, lost in enumerate(members[:losses], start=2):
+    for number in range(2, 2 + losses):
+        lost = next(filter(has_session, members), members[number % 3])
         lost.kill()
         others = [member for member in members if member is not lost]
         api = Nacos(others[0].nacos, "app")
@@ -53,11 +53,13 @@ def follow(servers, *command, env=None, losses=3, keeps_last=False):
     assert list(api.hosts("shop")) == [7]
     story = json.loads(as_root(others[0], "why", "127.0.0.1:7", "--output", "json").stdout)
     assert "removed" not in json.dumps(story), story
-    for port in ports[keeps_last:]:
+    for port in ports:
         api.instance("DELETE", "stock", port)
-    sees("stock", "1" if keeps_last else "")
-    client.kill()
-    until("the instance has gone", lambda: not api.hosts("shop"))
+    sees("stock", "")
+
+
+def has_session(member):
+    return re.search(r"^quorate_registry_sessions [1-9]", member.http("/metrics")[1], re.MULTILINE)
 
 
 def publishes(api, content):

@@ -5,8 +5,8 @@ import xml.etree.ElementTree as ElementTree
 
 import pytest
 import quorate
-from canary import apply, cli
-from migration_support import EVERYTHING, PASSWORD, Eureka, Nacos, cluster, described, secure
+from canary import cli
+from migration_support import EVERYTHING, PASSWORD, Eureka, Nacos, cluster, described, secure, split
 from servers import fetch, until
 
 #: Prints the ports of `stock` that are up, by its deltas.
@@ -16,7 +16,8 @@ from py_eureka_client import eureka_client
 client = eureka_client.init(eureka_server=sys.argv[1], app_name="shop", instance_host="localhost",
     instance_ip="127.0.0.1", instance_port=7, renewal_interval_in_secs=1, duration_in_secs=30, metadata={"a": "b"})
 while True:
-    print("stock", sorted(one.port.port for one in client.applications.get_application("STOCK").up_instances), flush=True)
+    stock = client.applications.get_application("STOCK")
+    print("stock", sorted(one.port.port for one in stock.up_instances), flush=True)
     time.sleep(0.1)
 """
 
@@ -116,11 +117,10 @@ def test_instances_of_the_sdk_are_listed_with_their_overrides_and_splits(member)
         for port in 1, 2, 3:
             client.register("Mixed", f"127.0.0.1:{port}", version=str(port), keep=True)
         until("they are listed", lambda: weights() == dict.fromkeys((1, 2, 3), ("UP", None)))
-        subsets = {"old": {"version": "1"}, "new": {"version": "2"}}
-        apply(member, {"service": "Mixed", "subsets": subsets, "routes": [{"name": "a", "to": {"old": 90, "new": 10}}]})
-        split = {1: ("UP", "270"), 2: ("UP", "30"), 3: ("OUT_OF_SERVICE", "0")}
-        until("they are split", lambda: weights() == split)
-        cli(member, "override", "out", "--service", "Mixed", "--id", "127.0.0.1:3")
+        split(member, "Mixed")
+        shares = {1: ("UP", "270"), 2: ("UP", "30"), 3: ("OUT_OF_SERVICE", "0")}
+        until("they are split", lambda: weights() == shares)
+        cli(member, "override", "out", "--service", "Mixed", "--instance", "127.0.0.1:3")
         until("it is out", lambda: 3 not in weights())
 
 
@@ -149,7 +149,7 @@ def test_two_peers_exchange_their_own_instances_and_return_none(servers):
     [one], [two] = cluster(servers, 1), cluster(servers, 1)
     for member, other in (one, two), (two, one):
         member.stop()
-        member.command += ["--eureka-peers", f"http://{other.eureka}/eureka/"]
+        member.command += ["--eureka-peers", f"http://{other.eureka}/eureka/", "--registry-warm-up", "0s"]
         member.start().wait()
     apis = [Eureka(member.eureka) for member in (one, two)]
     for port, api in enumerate(apis, start=1):

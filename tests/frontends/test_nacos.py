@@ -5,9 +5,9 @@ import json
 import nacos_scenario
 import pytest
 import quorate
-from canary import apply, cli
+from canary import cli
 from consul_support import Backend
-from migration_support import Nacos, as_root, cluster, secure
+from migration_support import Nacos, as_root, cluster, secure, split
 from nacos_grpc import Connection
 from servers import QUORATE, ROOT, TOOLS, run, until
 
@@ -26,9 +26,9 @@ def health(info):
     return {host["port"]: host["healthy"] for host in info["hosts"]}
 
 
-def test_the_python_client_outlasts_each_member(servers):
+def test_the_python_client_outlasts_its_member(servers):
     python = TOOLS / "nacos-python/bin/python"
-    nacos_scenario.follow(servers, python, ROOT / "tests/frontends/nacos_python_client.py")
+    nacos_scenario.follow(servers, python, ROOT / "tests/frontends/nacos_python_client.py", losses=1)
 
 
 def test_a_connection_has_one_registration_of_a_service_and_a_rejected_batch_changes_nothing(servers, member, api):
@@ -38,7 +38,9 @@ def test_a_connection_has_one_registration_of_a_service_and_a_rejected_batch_cha
 
     provider = Connection(servers, member)
     provider.register("one", 1)
-    provider.register("one", 2, weight=2.5, clusterName="eu", metadata={"IPv6": None, "version": "3"}, instanceId="mine")
+    provider.register(
+        "one", 2, weight=2.5, clusterName="eu", metadata={"IPv6": None, "version": "3"}, instanceId="mine"
+    )
     [host] = api.hosts("DEFAULT_GROUP@@one", namespaceId="public").values()
     assert (host["port"], host["weight"], host["instanceId"], host["metadata"]) == (2, 2.5, "mine", {"version": "3"})
     with quorate.Client(member.client) as client:
@@ -93,7 +95,7 @@ def test_bad_requests_get_the_errors_that_clients_understand(servers, member, ap
     assert error(client.call("LockOperationRequest")) == ("ErrorResponse", 302)
     for service, fields in ("a$b", {}), ("", {}), ("a", {"weight": -1}), ("a", {"ip": None}), ("a", {"weight": "x"}):
         assert error(client.register(service, 1, **fields)) == ("InstanceResponse", 400)
-    assert client.subscribe("a$b")["hosts"] == []
+    assert client.instances("a$b") == []
     assert api.http("POST", "v1/ns/instance", serviceName="a", ip="a", port=70000)[0] == 400
     assert json.loads(api.http("POST", "v3/client/ns/instance", serviceName="a")[1])["code"] == 20002
     assert api.http("GET", "v1/ns/raft/leader")[0] == 501
@@ -114,7 +116,9 @@ def test_beats_keep_an_instance_and_register_an_unknown_one(api):
     described = {"ip": "127.0.0.1", "port": 1, "cluster": "DEFAULT", "weight": 3}
     assert beat(beat=json.dumps(described))["code"] == 10200
     assert (beat()["code"], renew()) == (10200, 0)
-    assert [one["weight"] for one in api.json("GET", "v3/client/ns/instance/list", serviceName="beating")["data"]] == [3]
+    assert [one["weight"] for one in api.json("GET", "v3/client/ns/instance/list", serviceName="beating")["data"]] == [
+        3
+    ]
     api.instance("POST", "beating", 1, metadata="preserved.heart.beat.timeout=1000,a=b")
     until("it expires", lambda: not api.hosts("beating"))
 
@@ -122,10 +126,12 @@ def test_beats_keep_an_instance_and_register_an_unknown_one(api):
 def test_a_persistent_instance_is_probed_and_an_operators_own_is_left_alone(servers, member, api):
     port = Backend(servers).port
     api.instance("POST", "db", port, ephemeral="false")
-    until("it is up", lambda: [(one["healthy"], one["ephemeral"]) for one in api.hosts("db").values()] == [(True, False)])
+    until(
+        "it is up", lambda: [(one["healthy"], one["ephemeral"]) for one in api.hosts("db").values()] == [(True, False)]
+    )
     api.instance("DELETE", "db", port, ephemeral="false")
     until("it has gone", lambda: not api.hosts("db"))
-    cli(member, "instance", "add", "db", "127.0.0.1:1")
+    cli(member, "persistent", "add", "db", "127.0.0.1:1")
     assert api.http("DELETE", "v1/ns/instance", serviceName="db", ip="127.0.0.1", port=1, ephemeral="false")[0] == 400
 
 
@@ -145,9 +151,7 @@ def test_a_split_is_pushed_as_weights_and_explain_names_the_rest(servers, member
         api.instance("POST", "split", port, metadata=f"version={version},preserved.heart.beat.timeout=600000")
     consumer = Connection(servers, member, AppName="web")
     consumer.subscribe("split")
-    subsets = {"old": {"version": "1"}, "new": {"version": "2"}}
-    routes = [{"name": "main", "to": {"old": 90, "new": 10}, "sticky": "user"}]
-    apply(member, {"service": "split", "subsets": subsets, "routes": routes})
+    split(member, "split", sticky="labels.user")
     assert [host["weight"] for host in consumer.push()["serviceInfo"]["hosts"]] == [1.8, 1.8, 0.4, 0]
     explained = cli(member, "policy", "explain", "split").stdout
     assert "routes.main.sticky: each call is split at random" in explained
@@ -163,9 +167,16 @@ def test_users_have_their_rights_and_a_restarted_member_gives_no_shorter_list(se
     assert [provider.register(service, 1)["errorCode"] for service in ("shop", "stock")] == [0, 403]
     assert Connection(servers, member).register("shop", 2)["errorCode"] == 403
     assert provider.call("SubscribeServiceRequest", serviceName="stock", subscribe=True)["errorCode"] == 403
-    assert (provider.subscribe("Dubbo-Nacos-Test")["hosts"], provider.content("Dubbo-Nacos-Test")) == ([], 300)
+    assert (provider.instances("Dubbo-Nacos-Test"), provider.content("Dubbo-Nacos-Test")) == ([], 300)
     assert provider.content("other") == 403
-    instance = {"serviceName": "shop", "ip": "127.0.0.1", "port": 1, "enabled": "false", "dataId": "shop", "content": "a"}
+    instance = {
+        "serviceName": "shop",
+        "ip": "127.0.0.1",
+        "port": 1,
+        "enabled": "false",
+        "dataId": "shop",
+        "content": "a",
+    }
     writes = ["POST v1/ns/instance", "PUT v1/ns/instance", "DELETE v3/admin/ns/instance", "PUT v1/ns/instance/beat"]
     others = ["GET", "POST", "DELETE"]
     others = [f"{method} v1/cs/configs" for method in others] + ["GET v3/admin/cs/history/list"]

@@ -6,7 +6,15 @@ from servers import TIMEOUT, TOOLS
 
 def java(name, main):
     """The command, without the program's arguments."""
-    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-cp", f"{TOOLS}/{name}/classes:{TOOLS}/{name}/lib/*", main]
+    return [
+        "java",
+        "-XX:TieredStopAtLevel=1",
+        "-XX:+UseSerialGC",
+        "-Dfile.encoding=UTF-8",
+        "-cp",
+        f"{TOOLS}/{name}/classes:{TOOLS}/{name}/lib/*",
+        main,
+    ]
 
 
 def spawn(servers, name, command, *arguments):

@@ -14,7 +14,9 @@ def test_prometheus_follows_the_instances_while_another_member_is_lost(servers):
 
     def register(member, count):
         port = Backend(servers, f"orders {count}\n").port
-        until("it is registered", lambda: Eureka(member.eureka, "app").register("shop", port, hostName="127.0.0.1") == 204)
+        until(
+            "it is registered", lambda: Eureka(member.eureka, "app").register("shop", port, hostName="127.0.0.1") == 204
+        )
 
     members, address = cluster(servers, 3), servers.address()
     secure(members[0], app=(EVERYTHING, "*"))

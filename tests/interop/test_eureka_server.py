@@ -19,12 +19,20 @@ DIFFERENT = {
 
 
 @pytest.fixture(scope="module")
-def peers(module_servers):
-    """A Eureka server, and a cluster with users whose first member it replicates to."""
+def alone(module_servers):
+    """Without a peer, whose 409 can bring a cancelled instance back."""
     address = module_servers.address()
-    members = cluster(module_servers, 3, "--eureka-peers", f"http://{address}/eureka")
+    eureka_server(module_servers, address, "")
+    return Eureka(address)
+
+
+@pytest.fixture
+def peers(servers):
+    """A Eureka server, and a cluster with users whose first member it replicates to."""
+    address = servers.address()
+    members = cluster(servers, 3, "--eureka-peers", f"http://{address}/eureka")
     secure(members[0], app=(EVERYTHING, "*"))
-    eureka_server(module_servers, address, f"http://app:{PASSWORD}@{members[0].eureka}/eureka/")
+    eureka_server(servers, address, f"http://app:{PASSWORD}@{members[0].eureka}/eureka/")
     return Eureka(address), members
 
 
@@ -70,8 +78,8 @@ def state(api, prefix):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_random_requests_have_the_same_results(servers, peers, seed):
-    theirs, ours = peers[0], Eureka(cluster(servers, 1)[0].eureka)
+def test_random_requests_have_the_same_results(servers, alone, seed):
+    theirs, ours = alone, Eureka(cluster(servers, 1)[0].eureka)
     choose, prefix = random.Random(seed).choice, f"random{seed}"
     for number in range(200):
         request = random_request(choose, prefix)

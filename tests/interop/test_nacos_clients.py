@@ -31,8 +31,8 @@ def test_dubbo_finds_a_new_provider_after_the_loss_of_each_member(servers):
     first, *others = (member.nacos for member in members)
     url = f"nacos://{first}?backup={','.join(others)}&username=app&password={PASSWORD}"
     dubbo = java("nacos-dubbo", "DubboPair")
-    dubbo.insert(1, "-DDUBBO_IP_TO_BIND=127.0.0.1")
-    dubbo.insert(1, "-DDUBBO_IP_TO_REGISTRY=127.0.0.1")
+    # 127.0.0.1 as one number, because Dubbo rejects the usual form.
+    dubbo[1:1] = [f"-DDUBBO_IP_TO_{use}={0x7F000001}" for use in ("BIND", "REGISTRY")]
     port, program = provider()
     program.until("it provides", lambda: "is ready" in program.output(), 3 * TIMEOUT)
     consumer = spawn(servers, "consumer", dubbo, url)

@@ -22,7 +22,9 @@ def both(module_servers):
     env |= {"RNACOS_DATA_DIR": module_servers.directory / "rnacos", "RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 600}
     env = {name: str(value) for name, value in env.items()}
     program = module_servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env=env)
-    program.until("it has a leader", lambda: Nacos(address).http("POST", "v1/cs/configs", dataId="a", content="a")[0] == 200)
+    program.until(
+        "it has a leader", lambda: Nacos(address).http("POST", "v1/cs/configs", dataId="a", content="a")[0] == 200
+    )
     return cluster(module_servers, 1)[0], types.SimpleNamespace(nacos=address)
 
 
@@ -50,7 +52,9 @@ def step(choose, namespace):
 
     def query(_, rpc):
         response = rpc.call("ConfigQueryRequest", **config)
-        return fields(response, "errorCode") + (fields(response, "content", "md5") if response["resultCode"] == 200 else [])
+        return fields(response, "errorCode") + (
+            fields(response, "content", "md5") if response["resultCode"] == 200 else []
+        )
 
     def listen(_, rpc):
         contexts = [config | {"md5": md5}]

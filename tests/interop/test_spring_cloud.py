@@ -19,7 +19,9 @@ def test_all_three_call_each_other_and_a_configuration_is_refreshed_through_the_
         "spring.config.import": "nacos:orders.yaml",
     }
     eureka = {
-        "eureka.client.service-url.defaultZone": ",".join(f"http://app:{PASSWORD}@{one.eureka}/eureka" for one in members),
+        "eureka.client.service-url.defaultZone": ",".join(
+            f"http://app:{PASSWORD}@{one.eureka}/eureka" for one in members
+        ),
         "eureka.client.registry-fetch-interval-seconds": 1,
         "eureka.instance.lease-renewal-interval-in-seconds": 1,
         "eureka.instance.prefer-ip-address": "true",
@@ -41,6 +43,7 @@ def test_all_three_call_each_other_and_a_configuration_is_refreshed_through_the_
         for name in addresses:
             for other in service, *addresses:
                 responds(name, f"call/{other}", other)
+            until(f"the SDK has {name}", lambda name=name: client.discover(name).instances)
             with client.pick(name) as pick:
                 assert fetch(f"http://{pick.address}/") == (200, name)
 
@@ -49,7 +52,9 @@ def test_all_three_call_each_other_and_a_configuration_is_refreshed_through_the_
     for number, lost in enumerate(members, start=1):
         lost.kill()
         api, content = Nacos(members[number % 3].nacos, "app"), {"dataId": "orders.yaml", "content": f"limit: {number}"}
-        until("it is published", lambda api=api, content=content: api.http("POST", "v1/cs/configs", **content)[0] == 200)
+        until(
+            "it is published", lambda api=api, content=content: api.http("POST", "v1/cs/configs", **content)[0] == 200
+        )
         responds("orders", "property/limit", str(number))
         call_each_other(f"stock{number}")
         lost.start().wait()

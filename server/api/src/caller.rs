@@ -5,8 +5,10 @@ use std::convert::Infallible;
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
+use quorate_server_base::service_error::{ServiceError, to_error};
 use quorate_server_node::auth::{Identity, LoginSource};
 use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode};
 
 use super::{Scope, forwarded};
 
@@ -78,6 +80,17 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
         caller.credentials.set_token(token);
     }
     caller
+}
+
+/// The error for a failed identification, in a protocol that is not etcd's. There, a wrong password is an invalid argument.
+pub fn unidentified(error: &ServiceError, advice: &str) -> Error {
+    match error.code() {
+        ErrorCode::Unavailable | ErrorCode::ResourceExhausted => to_error(error),
+        _ => Error::new(
+            ErrorCode::Unauthenticated,
+            format!("the credentials are missing or wrong; {advice}"),
+        ),
+    }
 }
 
 /// The value of a cookie, unless it is empty.

@@ -349,7 +349,7 @@ settings! {
 
     /// Grace period after a restart in which clients keep cached instances that have not registered again. It is
     /// extended while clients are still reconnecting, and ends early once the data is fetched from another replica
-    /// [default: 15s, or 40s with --listen-eureka]
+    /// [default: 15s, or 40s with --listen-nacos or --listen-eureka]
     #[arg(long, env = "QUORATE_REGISTRY_WARM_UP", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     registry_warm_up: Period,

@@ -1,9 +1,14 @@
 //! What holds for all clients that only get lists of weighted instances, as Nacos's and Eureka's do.
 
+use std::time::Duration;
+
 use quorate_policy::Policy;
 use quorate_proto::v1::PolicyStep;
 
 use crate::PolicyGaps;
+
+/// The longest time that such a client needs to register again. Eureka's and some of Nacos's do it on a timer of 30 s.
+pub const REGISTRATION_DELAY: Duration = Duration::from_secs(40);
 
 /// For the census of a policy.
 pub static GAPS: PolicyGaps = PolicyGaps {

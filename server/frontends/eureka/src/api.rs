@@ -65,7 +65,10 @@ async fn handle(directory: &Directory, request: Request) -> Result<Response, Htt
     if let ("PUT", ["apps", _, _]) = (method, path) {
         caller.exempt();
     }
-    let caller = Box::pin(directory.service.identify(&caller, basic(&parts.headers))).await?;
+    let caller = Box::pin(directory.service.identify(&caller, basic(&parts.headers))).await;
+    let caller = caller.map_err(|error| {
+        caller::unidentified(&error, "put USER:PASSWORD@ before the host in the URL")
+    })?;
     let user = directory.service.permit(&caller)?;
 
     if method == "GET" {

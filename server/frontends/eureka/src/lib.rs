@@ -14,7 +14,6 @@ mod xml;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use clap::{Arg, Args};
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
@@ -29,8 +28,6 @@ use self::peers::Peer;
 
 /// In the ready file and the banner, and the stage in `policy explain`.
 const PORT: &str = "eureka";
-/// A client registers again only at its next heartbeat, which comes every 30 s.
-const WARM_UP: Duration = Duration::from_secs(40);
 const WEIGHTS: &str = "the split is in the metadata entry 'weight', which Spring obeys only with spring.cloud.loadbalancer.configurations=weighted";
 
 #[derive(Args, Debug, Default)]
@@ -129,7 +126,7 @@ impl FrontEnd for Eureka {
         self.peers = peers.collect::<Result<_, _>>()?;
         self.is_listening = !arguments.listen_eureka.is_empty();
         if self.is_listening && config.is_warm_up_default {
-            config.registry_warm_up = WARM_UP;
+            config.registry_warm_up = list_clients::REGISTRATION_DELAY;
         }
         config.front_end_ports.push(FrontEndPort {
             name: PORT,

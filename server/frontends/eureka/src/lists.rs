@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::Write as _;
 use std::sync::Arc;
 
@@ -187,13 +188,18 @@ fn text(services: &[&Listed], query: &Query, format: Format) -> Option<String> {
         .zip(counts)
         .filter(|(_, count)| *count > 0);
     let hash = String::from_iter(counts.map(|(name, count): (_, u32)| format!("{name}_{count}_")));
+    // py-eureka-client skips a delta that has the version and the hash of its last one, from whichever server.
+    let version = match is_delta {
+        true => BuildHasherDefault::<DefaultHasher>::default().hash_one(&applications) >> 12,
+        false => 1,
+    };
     Some(match format {
         Format::Json => format!(
-            "{{\"applications\":{{\"versions__delta\":\"1\",\"apps__hashcode\":\"{hash}\",\"application\":[{}]}}}}",
+            "{{\"applications\":{{\"versions__delta\":\"{version}\",\"apps__hashcode\":\"{hash}\",\"application\":[{}]}}}}",
             applications.join(",")
         ),
         Format::Xml => format!(
-            "<applications><versions__delta>1</versions__delta><apps__hashcode>{hash}</apps__hashcode>{}</applications>",
+            "<applications><versions__delta>{version}</versions__delta><apps__hashcode>{hash}</apps__hashcode>{}</applications>",
             applications.concat()
         ),
     })

@@ -50,7 +50,8 @@ pub(crate) struct Host {
 /// What keeps an instance registered.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Kind {
-    Connection,
+    /// With how long the instance outlasts the connection.
+    Connection(Ttl),
     Beats,
     Persistent,
 }
@@ -167,12 +168,13 @@ impl Host {
                 (_, Some(false)) if kind != Kind::Beats => InstanceStatus::Down,
                 _ => InstanceStatus::Up,
             },
-            // The default outlasts the 3 s after which a client that has reconnected registers again.
+
             ttl: match kind {
                 Kind::Beats => Ttl::from_duration(
                     timeout.clamp(Ttl::MIN.as_duration(), Ttl::MAX.as_duration()),
                 )?,
-                Kind::Connection | Kind::Persistent => Ttl::DEFAULT,
+                Kind::Connection(ttl) => ttl,
+                Kind::Persistent => Ttl::DEFAULT,
             },
             revision: 0,
         };

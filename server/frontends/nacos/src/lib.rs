@@ -130,6 +130,9 @@ impl FrontEnd for Nacos {
         let why = "invalid --listen-nacos: it needs TCP ports up to 64535, because gRPC takes the one that is 1000 higher";
         let grpc = grpc.ok_or_else(|| Failure::new(Exit::Usage, why))?;
         self.is_listening = !http.is_empty();
+        if self.is_listening && config.is_warm_up_default {
+            config.registry_warm_up = list_clients::REGISTRATION_DELAY;
+        }
         for (name, purpose, addresses) in [
             (HTTP_PORT, "Nacos clients", http),
             (GRPC_PORT, "Nacos's gRPC clients", grpc),
@@ -187,4 +190,11 @@ fn absent_if_probe<T>(result: Result<Option<T>, Error>, name: &str) -> Result<Op
         Err(error) if is_probe && error.code() == ErrorCode::PermissionDenied => Ok(None),
         result => result,
     }
+}
+
+fn unidentified(error: ServiceError) -> Error {
+    quorate_server_api::caller::unidentified(
+        &error,
+        "set the client's username and password, or log in for an accessToken",
+    )
 }

@@ -36,10 +36,9 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_server_base::failure::Failure;
-use quorate_server_base::service_error::to_error;
 use quorate_server_base::turns::Turns;
 use quorate_server_service::{Caller, Service, Trusted};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 pub(crate) use self::agent::{NewCheck, Sender};
 use self::directory::Directory;
@@ -106,12 +105,11 @@ impl ConsulService {
         login: Option<(String, String)>,
     ) -> Result<Caller, Error> {
         let known = self.service.identify(caller, login).await;
-        known.map_err(|status| match status.code() {
-            ErrorCode::Unavailable | ErrorCode::ResourceExhausted => to_error(&status),
-            _ => Error::new(
-                ErrorCode::Unauthenticated,
-                "the credentials are missing or wrong; set the Consul token to USER:PASSWORD",
-            ),
+        known.map_err(|error| {
+            quorate_server_api::caller::unidentified(
+                &error,
+                "set the Consul token to USER:PASSWORD",
+            )
         })
     }
 

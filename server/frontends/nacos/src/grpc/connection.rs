@@ -13,8 +13,9 @@ use parking_lot::Mutex;
 use quorate_proto::v1;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
+use quorate_server_service::list_clients::REGISTRATION_DELAY;
 use quorate_server_service::{Caller, ConnectionSession, Consumer};
-use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey, Ttl};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
 use tonic::{Status, Streaming};
@@ -54,6 +55,8 @@ pub(super) struct Connection {
     pub(super) name: String,
     pub(super) application: Option<String>,
     pub(super) is_java: bool,
+    /// Of its instances: longer than it takes the client to reconnect and register them again.
+    pub(super) ttl: Ttl,
     pub(super) listener: v1::ConfigListener,
     pub(super) clock: Arc<Clock>,
     pub(super) consumer: Arc<Mutex<Option<Consumer>>>,
@@ -128,6 +131,11 @@ impl Connection {
                 100,
             ),
             is_java: version.starts_with("Nacos-Java-Client"),
+            // Java's client does that on a timer of 3 s, and Python's on one of 30 s.
+            ttl: match version.starts_with("Nacos-Python-Client") {
+                true => Ttl::from_duration(REGISTRATION_DELAY).unwrap_or(Ttl::MAX),
+                false => Ttl::DEFAULT,
+            },
             listener: v1::ConfigListener {
                 id: format!("nacos-{:016x}", fastrand::u64(..)),
                 host,

@@ -16,7 +16,7 @@ use crate::configs::Publication;
 use crate::host::Kind;
 use crate::http::{MAX_MESSAGE, set_token};
 use crate::lists::{Selection, page};
-use crate::{absent_if_probe, failed, invalid, names};
+use crate::{absent_if_probe, invalid, names, unidentified};
 
 const MAX_BATCH: usize = 1_000;
 const ABSENT: u16 = 300;
@@ -127,7 +127,7 @@ impl Server {
                 .service
                 .identify(&caller, None)
                 .await
-                .map_err(failed)?;
+                .map_err(unidentified)?;
             match is_config {
                 true => Box::pin(self.config(class, &connection, &caller, name, fields)).await,
                 false => {
@@ -258,7 +258,7 @@ impl Server {
         }
         let instances = hosts
             .into_iter()
-            .map(|host| host.into_instance(Kind::Connection))
+            .map(|host| host.into_instance(Kind::Connection(connection.ttl)))
             .collect::<Result<Vec<_>, _>>()?;
         connection
             .replace(self, caller, &service, &instances)

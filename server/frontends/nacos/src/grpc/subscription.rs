@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use quorate_server_service::{Consumer, Feed, Permitted, list_clients};
 use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::time::{Instant, timeout_at};
 
 use super::connection::{Clock, Connection, Pushes};
 use super::payload::{Members, Payload};
@@ -15,6 +16,10 @@ use crate::lists::{List, Selection};
 
 /// How often an incomplete view is read again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The list is pushed once more after this time. Java's client ignores the response when it subscribes again after a
+/// reconnection, and otherwise stores it even if a newer push has overtaken it.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 pub(super) struct Subscription {
     api: Arc<Api>,
@@ -25,6 +30,7 @@ pub(super) struct Subscription {
     clock: Arc<Clock>,
     consumer: Arc<Mutex<Option<Consumer>>>,
     ignores_empty_lists: bool,
+    repeat_at: Option<Instant>,
     /// `None` while the view is incomplete.
     sent: Option<Arc<List>>,
     /// The latest list in which the subscriber had instances.
@@ -54,6 +60,7 @@ impl Subscription {
             consumer: Arc::clone(&connection.consumer),
             ignores_empty_lists: !connection.is_java,
             sent: None,
+            repeat_at: Some(Instant::now() + REPEAT_AFTER),
             last_known: Arc::default(),
             user,
             key,
@@ -112,6 +119,11 @@ impl Subscription {
         loop {
             if self.sent.is_none() {
                 tokio::time::sleep(RETRY_INTERVAL).await;
+            } else if let Some(at) = self.repeat_at {
+                match Box::pin(timeout_at(at, self.feed.next())).await {
+                    Ok(event) => drop(event?),
+                    Err(_) => (self.sent, self.repeat_at) = (None, None),
+                }
             } else {
                 self.feed.next().await?;
             }

@@ -20,7 +20,7 @@ use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use self::request::Request;
-use crate::{Api, failed};
+use crate::{Api, unidentified};
 
 pub(crate) const MAX_MESSAGE: usize = 1_024;
 const JSON: [(http::HeaderName, &str); 1] = [(CONTENT_TYPE, "application/json;charset=UTF-8")];
@@ -125,14 +125,14 @@ async fn route(
 }
 
 async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let [name, password] = ["username", "password"].map(|name| request.get(&[name]).to_owned());
+    let (name, password) = request.login();
     let (mut token, mut seconds) = ("none".to_owned(), OPEN_TOKEN_TTL);
     if api.service.is_auth_enabled() {
         let (given, lifetime) = api
             .service
             .log_in(&request.caller, name.clone(), password)
             .await
-            .map_err(failed)?;
+            .map_err(unidentified)?;
         (token, seconds) = (given, lifetime.as_secs());
     }
     let body =

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::{JSON, envelope, set_token};
 use crate::names::{self, Name};
-use crate::{Api, failed, invalid};
+use crate::{Api, invalid, unidentified};
 
 /// A document's largest content, URL-encoded.
 const MAX_FORM_BYTES: usize = 4 << 20;
@@ -64,10 +64,24 @@ impl<'a> Request<'a> {
         if is_beat {
             caller.exempt();
         }
-        self.caller = Box::pin(api.service.identify(&caller, basic(&self.parts.headers)))
-            .await
-            .map_err(failed)?;
+        // Node's clients do not log in, and send the password with each request.
+        let login = Some(self.login())
+            .filter(|(user, _)| !user.is_empty() && !caller.credentials.has_token());
+        self.caller = Box::pin(
+            api.service
+                .identify(&caller, login.or_else(|| basic(&self.parts.headers))),
+        )
+        .await
+        .map_err(unidentified)?;
         Ok(())
+    }
+
+    /// The user and the password among the parameters.
+    pub(super) fn login(&self) -> (String, String) {
+        (
+            self.get(&["username"]).to_owned(),
+            self.get(&["password"]).to_owned(),
+        )
     }
 
     /// The first of these parameters that has a value; empty if none has.
