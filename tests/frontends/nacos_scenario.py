@@ -15,7 +15,8 @@ from servers import TIMEOUT, until
 LASTING = '{"preserved.heart.beat.timeout": "3600000"}'
 
 
-def follow(servers, *command, env=None, losses=3):
+def follow(servers, *command, env=None, losses=3, keeps_last=False):
+    """`keeps_last` is for a client that ignores an empty list over HTTP."""
     members = cluster(servers, 3)
     secure(members[0], app=(EVERYTHING, "*"))
     api = Nacos(members[0].nacos, "app")
@@ -53,9 +54,9 @@ def follow(servers, *command, env=None, losses=3):
     assert list(api.hosts("shop")) == [7]
     story = json.loads(as_root(others[0], "why", "127.0.0.1:7", "--output", "json").stdout)
     assert "removed" not in json.dumps(story), story
-    for port in ports:
+    for port in ports[keeps_last:]:
         api.instance("DELETE", "stock", port)
-    sees("stock", "")
+    sees("stock", "1" if keeps_last else "")
 
 
 def has_session(member):

@@ -18,7 +18,7 @@ def test_go(servers):
 
 def test_node(servers):
     env = {"NODE_PATH": str(TOOLS / "nacos-node/node_modules")}
-    follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env)
+    follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env, keeps_last=True)
 
 
 def test_dubbo_finds_a_new_provider_after_the_loss_of_each_member(servers):
