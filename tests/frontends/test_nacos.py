@@ -7,7 +7,7 @@ import pytest
 import quorate
 from canary import cli
 from consul_support import Backend
-from migration_support import Nacos, as_root, cluster, secure, split
+from migration_support import Eureka, Nacos, as_root, cluster, secure, split
 from nacos_grpc import Connection
 from servers import QUORATE, ROOT, TOOLS, run, until
 
@@ -144,6 +144,13 @@ def test_an_update_is_an_override_that_outlasts_a_registration(servers, member, 
     api.instance("PUT", "updated", 1, enabled="true")
     until("it is back", lambda: [one["weight"] for one in api.hosts("updated").values()] == [5])
     assert api.http("PUT", "v1/ns/instance", serviceName="updated", ip="127.0.0.1", port=2, weight=1)[0] == 404
+
+    eureka = Eureka(member.eureka)
+    eureka.register("updated", 2)
+    assert eureka.http("DELETE", "apps/UPDATED/127.0.0.1:1")[0] == 409
+    for enabled, ports in ("false", [1]), ("true", [1, 2]):
+        api.instance("PUT", "updated", 2, enabled=enabled)
+        until("it applies to another protocol's instance", lambda ports=ports: sorted(api.hosts("updated")) == ports)
 
 
 def test_a_split_is_pushed_as_weights_and_explain_names_the_rest(servers, member, api):

@@ -17,7 +17,8 @@ from servers import until
 
 @pytest.fixture(scope="module")
 def member(module_servers):
-    return cluster(module_servers, 1, *FAST)[0]
+    (key := module_servers.directory / "secrets.key").write_text("ab" * 32)
+    return cluster(module_servers, 1, *FAST, "--secrets-key-file", key)[0]
 
 
 @pytest.fixture
@@ -40,8 +41,8 @@ def test_a_listener_is_pushed_each_change_in_its_own_spelling_and_counts(servers
     api.publish("a.yaml", content)
     assert name.items() <= client.push().items()
     assert (client.listen("a.yaml", "", tenant="public"), in_force(member, "a.yaml")) == ([name], 0)
-    assert (client.content("a.yaml"), client.listen("a.yaml", md5(content), tenant="public")) == (content, [])
-    assert in_force(member, "a.yaml") == 1
+    assert client.ok("ConfigQueryRequest", **name)["content"] == content
+    assert (in_force(member, "a.yaml"), client.listen("a.yaml", md5(content), tenant="public")) == (1, [])
     with quorate.Client(member.client) as sdk, sdk.config("document://a.yaml") as live:
         assert live["n"].decode() == "é"
     for _ in range(2):
@@ -65,8 +66,9 @@ def test_a_publication_has_the_documents_checks_and_compares_md5s(servers, membe
     assert api.json("GET", "v1/cs/history", dataId="b.json", group="G", nid=1)["content"] == '{"n": 1}'
     cli(member, "config", "revert", "G@@b.json")
     assert api.json("GET", "v3/client/cs/config", dataId="b.json", groupName="G")["data"]["md5"] == md5('{"n": 1}')
-    # Spring's files with several profiles are no single YAML document.
-    api.publish("profiles.yaml", "a: 1\n---\na: 2\n")
+    api.publish("profiles.yaml", "a: 1")
+    assert api.http("POST", "v1/cs/configs", dataId="profiles.yaml", content="a: 1\n---\na: [")[0] == 400
+    api.publish("profiles.yaml", "a: 1\n---\na: 2\n", type="yaml")
     assert api.content("profiles.yaml") == "a: 1\n---\na: 2\n"
 
 
@@ -132,6 +134,19 @@ def test_a_zip_file_is_imported_whole_or_not_at_all_and_exported_again(member, a
     formats = [one["current"]["format"] for one in shown(member, "config", "list", "-n", "copy")]
     assert formats == ["yaml", "text", "properties"]
     assert "copy" in json.dumps(api.json("GET", "v1/console/namespaces"))
+
+
+def test_what_a_client_has_read_does_not_replace_a_secret(member, api, tmp_path):
+    (secret := tmp_path / "secret").write_text("hunter2")
+    cli(member, "config", "publish", "-", "--name", "hush/a.yaml", "--secret", f"p={secret}", stdin="p: ${secret:p}")
+    served = api.content("a.yaml", tenant="hush")
+    assert "hunter2" in served
+    api.publish("a.yaml", served, tenant="hush")
+    assert api.http("POST", "v1/cs/configs", dataId="a.yaml", tenant="hush", content=served + "n: 1")[0] == 400
+    url, query = f"http://{member.nacos}/nacos/v3/admin/cs/config", {"namespaceId": "hush", "policy": "OVERWRITE"}
+    requests.post(f"{url}/import", params=query, files={"file": requests.get(f"{url}/export", query).content})
+    assert cli(member, "config", "get", "hush/a.yaml").stdout.strip() == "p: ${secret:p}"
+    assert api.http("GET", "v3/admin/cs/config/export", namespaceId="typo")[0] == 404
 
 
 def test_a_member_without_a_quorum_serves_what_it_has_and_reports_nothing_as_absent(servers):

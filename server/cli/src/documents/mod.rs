@@ -49,7 +49,7 @@ pub(super) enum Command {
         #[command(flatten)]
         action: Action,
         /// The version that you have reviewed
-        #[arg(value_parser = version)]
+        #[arg(value_parser = version, conflicts_with = "if_version")]
         version: u64,
     },
     /// Delete a document's draft

@@ -97,14 +97,6 @@ impl Writer<'_> {
             )
         };
         let (key, id) = (Some((&service).into()), id.to_owned());
-        if let Change::Cancel = change {
-            let response = Box::pin(
-                registry.deregister(self.caller, v1::DeregisterRequest { service: key, id }),
-            )
-            .await?;
-            self.directory.note_write();
-            return response.removed.then_some(None).ok_or_else(unknown);
-        }
         let mut stored = self.stored(&service, &id).await.ok_or_else(unknown)?;
         let (dirty_ms, stored_ms) = (
             dirty_ms.unwrap_or(stored.record.dirty_ms),
@@ -135,6 +127,14 @@ impl Writer<'_> {
                 let why =
                     "the instance has not registered through Eureka's API; use 'quorate override'";
                 return Err(Error::new(ErrorCode::FailedPrecondition, why));
+            }
+            Change::Cancel => {
+                Box::pin(
+                    registry.deregister(self.caller, v1::DeregisterRequest { service: key, id }),
+                )
+                .await?;
+                self.directory.note_write();
+                return Ok(None);
             }
             Change::Override(status) if status != stored.status => {
                 (stored.status, stored.record.overridden) = (status, status);

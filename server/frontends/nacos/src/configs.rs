@@ -92,14 +92,32 @@ pub(crate) async fn format_of(
     content: &str,
     exists: bool,
 ) -> Result<ConfigFormat, Error> {
-    match format_named(kind)
+    let stated = format_named(kind)
         .ok()
-        .filter(|format| *format != ConfigFormat::Text)
+        .filter(|format| *format != ConfigFormat::Text);
+    if stated.or(format_of_file(key.name())) == Some(ConfigFormat::Yaml)
+        && has_profiles(content).await?
     {
+        return Ok(ConfigFormat::Text);
+    }
+    match stated {
         Some(format) => Ok(format),
         None if exists => Ok(ConfigFormat::Unspecified),
         None => or_text(format_of_file(key.name()), content).await,
     }
+}
+
+/// Whether this is several valid YAML documents, as Spring has them for profiles. Only a text can hold those.
+async fn has_profiles(content: &str) -> Result<bool, Error> {
+    if !content.contains("\n---") || content.len() > quorate_documents::MAX_CONTENT_BYTES {
+        return Ok(false);
+    }
+    let (content, is_valid) = (content.to_owned(), |text: &str| {
+        parse(ConfigFormat::Yaml, text, 0).is_ok()
+    });
+    away(move || Ok(!is_valid(&content) && content.split("\n---").all(is_valid)))
+        .await
+        .map_err(failed)
 }
 
 pub(crate) async fn or_text(
@@ -237,6 +255,35 @@ impl Api {
         }
     }
 
+    /// Nacos's clients read a document with its secrets and inherited values. Storing that text would reveal the one and freeze
+    /// the other, so they can only publish it unchanged.
+    pub(crate) async fn is_served_already(
+        &self,
+        caller: &Caller,
+        name: &Name,
+        document: &v1::ConfigDocument,
+        content: &str,
+    ) -> Result<bool, Error> {
+        if document
+            .current
+            .as_ref()
+            .is_none_or(|one| one.inherits.is_empty() && one.secret_names.is_empty())
+        {
+            return Ok(false);
+        }
+        if Box::pin(self.read(caller, name, None))
+            .await?
+            .is_some_and(|served| served.text == content)
+        {
+            return Ok(true);
+        }
+        let why = format!(
+            "{} has secrets or inherits, so change it with 'quorate config publish' or in the console",
+            name.key()?
+        );
+        Err(Error::new(ErrorCode::FailedPrecondition, why))
+    }
+
     pub(crate) async fn publish(
         &self,
         caller: &Caller,
@@ -250,6 +297,12 @@ impl Api {
         }
         let key = name.key()?;
         let document = self.document(caller, &key).await?;
+        if self
+            .is_served_already(caller, name, &document, &given.content)
+            .await?
+        {
+            return Ok(());
+        }
         let mut if_version = None;
         if !given.cas_md5.is_empty() {
             // A request may arrive twice. Without a document, any MD5 creates it.

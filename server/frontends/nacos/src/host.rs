@@ -94,7 +94,7 @@ fn record_of(metadata: &BTreeMap<String, String>) -> Record {
 }
 
 impl Host {
-    fn zone(&self) -> &str {
+    pub(crate) fn zone(&self) -> &str {
         self.cluster_name
             .as_deref()
             .or(self.cluster.as_deref())
@@ -102,7 +102,7 @@ impl Host {
             .unwrap_or_default()
     }
 
-    fn address(&self) -> Result<String, Error> {
+    pub(crate) fn address(&self) -> Result<String, Error> {
         let ip = self
             .ip
             .as_deref()

@@ -98,11 +98,12 @@ impl Api {
             service: Some(service.into()),
             id,
         };
-        self.service
-            .registry()
-            .deregister(caller, request)
-            .await
-            .map(drop)
+        match self.service.registry().deregister(caller, request).await {
+            Err(error) if error.code() == ErrorCode::FailedPrecondition => {
+                Err(invalid("the instance is persistent; pass ephemeral=false"))
+            }
+            response => response.map(drop),
+        }
     }
 
     /// Stores or removes a persistent instance. It needs a quorum.
@@ -173,19 +174,34 @@ impl Api {
         service: &ServiceKey,
         change: Host,
     ) -> Result<(), Error> {
-        let (id, weight) = (change.id()?, change.weight.map(host::weight).transpose()?);
+        let (mut id, weight) = (change.id()?, change.weight.map(host::weight).transpose()?);
         self.service.permit(caller)?.require(service, Operate)?;
-        let unknown = || {
-            Error::new(
-                ErrorCode::NotFound,
-                format!("service {service} has no instance {id}; check its cluster"),
-            )
-        };
-        let live = convert::instance(self.server.instance(service, &id).await).ok();
+        let mut live = convert::instance(self.server.instance(service, &id).await).ok();
+        if live.is_none() {
+            // Another protocol's instance has an id of its own.
+            let request = v1::ExplainRequest {
+                namespace: service.namespace().to_owned(),
+                service: service.name().to_owned(),
+                id: change.address()?,
+                all_matches: true,
+                ..Default::default()
+            };
+            let stories = Box::pin(self.service.registry().explain(caller, request))
+                .await?
+                .stories;
+            live = stories
+                .into_iter()
+                .filter_map(|story| convert::instance(story.instance).ok())
+                .find(|one| one.zone == change.zone());
+            id = live.as_ref().map_or(id, |live| live.id.clone());
+        }
         let own_weight = live.as_ref().map(|live| live.weight);
         // An instance that is away can still be enabled.
         if live.is_none() && change.enabled != Some(true) {
-            return Err(unknown());
+            return Err(Error::new(
+                ErrorCode::NotFound,
+                format!("service {service} has no instance {id}; check its cluster"),
+            ));
         }
         let is_other = |given: &BTreeMap<_, _>| {
             !given.is_empty()

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use quorate_auth::ServiceRight::WriteConfig;
 use quorate_documents::{format_named, format_of_file};
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
@@ -11,7 +12,7 @@ use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode};
 
 use crate::archive::{self, Item};
-use crate::configs::or_text;
+use crate::configs::{format_of, or_text};
 use crate::names::{self, Name};
 use crate::naming::signature;
 use crate::{Api, failed, invalid};
@@ -50,6 +51,12 @@ impl Api {
 
     /// A zip file with what Nacos's clients get, so with inherited values and secrets.
     pub(crate) async fn export(&self, caller: &Caller, names: Vec<Name>) -> Result<Vec<u8>, Error> {
+        if names.is_empty() {
+            return Err(Error::new(
+                ErrorCode::NotFound,
+                "no configuration matches; check the namespace, and the user's right read-config",
+            ));
+        }
         let (mut items, mut bytes) = (Vec::new(), 0);
         for name in names {
             let Some(content) = Box::pin(self.read(caller, &name, None)).await? else {
@@ -94,6 +101,7 @@ impl Api {
         if items.is_empty() {
             return Err(invalid("the zip file has no configuration"));
         }
+        let user = self.service.permit(caller)?;
         let existing = HashSet::<Name>::from_iter(self.search(caller, namespace, "", "").await?);
         let (mut batches, mut skipped, mut bytes) = (Vec::<Vec<_>>::new(), Vec::new(), 0);
         for item in items {
@@ -112,12 +120,25 @@ impl Api {
                 }
                 _ => {}
             }
+            if exists
+                && self
+                    .is_served_already(
+                        caller,
+                        &name,
+                        &self.document(caller, &key).await?,
+                        &item.content,
+                    )
+                    .await?
+            {
+                skipped.push(name);
+                continue;
+            }
             // Nacos has not checked these contents. One that its type does not describe must still reach its clients.
             let stated = format_named(&item.kind)
                 .ok()
                 .filter(|format| *format != v1::ConfigFormat::Text);
             let format = match exists {
-                true => v1::ConfigFormat::Unspecified,
+                true => format_of(&key, "", &item.content, true).await?,
                 false => or_text(stated.or(format_of_file(key.name())), &item.content).await?,
             };
             bytes += item.content.len();
@@ -135,19 +156,16 @@ impl Api {
                 format: format.into(),
                 ..Default::default()
             };
-            batches
-                .last_mut()
-                .into_iter()
-                .for_each(|batch| batch.push(publication.clone()));
-            self.service
-                .permit(caller)?
-                .require(&key, quorate_auth::ServiceRight::WriteConfig)
-                .map_err(|error| {
-                    Error::new(
-                        error.code(),
-                        error.message().replacen("service", "document", 1),
-                    )
-                })?;
+            if let Some(batch) = batches.last_mut() {
+                batch.push(publication);
+            }
+            // A dry run needs only the right to read.
+            user.require(&key, WriteConfig).map_err(|error| {
+                Error::new(
+                    error.code(),
+                    error.message().replacen("service", "document", 1),
+                )
+            })?;
         }
         for dry_run in [true, false] {
             for documents in batches.iter().cloned() {

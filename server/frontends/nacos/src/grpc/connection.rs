@@ -187,6 +187,15 @@ impl Connection {
         Ok(())
     }
 
+    pub(super) fn follows(&self, topic: &Topic) -> bool {
+        self.topics.lock().contains_key(topic)
+    }
+
+    /// A client that does not read its pushes finds the change when it next compares everything.
+    pub(super) fn push(&self, push: Payload) {
+        drop(self.new_topics.try_send(stream::iter([Ok(push)]).boxed()));
+    }
+
     pub(super) fn unfollow(&self, topic: &Topic) {
         self.topics.lock().remove(topic).inspect(AbortHandle::abort);
     }

@@ -287,6 +287,12 @@ impl Server {
                     });
                 let content =
                     read?.ok_or_else(|| Failure(ABSENT, "config data not exist".to_owned()))?;
+                // Python's client reports its new MD5 only after 5 minutes, so the read confirms the version.
+                if connection.follows(&Topic::Config(name.clone()))
+                    && Box::pin(self.follow(connection, caller, &name, &content.md5)).await?
+                {
+                    connection.push(notification(&name));
+                }
                 let members = Members::default()
                     .with_json("content", &content.json)
                     .with("contentType", content.kind);
@@ -322,6 +328,33 @@ impl Server {
         Ok(Members::default())
     }
 
+    /// Pushes each change after the content with this MD5. Returns whether there is one already.
+    async fn follow(
+        &self,
+        connection: &Connection,
+        caller: &Caller,
+        name: &names::Name,
+        md5: &str,
+    ) -> Result<bool, Error> {
+        let topic = Topic::Config(name.clone());
+        let Some(mut listener) =
+            self.api
+                .listen(caller, name, Some(connection.listener.clone()), md5)?
+        else {
+            connection.unfollow(&topic);
+            return Ok(false);
+        };
+        let has_news = Box::pin(listener.has_news()).await;
+        let pushes = stream::unfold(
+            (Box::new(listener), name.clone()),
+            |(mut listener, name)| async {
+                listener.changed().await;
+                Some((Ok(notification(&name)), (listener, name)))
+            },
+        );
+        connection.follow(topic, pushes.boxed()).map(|()| has_news)
+    }
+
     /// Returns the configurations that differ from the client's, as a JSON array.
     async fn listen(
         &self,
@@ -338,33 +371,16 @@ impl Server {
         {
             tokio::task::coop::consume_budget().await;
             let (name, md5) = (one.config(), one.md5.unwrap_or_default());
-            let listen = || {
-                self.api
-                    .listen(caller, &name, Some(connection.listener.clone()), &md5)
-            };
-            let Some(mut listener) = (fields.listen != Some(false))
-                .then(listen)
-                .transpose()?
-                .flatten()
-            else {
+            if fields.listen == Some(false) {
                 connection.unfollow(&Topic::Config(name));
-                continue;
-            };
-            if Box::pin(listener.has_news()).await {
+            } else if Box::pin(self.follow(connection, caller, &name, &md5)).await? {
                 changed.push(Members::of_config(&name).object());
             }
-            let pushes = stream::unfold(
-                (Box::new(listener), name.clone()),
-                |(mut listener, name)| async {
-                    listener.changed().await;
-                    Some((
-                        Ok(Members::of_config(&name).into_push("ConfigChangeNotifyRequest")),
-                        (listener, name),
-                    ))
-                },
-            );
-            connection.follow(Topic::Config(name), pushes.boxed())?;
         }
         Ok(format!("[{}]", changed.join(",")))
     }
+}
+
+fn notification(name: &names::Name) -> Payload {
+    Members::of_config(name).into_push("ConfigChangeNotifyRequest")
 }

@@ -83,6 +83,12 @@ async fn route(
             ["v1", "console", "health", "liveness" | "readiness"]
             | ["v3", "admin", "core", "state", "liveness" | "readiness"],
         ) => {
+            if path.last() == Some(&"readiness") && !api.server.is_listing_complete() {
+                return Err(Error::new(
+                    ErrorCode::Unavailable,
+                    "this member's view of the instances is incomplete",
+                ));
+            }
             return Ok(request.done("OK"));
         }
         ("GET", ["v1", "ns", "operator", "metrics"]) => {
