@@ -22,9 +22,15 @@ def both(module_servers):
     env |= {"RNACOS_DATA_DIR": module_servers.directory / "rnacos", "RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 600}
     env = {name: str(value) for name, value in env.items()}
     program = module_servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env=env)
-    program.until(
-        "it has a leader", lambda: Nacos(address).http("POST", "v1/cs/configs", dataId="a", content="a")[0] == 200
-    )
+    api = Nacos(address)
+
+    def publishes():
+        return api.http("POST", "v1/cs/configs", dataId="a", group="G", content="a")[0] == 200
+
+    # At its first start, r-nacos can panic in the task that applies writes, and then acknowledges and loses them.
+    program.until("it has a leader", publishes)
+    program.kill()
+    program.start().until("it stores a write", lambda: publishes() and api.content("a", "G") == "a")
     return cluster(module_servers, 1)[0], types.SimpleNamespace(nacos=address)
 
 
@@ -35,14 +41,14 @@ def hosts(info):
 def step(choose, namespace):
     """A function of both kinds of client, which returns what is compared."""
     name, group = choose("ab"), choose(["DEFAULT_GROUP", "G1"])
-    content, metadata = choose(["1", "é\n", " a=b "]), choose([{}, {"a": "b"}])
-    # r-nacos identifies an instance by its address alone, and applies a default weight only to a new one.
+    content = choose(["1", "é\n", " a=b "])
     instance = {"ip": "127.0.0.1", "port": choose([1, 2]), "weight": choose([0.5, 2.0, 100.0])}
     service = {"serviceName": f"{name}.http", "groupName": group, "namespaceId": namespace}
     held = {"serviceName": f"{name}.grpc", "groupName": group, "namespace": namespace}
     config = {"dataId": name, "group": group, "tenant": namespace}
     whole = instance | {"port": 1, "healthy": True, "enabled": True, "ephemeral": True, "clusterName": "DEFAULT"}
-    metadata = json.dumps(metadata | {"preserved.heart.beat.timeout": "600000"})
+    # One for each address: unlike Nacos, r-nacos keeps the old metadata when an address registers again over HTTP.
+    metadata = json.dumps({"port": str(instance["port"]), "preserved.heart.beat.timeout": "600000"})
 
     def fields(response, *names):
         return [response.get(name) for name in ("class", "resultCode", *names)]

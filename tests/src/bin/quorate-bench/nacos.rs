@@ -189,7 +189,21 @@ pub(crate) async fn beside(ours: &Path, theirs: &Path, plan: &Plan) -> Result<()
         .current_dir(&directory)
         .env("RNACOS_DATA_DIR", directory.path())
         .env("RUST_LOG", "error");
-    let nacos = OwnedChild::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
+    // At its first start, r-nacos can panic in the task that applies writes.
+    let first = OwnedChild::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
+    let (http, url) = (
+        reqwest::Client::builder().no_proxy().build()?,
+        format!(
+            "http://{}/nacos/v1/cs/configs?dataId=a&group=G&content=a",
+            addresses[1][0]
+        ),
+    );
+    until_started("r-nacos", async || {
+        Ok(http.post(&url).send().await?.error_for_status()?)
+    })
+    .await?;
+    drop(first);
+    let nacos = OwnedChild::spawn(&mut command)?;
     let server = Server::start_binary(ours, &["--listen-nacos", &addresses[0][0].to_string()])?;
 
     let (mut clients, mut streams) = (Vec::new(), Vec::new());
