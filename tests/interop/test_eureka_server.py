@@ -22,7 +22,7 @@ DIFFERENT = {
 def alone(module_servers):
     """Without a peer, whose 409 can bring a cancelled instance back."""
     address = module_servers.address()
-    eureka_server(module_servers, address, "")
+    eureka_server(module_servers, address, f"http://localhost:{address.split(':')[1]}/eureka/")
     return Eureka(address)
 
 

@@ -163,6 +163,16 @@ fn matches<B>(route: &str, request: &Request<B>) -> bool {
     let Some(template) = rest.and_then(|rest| rest.strip_prefix(' ')) else {
         return false;
     };
+    // Most routes differ in their first bytes, which are much cheaper to compare than segments.
+    let literal = template
+        .bytes()
+        .take_while(|byte| !matches!(byte, b'{' | b'?'));
+    if literal
+        .zip(request.uri().path().bytes())
+        .any(|(expected, given)| expected != given)
+    {
+        return false;
+    }
     let (template, parameter) = template.split_once('?').unwrap_or((template, ""));
     let uri = request.uri();
     // This ignores one trailing slash, as the registry's routes do.

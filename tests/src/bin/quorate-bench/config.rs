@@ -4,6 +4,9 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use quorate_proto::v1::configs_client::ConfigsClient;
+use quorate_proto::v1::{ConfigPublication, PublishConfigRequest, ServiceKey};
+use tonic::transport::Endpoint;
 
 use crate::lock::connected;
 use crate::programs::Programs;
@@ -23,18 +26,43 @@ pub(crate) async fn reads(side: &Side, programs: &[Programs]) -> Result<()> {
     for key in &keys {
         client.put(format!("{PREFIX}{key}"), "true").await?;
     }
-    let config = client.config(PREFIX).json().open().await?;
-    let mut runs = Vec::new();
-    for _ in 0..RUNS {
-        let begin = Instant::now();
-        for key in keys.iter().cycle().take(KEYS * ROUNDS) {
-            let value = config.get(black_box(key)).context("a key is missing")?;
-            black_box(value.json());
+    let content = String::from_iter(keys.iter().map(|key| format!("{key}: true\n")));
+    let document = Some(ServiceKey {
+        namespace: String::new(),
+        name: "bench.yaml".to_owned(),
+    });
+    let documents = vec![ConfigPublication {
+        document,
+        content: Some(content),
+        ..Default::default()
+    }];
+    let mut configs = ConfigsClient::new(
+        Endpoint::from_shared(format!("http://{}", side.address()))?
+            .connect()
+            .await?,
+    );
+    configs
+        .publish_config(PublishConfigRequest {
+            documents,
+            ..Default::default()
+        })
+        .await?;
+    for (label, name) in [
+        ("Rust", PREFIX),
+        ("Rust, a document", "document://bench.yaml"),
+    ] {
+        let (config, mut runs) = (client.config(name).json().open().await?, Vec::new());
+        for _ in 0..RUNS {
+            let begin = Instant::now();
+            for key in keys.iter().cycle().take(KEYS * ROUNDS) {
+                let value = config.get(black_box(key)).context("a key is missing")?;
+                black_box(value.json());
+            }
+            runs.push(begin.elapsed().as_nanos() as f64 / (KEYS * ROUNDS) as f64);
         }
-        runs.push(begin.elapsed().as_nanos() as f64 / (KEYS * ROUNDS) as f64);
+        runs.sort_by(f64::total_cmp);
+        println!("  {label:<38} {:>8.0} ns", runs[RUNS / 2]);
     }
-    runs.sort_by(f64::total_cmp);
-    println!("  {:<38} {:>8.0} ns", "Rust", runs[RUNS / 2]);
     if let Some(program) = programs.iter().find(|one| one.language == "Python") {
         let [nanoseconds] = program.numbers("config", &[side.address()])?;
         println!("  {:<38} {nanoseconds:>8.0} ns", program.language);

@@ -82,12 +82,17 @@ pub(crate) async fn beside(ours: &Path, theirs: &Path, plan: &Plan) -> Result<()
         "--server.address=127.0.0.1",
         &format!("--server.port={}", their_address.port()),
         "--logging.level.root=warn",
+        // With this name, it takes its only peer for itself.
+        "--eureka.instance.hostname=localhost",
     ]);
     command.args(
         [
             "register-with-eureka=false",
             "fetch-registry=false",
-            "service-url.defaultZone=",
+            &format!(
+                "service-url.defaultZone=http://localhost:{}/eureka/",
+                their_address.port()
+            ),
         ]
         .map(|flag| format!("--eureka.client.{flag}")),
     );
@@ -114,7 +119,7 @@ pub(crate) async fn beside(ours: &Path, theirs: &Path, plan: &Plan) -> Result<()
         for number in 0..STEADY {
             client.register(number).await?;
         }
-        until_started("Eureka", async || client.read("apps", 10 * STEADY).await).await?;
+        until_started("Eureka", async || client.read("apps", 5 * STEADY).await).await?;
     }
     heading_beside("Eureka", "Eureka's API, 64 callers");
     pair.print_memory("with 1,000 instances")?;
@@ -134,13 +139,13 @@ pub(crate) async fn beside(ours: &Path, theirs: &Path, plan: &Plan) -> Result<()
         "an application of 100 instances",
         |client, _, number| async move {
             client
-                .read(&format!("apps/S{}", number % (STEADY / EACH)), 10 * EACH)
+                .read(&format!("apps/S{}", number % (STEADY / EACH)), 5 * EACH)
                 .await
         },
     )
     .await?;
     pair.row("all 1,000 instances", |client, _, _| async move {
-        client.read("apps", 10 * STEADY).await
+        client.read("apps", 5 * STEADY).await
     })
     .await?;
     pair.print_memory("after these")?;
