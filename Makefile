@@ -104,7 +104,7 @@ RUST_BUILT := test-programs test-rustdoc
 # so three run at once.
 test: chromium ## Run everything that CI runs
 	@$(call timed,compiling and linting) $(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) $(RUST_BUILT) lint python node \
-		target/kotlinc.classpath $(VENV)/etcdctl
+		target/kotlinc.classpath $(VENV)/etcdctl $(NACOS_PYTHON)
 	@$(call timed,demo) $(MAKE) demo PROFILE=$(PROFILE)
 	$(MAKE) -j3 PROFILE=$(PROFILE) $(SUITES:%=suite-%)
 	@echo "make test: all passed"

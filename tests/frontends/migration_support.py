@@ -93,6 +93,9 @@ class Nacos:
         return json.loads(self.text(*arguments, **parameters))
 
     def instance(self, method, service, port, **fields):
+        if method == "POST":
+            # Tests send no beats.
+            fields.setdefault("metadata", "preserved.heart.beat.timeout=3600000")
         self.text(method, "v1/ns/instance", serviceName=service, ip="127.0.0.1", port=port, **fields)
 
     def hosts(self, service, **parameters):

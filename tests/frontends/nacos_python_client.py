@@ -4,6 +4,10 @@ import asyncio
 import sys
 
 from v2 import nacos
+from v2.nacos.utils.net_util import NetUtils
+
+# The address that the client reports. It would fail on a machine that has only loopback.
+NetUtils.get_local_ip = lambda: "127.0.0.1"
 
 
 async def main(servers, user, password):

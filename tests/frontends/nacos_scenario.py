@@ -11,16 +11,13 @@ import re
 from migration_support import EVERYTHING, PASSWORD, Nacos, as_root, cluster, secure
 from servers import TIMEOUT, until
 
-#: The scenario's own instances send no beats.
-LASTING = '{"preserved.heart.beat.timeout": "3600000"}'
-
 
 def follow(servers, *command, env=None, losses=3, keeps_last=False):
     """`keeps_last` is for a client that ignores an empty list over HTTP."""
     members = cluster(servers, 3)
     secure(members[0], app=(EVERYTHING, "*"))
     api = Nacos(members[0].nacos, "app")
-    api.instance("POST", "stock", 1, metadata=LASTING)
+    api.instance("POST", "stock", 1)
     api.publish("shop.properties", "n=0")
     addresses = ",".join(member.nacos for member in members)
     # Clients keep logs and caches in the home directory.
@@ -44,7 +41,7 @@ def follow(servers, *command, env=None, losses=3, keeps_last=False):
         api = Nacos(others[0].nacos, "app")
         ports.append(number)
         for port in ports:
-            api.instance("POST", "stock", port, metadata=LASTING)
+            api.instance("POST", "stock", port)
         until("it is published", lambda api=api, number=number: publishes(api, f"n={number}"))
         sees("stock", ",".join(map(str, ports)))
         sees("config", f"n={number}")

@@ -99,7 +99,9 @@ def test_bad_input_is_rejected(api):
 
 def test_a_delta_has_every_change_and_the_hash_of_the_whole(api):
     api.register("shop", 1)
-    api.register("shop", 2, leaseInfo={"durationInSecs": 3})
+    api.register("shop", 2)
+    assert 2 in api.statuses("shop")
+    api.register("shop", 2, leaseInfo={"durationInSecs": 1})
     api.register("stock", 3, status="STARTING")
     until("it expires", lambda: 2 not in api.statuses("shop"))
     actions = {port: one["actionType"] for (_, port), one in api.instances("apps/delta").items()}

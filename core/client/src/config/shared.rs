@@ -1,8 +1,7 @@
 //! The state that a configuration's handles and tasks share, and waiting for it to change.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -38,6 +37,7 @@ impl Shared {
         self.state.lock().prefix.clone_from(&directory);
         self.directory.get_or_init(|| directory);
     }
+
     pub(super) fn operation(&self) -> Operation<'_> {
         Operation::on("config", self.prefix().as_bytes())
     }

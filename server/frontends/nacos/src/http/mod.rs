@@ -133,6 +133,10 @@ async fn route(
 async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let (name, password) = request.login();
     let (mut token, mut seconds) = ("none".to_owned(), OPEN_TOKEN_TTL);
+    if !api.service.is_auth_enabled() {
+        // Another member may just have enabled it.
+        api.service.catch_up().await;
+    }
     if api.service.is_auth_enabled() {
         let (given, lifetime) = api
             .service
