@@ -90,7 +90,8 @@ def test_an_instance_comes_back_as_it_was_sent_and_its_text_stays_text(api):
 def test_bad_input_is_rejected(api):
     for fields in {"hostName": ""}, {"ipAddr": "a b"}, {"dataCenterInfo": {}}, {"metadata": {"a": "b" * 9000}}:
         assert api.register("shop", 1, **fields) == 400, fields
-    assert api.register("shop", 70000) == api.http("POST", "apps/other", {"instance": described("shop", 1)})[0] == 400
+    assert api.register("shop", 70000) == api.register("shop", None) == 400
+    assert api.http("POST", "apps/other", {"instance": described("shop", 1)})[0] == 400
     for body in "{", "<a>" * 10_000, '<!DOCTYPE a [<!ENTITY b "c">]><instance/>':
         assert fetch(f"{api.url}/apps/shop", body)[0] == 400
     assert api.http("GET", "apps/shop")[0] == 404

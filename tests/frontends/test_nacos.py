@@ -133,6 +133,9 @@ def test_a_persistent_instance_is_probed_and_an_operators_own_is_left_alone(serv
     until("it has gone", lambda: not api.hosts("db"))
     cli(member, "persistent", "add", "db", "127.0.0.1:1")
     assert api.http("DELETE", "v1/ns/instance", serviceName="db", ip="127.0.0.1", port=1, ephemeral="false")[0] == 400
+    # The stored mark of Nacos's own instances, which later releases must recognize.
+    cli(member, "persistent", "add", "db", "127.0.0.1:2", "--metadata", 'nacos.instance={"persistent":true}')
+    api.instance("DELETE", "db", 2, ephemeral="false")
 
 
 def test_an_update_is_an_override_that_outlasts_a_registration(servers, member, api):

@@ -165,6 +165,9 @@ impl Registration {
                     .map_or(is_enabled, |flag| flag.eq_ignore_ascii_case("true")),
             ))
         };
+        if !given["port"].is_null() {
+            required("port")?;
+        }
         let status = |name| field(name).map(|text| Status::named(&text).unwrap_or_default());
         let seconds = |name: &str| number(&given["leaseInfo"][name]).filter(|seconds| *seconds > 0);
         Ok(Self {

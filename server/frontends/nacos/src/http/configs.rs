@@ -11,7 +11,7 @@ use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use super::request::Request;
-use super::{admin, unsupported};
+use super::{admin, unsupported, within_budget};
 use crate::configs::{Content, Publication};
 use crate::names::Name;
 use crate::{Api, invalid};
@@ -50,14 +50,16 @@ pub(super) async fn route(
             let content =
                 content.ok_or_else(|| Error::new(ErrorCode::NotFound, "config data not exist"))?;
             if is_detail {
-                return Ok(request.data(detail(&name, Some(&content))));
+                return Ok(
+                    request.json(within_budget(|| detail(&name, Some(&content)).to_string()).await)
+                );
             }
             let headers = [
                 ("content-md5", &*content.md5),
                 ("config-type", content.kind),
                 ("cache-control", "no-store"),
             ];
-            return Ok((headers, content.text.clone()).into_response());
+            return Ok((headers, within_budget(|| content.text.clone()).await).into_response());
         }
         ("POST", "") => {
             let publication = Publication {

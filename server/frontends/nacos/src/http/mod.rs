@@ -7,12 +7,15 @@ mod configs;
 mod naming;
 mod request;
 
+use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, StatusCode};
+use quorate_server_api::budget;
 use quorate_server_api::http::retry_after;
 use quorate_server_base::printable::printable;
 use quorate_server_service::Caller;
@@ -148,6 +151,12 @@ async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let body =
         json!({"accessToken": token, "tokenTtl": seconds, "globalAdmin": false, "username": name});
     Ok((JSON, body.to_string()).into_response())
+}
+
+/// Waits until the server has room for a large response.
+async fn within_budget(encode: impl Fn() -> String) -> String {
+    let Ok(held) = budget::read(|| ready(Ok::<_, Infallible>(encode()))).await;
+    held.send()
 }
 
 /// Not 404, which clients take for a configuration that does not exist.

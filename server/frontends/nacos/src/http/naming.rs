@@ -8,7 +8,7 @@ use quorate_types::{Error, ErrorCode, input};
 use serde_json::{Value, json};
 
 use super::request::{Request, paged};
-use super::{JSON, envelope, unsupported};
+use super::{JSON, envelope, unsupported, within_budget};
 use crate::host::{Host, Kind};
 use crate::lists::{Selection, page};
 use crate::{Api, invalid};
@@ -40,11 +40,10 @@ pub(super) async fn route(
                 has_disabled: is_admin,
                 name,
             };
-            let hosts = selection.hosts(
-                &*api
-                    .list(&api.service.permit(caller)?, &selection.name)
-                    .await?,
-            );
+            let list = api
+                .list(&api.service.permit(caller)?, &selection.name)
+                .await?;
+            let hosts = within_budget(|| selection.hosts(&list)).await;
             return Ok(request.json(if request.is_v3 {
                 hosts
             } else {
