@@ -84,6 +84,8 @@ def test_a_new_document_is_checked_published_reverted_deleted_and_restored(serve
     expect(page.get_by_role("row", name="Version 1")).to_contain_text(HOSTILE[:30])
     screenshot(page, "document-history")
     page.get_by_role("link", name="Version 1").click()
+    # A revert names the version that the page shows as current.
+    expect(page.get_by_text("Version 2 is current, written")).to_be_visible()
     act(page, "Revert to this")
     expect(page.get_by_text("Version 3 is current, written")).to_be_visible()
     act(page, "Delete")

@@ -149,7 +149,10 @@ fn the_help_tells_the_defaults_as_they_are() {
             "{}h",
             config.corruption_check_interval.unwrap().as_secs() / 3600
         ),
-        format!("{:?}", config.registry_warm_up),
+        format!(
+            "{:?}, or 40s with --listen-nacos or --listen-eureka",
+            config.registry_warm_up
+        ),
         format!("{:?}", config.push_interval),
         format!("{:?}", config.traffic_interval),
         format!("{}%", config.eviction_budget.unwrap().percent),
