@@ -2,7 +2,8 @@
 
 import pytest
 from jvms import java, spawn
-from migration_support import EVERYTHING, PASSWORD, cluster, secure
+from migration_support import EVERYTHING, PASSWORD, Nacos, cluster, secure
+from nacos_grpc import Connection
 from nacos_scenario import follow
 from servers import ROOT, TIMEOUT, TOOLS
 
@@ -19,6 +20,17 @@ def test_go(servers):
 def test_node(servers):
     env = {"NODE_PATH": str(TOOLS / "nacos-node/node_modules")}
     follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env, keeps_last=True)
+
+
+def test_the_first_list_after_a_restart_of_all_members_has_the_instance(servers):
+    [member] = cluster(servers, 1)
+    provider = spawn(servers, "provider", java("nacos-java-3", "NacosClient"), member.nacos, "app", PASSWORD)
+    provider.until("it has started", lambda: Nacos(member.nacos).content("note", "G1") != 404)
+    member.kill()
+    member.start().wait()
+    consumer = Connection(servers, member)
+    assert consumer.call("SubscribeServiceRequest", serviceName="shop", subscribe=True)["errorCode"] == 503
+    assert [host["port"] for host in consumer.push()["serviceInfo"]["hosts"]] == [7]
 
 
 def test_dubbo_finds_a_new_provider_after_the_loss_of_each_member(servers):
