@@ -61,7 +61,7 @@ pub(crate) struct Record {
     host: String,
     /// The plain and the secure one, each with whether it is enabled.
     ports: [(u16, bool); 2],
-    /// Tells `UNKNOWN` from `DOWN`.
+    /// Distinguishes `UNKNOWN` from `DOWN`.
     is_unknown: bool,
     /// `Unknown`: none.
     pub(crate) overridden: Status,

@@ -21,7 +21,7 @@ use crate::{Api, MAX_CACHE_BYTES, absent_if_probe, failed, invalid};
 
 /// The reason of a gray version, by which its release is recognized.
 const GRAY: &str = "gray version";
-/// How often a listener compares again while this member cannot tell.
+/// How often a listener compares again while this member cannot read the configuration.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// By document and index.
@@ -84,7 +84,7 @@ fn no_leader() -> Error {
     )
 }
 
-/// Clients send `text` unless they are told otherwise, and Nacos checks no content. So only another type is binding. A
+/// Clients send `text` by default, and Nacos checks no content. So only another type is binding. A
 /// document without one keeps its format; a new one gets that of its suffix, if it is valid in it.
 pub(crate) async fn format_of(
     key: &ServiceKey,

@@ -274,15 +274,15 @@ impl Stream {
                 },
                 Some(pushes) = self.new_topics.recv() => self.topics.push(pushes),
                 _ = self.ticks.tick() => {
-                    let silence = self.connection.heard.lock().elapsed();
-                    if silence > CLOSE_AFTER {
+                    let idle = self.connection.heard.lock().elapsed();
+                    if idle > CLOSE_AFTER {
                         return Err(Status::unavailable("the client has missed its heartbeats"));
                     }
                     // A registration in flight is a heartbeat itself.
                     if let Ok(mut session) = self.connection.session.try_lock() {
                         session.iter_mut().try_for_each(ConnectionSession::heartbeat).map_err(ended)?;
                     }
-                    if silence > PROBE_AFTER {
+                    if idle > PROBE_AFTER {
                         return Ok(Some(Members::default().into_push("ClientDetectionRequest")));
                     }
                 }

@@ -31,15 +31,15 @@ pub(super) fn result(request: &Request<'_>, data: Value) -> Response {
     })
 }
 
+/// The configurations that match the request's namespace, group and `dataId`.
+async fn selected(api: &Api, request: &Request<'_>) -> Result<Vec<Name>, Error> {
+    let (group, data_id) = (request.group(), request.get(&["dataId"]));
+    api.search(&request.caller, request.namespace(), group, data_id)
+        .await
+}
+
 pub(super) async fn search(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let all = api
-        .search(
-            &request.caller,
-            request.namespace(),
-            request.group(),
-            request.get(&["dataId"]),
-        )
-        .await?;
+    let all = selected(api, request).await?;
     let (total, (number, size), mut items, mut bytes) =
         (all.len(), request.page(MAX_PAGE)?, Vec::new(), 0);
     for name in page(all, number, size) {
@@ -64,14 +64,7 @@ pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response,
             "an export selects by dataId and group, and not by ids or appName",
         ));
     }
-    let names = api
-        .search(
-            &request.caller,
-            request.namespace(),
-            request.group(),
-            request.get(&["dataId"]),
-        )
-        .await?;
+    let names = selected(api, request).await?;
     let headers = [
         (CONTENT_TYPE, "application/zip"),
         (
