@@ -19,6 +19,8 @@ type ConfigOptions struct {
 	// Validator sees each snapshot before it is put in force, and rejects it by returning an error or panicking.
 	// Its calls never overlap: they run inside [Client.Config], and later on a goroutine of the configuration's own.
 	Validator func(*ConfigSnapshot) error
+	// Document reads the configuration document NAME or NAMESPACE/NAME instead of the keys under a prefix.
+	Document bool
 }
 
 // Config holds the keys under a prefix in memory, and keeps them current until it or its client is closed.
@@ -29,7 +31,7 @@ type Config struct {
 }
 
 // Config reads the keys under prefix, and follows their changes. The prefix is a directory: "app" means "app/". The
-// options may be nil. "document://NAMESPACE/NAME" reads a configuration document instead.
+// options may be nil.
 //
 // If no server can be reached or the values are rejected, it starts from [Options.CacheDir]. Without a cache, it
 // retries until the deadline of ctx, or for one request timeout if there is none; rejected values then fail it with
@@ -39,7 +41,11 @@ func (c *Client) Config(ctx context.Context, prefix string, options *ConfigOptio
 	validator := o.Validator
 	var opened *C.quorate_config_t
 	err := c.await(ctx, func(k *call) C.quorate_code_t {
-		to := pin(k, &C.quorate_config_options_t{struct_size: C.sizeof_quorate_config_options_t, json: flag(o.JSON)})
+		to := pin(k, &C.quorate_config_options_t{
+			struct_size: C.sizeof_quorate_config_options_t,
+			json:        flag(o.JSON),
+			document:    C.int64_t(flag(o.Document)),
+		})
 		if validator != nil {
 			return C.quorate_config_start(c.handle.in(k), k.text(prefix), to, k.timeout, pin(k, &opened), k.err)
 		}

@@ -170,7 +170,7 @@ def test_a_release_is_steered_and_a_rejected_one_is_taken_back(server, document,
 
     publish(server, name, "limit: 1\n")
     clients = [connect(server) for _ in range(4)]
-    configs = [client.config(f"document://{name}/app.yaml", json=True, validator=validate) for client in clients]
+    configs = [client.config(f"{name}/app.yaml", document=True, json=True, validator=validate) for client in clients]
     until("all listen", lambda: api(server, "GET", route(name, "/status"))["in_force"] == 4)
     page = document(server)
     expect(page.get_by_text("in force at 4 of 4 listeners")).to_be_visible()
@@ -207,7 +207,7 @@ def test_a_release_by_selector_is_promoted_fully_and_a_draft_and_the_document_ar
     server, document, connect, name
 ):
     publish(server, name, "limit: 1\n")
-    configs = [connect(server, zone=zone).config(f"document://{name}/app.yaml", json=True) for zone in "abc"]
+    configs = [connect(server, zone=zone).config(f"{name}/app.yaml", document=True, json=True) for zone in "abc"]
     until("all listen", lambda: api(server, "GET", route(name, "/status"))["in_force"] == 3)
     page = document(server)
     editor(page).fill("limit: 2\n")

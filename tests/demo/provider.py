@@ -55,7 +55,7 @@ def main() -> None:
             arguments.service, address, weight=arguments.weight, ttl=arguments.ttl, version=arguments.version
         ) as registration:
             if arguments.document:
-                Handler.config = client.config(f"document://{arguments.document}", json=True)
+                Handler.config = client.config(f"{arguments.document}", document=True, json=True)
             print(json.dumps({"registered": registration.id, "address": address}), flush=True)
             stop.wait()
     http.shutdown()

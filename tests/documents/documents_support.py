@@ -57,7 +57,7 @@ class Fleet(contextlib.ExitStack):
         client = self.clients[address] = self.enter_context(quorate.Client(self.endpoints, request_timeout=TIMEOUT))
         port = address[-1]
         client.register(self.service, address, ttl=600, zone=f"zone-{port}", metadata={"port": port}, keep=True)
-        self.configs[address] = client.config(f"document://{self.name}", json=True, validator=self.validator)
+        self.configs[address] = client.config(f"{self.name}", document=True, json=True, validator=self.validator)
 
     def having(self, version):
         return {address for address, one in self.configs.items() if one.snapshot().revision == version}

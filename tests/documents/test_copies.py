@@ -26,7 +26,10 @@ def test_a_release_outlasts_its_leader_and_reads_need_no_quorum(servers):
 
     other.pause()
     until("the last member has no leader", lambda: alone.http("/health")[0] != 200)
-    with quorate.Client(alone.client, request_timeout=TIMEOUT) as client, client.config("document://app.yaml") as live:
+    with (
+        quorate.Client(alone.client, request_timeout=TIMEOUT) as client,
+        client.config("app.yaml", document=True) as live,
+    ):
         assert (live["n"], live.freshness.state) == (b"2", "stale")
         # It may only lack the document.
         assert alone.http("/v1/configs/absent.yaml/content")[0] == 503
@@ -69,11 +72,11 @@ def test_a_program_reads_through_an_edge_node_and_starts_from_its_cache_without_
     publish(member, "app.yaml", "n: 1\np: ${secret:p}", "--secret", f"p={secret}")
     assert "read-only" in failure(publish(node, "app.yaml", "n: 9", check=False))[1]
     options = {"cache_dir": tmp_path / "cache", "request_timeout": TIMEOUT}
-    with quorate.Client(node.client, **options) as client, client.config("document://app.yaml") as live:
+    with quorate.Client(node.client, **options) as client, client.config("app.yaml", document=True) as live:
         publish(member, "app.yaml", "n: 2\np: ${secret:p}", "--wait")
         assert dict(live.snapshot()) == {"n": b"2", "p": b"hunter2"}
     node.kill()
-    with quorate.Client(node.client, **options) as client, client.config("document://app.yaml") as live:
+    with quorate.Client(node.client, **options) as client, client.config("app.yaml", document=True) as live:
         assert (dict(live.snapshot()), live.freshness.state) == ({"n": b"2"}, "snapshot")
 
 

@@ -35,14 +35,14 @@ def test_versions_keep_their_bytes_and_authors_through_a_compaction_and_a_deleti
     cli(server, "compact", "2")
     assert "+limit: 20" in config(server, "diff", "shop/a.yaml").stdout
 
-    with quorate.Client(server.client, namespace="shop") as client, client.config("document://a.yaml") as live:
+    with quorate.Client(server.client, namespace="shop") as client, client.config("a.yaml", document=True) as live:
         config(server, "revert", "shop/a.yaml", "--wait")
         assert (live["limit"], live.snapshot().revision) == (b"10", 3)
         config(server, "delete", "shop/a.yaml")
         until("the values are stale", lambda: live.freshness.state == "stale")
         assert live["limit"] == b"10" and "is deleted" in str(live.freshness.error)
         with pytest.raises(quorate.NotFoundError):
-            client.config("document://a.yaml")
+            client.config("a.yaml", document=True)
         config(server, "revert", "shop/a.yaml", "--wait")
         assert live.freshness.state == "live"
 
@@ -69,7 +69,7 @@ def test_a_change_is_checked_in_every_document_that_inherits_it_and_a_push_is_at
         assert (exit_code, message in text) == (code, True), text
     assert "would break" in failure(config(server, "delete", "team/base.yaml", check=False))[1]
 
-    with quorate.Client(server.client) as client, client.config("document://team/app.yaml", json=True) as live:
+    with quorate.Client(server.client) as client, client.config("team/app.yaml", document=True, json=True) as live:
         assert dict(live.snapshot()) == {"db.host": "a", "db.pool": 4, "limit": 7}
         config(server, "pull", directory := tmp_path / "team", "-n", "team")
         (directory / "base.yaml").write_text("db: {host: b, pool: 10}\n")
@@ -115,7 +115,7 @@ def test_a_secret_reaches_programs_and_nothing_else(server, tmp_path, monkeypatc
     publish(server, "s.yaml", content(1), *given)
     assert "unchanged" in publish(server, "s.yaml", content(1), *given).stdout
     with quorate.Client(server.client, cache_dir=tmp_path / "cache") as client:
-        live = client.config("document://s.yaml", validator=check)
+        live = client.config("s.yaml", document=True, validator=check)
         monkeypatch.setenv("PASSWORD", 'second: "hunter"')
         config(server, "publish", "--name", "s.yaml", *given, "--wait")
         assert live["db.url"] == b'pg://shop:second: "hunter"@db'
@@ -232,13 +232,13 @@ def test_pull_and_push_overwrite_no_change_of_the_other_side(server, tmp_path):
     assert config(server, "get", "git/b.yaml").stdout == "n: theirs"
 
 
-def test_a_name_without_a_document_is_the_prefix_of_its_keys(server):
-    with quorate.Client(server.client) as client:
-        client.put("document://keys/db/url", "one")
-        with client.config("document://keys") as live:
-            assert dict(live.snapshot()) == {"db/url": b"one"}
-            client.put("document://keys/db/url", "two")
-            until("the change arrives", lambda: live["db/url"] == b"two")
+@pytest.mark.parametrize("prefix", ["both.yaml", "document://both.yaml"])
+def test_without_the_option_every_name_is_a_prefix(server, prefix):
+    publish(server, "both.yaml", "n: 1")
+    with quorate.Client(server.client) as client, client.config(prefix) as live:
+        assert dict(live.snapshot()) == {}
+        client.put(f"{prefix}/db/url", "one")
+        until("the key arrives", lambda: dict(live.snapshot()) == {"db/url": b"one"})
 
 
 def test_a_revert_can_name_the_version_that_it_replaces(server):

@@ -84,7 +84,7 @@ def test_waiting_fails_if_a_version_ends_its_listeners(server, servers):
     program = (
         "import os, sys, threading, quorate\n"
         "validator = lambda values: None if values['n'] == 1 else os._exit(1)\n"
-        "config = quorate.Client(sys.argv[1]).config('document://fatal.yaml', json=True, validator=validator)\n"
+        "config = quorate.Client(sys.argv[1]).config('fatal.yaml', document=True, json=True, validator=validator)\n"
         "threading.Event().wait()"
     )
     servers.spawn("fatal", sys.executable, "-c", program, server.client)

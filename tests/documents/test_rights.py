@@ -33,7 +33,7 @@ def test_each_user_gets_what_its_rights_allow_and_loses_it_with_them(servers, tm
     assert denied(publish(server, "team/a.yaml", "m: 1", "--inherit", "shop/a.yaml", *by("team"), check=False))
 
     with quorate.Client(server.client, user="app", password=PASSWORD, request_timeout=TIMEOUT) as client:
-        live = client.config("document://shop/a.yaml")
+        live = client.config("shop/a.yaml", document=True)
         secret = "shop/a.yaml", "n: ${secret:s}", "--secret", "s=env:QUORATE_PASSWORD"
         assert denied(publish(server, *secret, *by("bob"), check=False))
         code, message = failure(publish(server, *secret, *by("ann"), "--wait", check=False))
@@ -44,7 +44,7 @@ def test_each_user_gets_what_its_rights_allow_and_loses_it_with_them(servers, tm
         server.quorate("role", "revoke-service", "app", "*", "-n", "shop", *by("root"))
         until("the listener is denied", lambda: isinstance(live.freshness.error, quorate.PermissionDeniedError))
         with pytest.raises(quorate.PermissionDeniedError):
-            client.config("document://shop/a.yaml")
+            client.config("shop/a.yaml", document=True)
 
     config(server, "require-approval", "shop/a.yaml", *by("bob"))
     publish(server, "shop/a.yaml", "n: 3", "--draft", *by("bob"))

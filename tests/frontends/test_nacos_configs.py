@@ -43,7 +43,7 @@ def test_a_listener_is_pushed_each_change_in_its_own_spelling_and_counts(servers
     assert (client.listen("a.yaml", "", tenant="public"), in_force(member, "a.yaml")) == ([name], 0)
     assert client.ok("ConfigQueryRequest", **name)["content"] == content
     assert (in_force(member, "a.yaml"), client.listen("a.yaml", md5(content), tenant="public")) == (1, [])
-    with quorate.Client(member.client) as sdk, sdk.config("document://a.yaml") as live:
+    with quorate.Client(member.client) as sdk, sdk.config("a.yaml", document=True) as live:
         assert live["n"].decode() == "é"
     for _ in range(2):
         client.ok("ConfigRemoveRequest", **name)

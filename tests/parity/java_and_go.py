@@ -164,7 +164,7 @@ RECIPES: Names = {
 
 CONFIG: Names = {
     "config": ("QuorateClient.config ConfigRequest.open", "Client.Config"),
-    **members("config.{}", "ConfigRequest.{}", "ConfigOptions.{}", "json validator"),
+    **members("config.{}", "ConfigRequest.{}", "ConfigOptions.{}", "document json validator"),
     "config.timeout": ("ConfigRequest.timeout", DEADLINE),
     **members("config.{}", "Config.{}", "Config.{}", "prefix freshness rejection"),
     "config_get": ("Config.get Config.getString", "Config.Get"),

@@ -278,6 +278,7 @@ GROUPS: dict[str, list[Row]] = {
     ],
     "Live configuration": [
         row("config", "Client::config ConfigRequest::open", "Client.config", "Client.config", "quorate_config_open"),
+        row("config.document", "ConfigRequest::document", "Client.config(document)", "Client.config(document)", "quorate_config_options_t.document"),
         row("config.json", "ConfigRequest::json", "Client.config(json)", "Client.config(json)", "quorate_config_options_t.json"),
         row("config.validator", "ConfigRequest::validator", "Client.config(validator)", "Client.config(validator)", "quorate_config_options_t.validator quorate_config_options_t.user_data"),
         row("config.timeout", "ConfigRequest::timeout", "Client.config(timeout)", "Client.config(timeoutMs)", "quorate_config_open(timeout_ms)"),

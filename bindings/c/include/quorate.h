@@ -1463,6 +1463,10 @@ typedef struct quorate_config_options_t {
    * Not 0 to reject values that are not JSON. They are returned as text all the same.
    */
   int32_t json;
+  /**
+   * Not 0 to read the configuration document NAME or NAMESPACE/NAME instead of a prefix.
+   */
+  int64_t document;
 } quorate_config_options_t;
 
 /**

@@ -1136,6 +1136,7 @@ struct ConfigOptions {
   /* Rejects a candidate by throwing; see quorate_validator_t for its thread. */
   std::function<void(const ConfigSnapshot &)> validator = {};
   bool json = false;
+  bool document = false;
 };
 
 struct Rejection {
@@ -1679,6 +1680,7 @@ class Client {
     quorate_config_options_t options;
     quorate_config_options_init(&options, sizeof options);
     options.json = given.json;
+    options.document = given.document;
     if (given.validator) {
       config.validator_ = std::make_unique<Config::Validator>();
       config.validator_->check = given.validator;

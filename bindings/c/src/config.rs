@@ -111,6 +111,9 @@ pub struct quorate_config_options_t {
     pub user_data: *mut c_void,
     /// Not 0 to reject values that are not JSON. They are returned as text all the same.
     pub json: i32,
+    /// Not 0 to read the configuration document NAME or NAMESPACE/NAME instead of a prefix.
+    // Wide, because a narrow field would lie in the padding of older programs' structs.
+    pub document: i64,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -123,6 +126,7 @@ unsafe impl Options for quorate_config_options_t {
             validator: None,
             user_data: ptr::null_mut(),
             json: 0,
+            document: 0,
         }
     }
 }
@@ -194,6 +198,9 @@ unsafe fn request(
 ) -> Result<ConfigRequest, Error> {
     // SAFETY: as the caller promises.
     let mut request = unsafe { self::client(client)?.config(text(prefix, "prefix")?) };
+    if options.document != 0 {
+        request = request.document();
+    }
     if options.json != 0 {
         request = request.json();
     }

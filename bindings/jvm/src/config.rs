@@ -17,6 +17,7 @@ impl RawClient {
     fn config(
         &self,
         prefix: String,
+        document: bool,
         json: bool,
         has_validator: bool,
         timeout: Option<i64>,
@@ -24,6 +25,7 @@ impl RawClient {
         let request = self
             .client
             .config(prefix)
+            .with_flag(document, ConfigRequest::document)
             .with_flag(json, ConfigRequest::json)
             .with_duration("timeout", timeout, ConfigRequest::timeout)?;
         Ok(RawConfig(request.start(has_validator)?))

@@ -403,8 +403,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** The keys under `prefix`, kept current in memory; with the client's `cacheDir`, also on disk. Values
-   * are `Buffer`s, or with `json` frozen JSON values, whose types `Values` can name by key.
-   * `document://NAMESPACE/NAME` reads a configuration document instead. */
+   * are `Buffer`s, or with `json` frozen JSON values, whose types `Values` can name by key. */
   config(prefix: string, options?: ConfigOptions<Record<string, Buffer>> & { json?: false | undefined }): Promise<Config>;
   config<Values = Record<string, unknown>>(prefix: string, options: ConfigOptions<Values>): Promise<Config<Values>>;
   config<Values>(prefix: string, options?: ConfigOptions<Values>): Promise<Config<Values>> {

@@ -10,6 +10,8 @@ import { Stream } from './stream.js';
 
 /** The options of a configuration. `timeoutMs` and `signal` apply only to opening it. */
 export interface ConfigOptions<Values> extends Timeout {
+  /** Reads the configuration document `NAME` or `NAMESPACE/NAME` instead of the keys under a prefix. */
+  document?: boolean | undefined;
   /** Decodes every value as JSON. A snapshot with any other value is rejected. */
   json?: boolean | undefined;
   /** Sees each snapshot before it is put in force, and rejects it by throwing or by returning `false`. The last
@@ -106,9 +108,15 @@ export class Config<Values = Record<string, Buffer>> implements Disposable {
     prefix: string,
     options: ConfigOptions<Values> | undefined,
   ): Promise<Config<Values>> {
-    const { json = false, validator, timeoutMs, signal } = known(options, ['json', 'validator', 'timeoutMs', 'signal']);
+    const {
+      document = false,
+      json = false,
+      validator,
+      timeoutMs,
+      signal,
+    } = known(options, ['document', 'json', 'validator', 'timeoutMs', 'signal']);
     if (validator !== undefined) callable('validator', validator);
-    const source = call(() => core.config(prefix, json, validator !== undefined, timeoutMs));
+    const source = call(() => core.config(prefix, document, json, validator !== undefined, timeoutMs));
     const config = new Config(source, json, validator);
     try {
       while (!config.#current) config.#review(await run((cancel) => source.nextCandidate(false, cancel), signal));

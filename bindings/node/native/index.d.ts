@@ -152,7 +152,7 @@ export declare class Core {
   /** A work queue. */
   queue(name: string, settings: QueueSettings): Queue
   /** Starts to load a configuration; JavaScript accepts or rejects its candidates. */
-  config(prefix: string, json: boolean, hasValidator: boolean, timeoutMs?: number | undefined | null): Config
+  config(prefix: string, document: boolean, json: boolean, hasValidator: boolean, timeoutMs?: number | undefined | null): Config
   /** Holds a barrier under a lease. */
   holdBarrier(name: string, ttlMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Sets a barrier until it is removed. */

@@ -40,12 +40,16 @@ impl Config {
         py: Python<'_>,
         core: &Core,
         prefix: String,
+        document: &Bound<'_, PyAny>,
         json: &Bound<'_, PyAny>,
         has_validator: bool,
         timeout: Option<Seconds>,
     ) -> PyResult<Self> {
         let json = boolean("json", json)?;
         let mut request = core.client()?.config(prefix);
+        if boolean("document", document)? {
+            request = request.document();
+        }
         if json {
             request = request.json();
         }

@@ -34,11 +34,15 @@ impl Core {
     pub fn config(
         &self,
         #[napi(ts_arg_type = "string")] prefix: Text,
+        document: bool,
         json: bool,
         has_validator: bool,
         timeout_ms: Option<f64>,
     ) -> Result<Config> {
         let mut request = self.client.config(prefix.0);
+        if document {
+            request = request.document();
+        }
         if json {
             request = request.json();
         }

@@ -294,6 +294,7 @@ class AsyncClient(BaseClient):
         self,
         prefix: str,
         *,
+        document: bool = False,
         json: bool = False,
         validator: Validator | None = None,
         timeout: Duration | None = None,
@@ -302,17 +303,16 @@ class AsyncClient(BaseClient):
         ``cache_dir``, it starts from disk if no server is reachable. Await it, or enter it with
         ``async with``.
 
+        ``document``: read the configuration document ``NAME`` or ``NAMESPACE/NAME`` instead.
         ``json``: decode each value; otherwise values are ``bytes``.
         ``validator``: a plain function that gets each new snapshot, and rejects it by raising an
         exception or returning ``False``. The last good one then stays in force. After the first
         snapshot it runs on a background thread.
         ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
-
-        ``document://NAMESPACE/NAME`` reads a configuration document instead.
         """
 
         async def make() -> AsyncConfig:
-            updater = Updater(self._core, prefix, json, validator, timeout)
+            updater = Updater(self._core, prefix, document, json, validator, timeout)
             return AsyncConfig(await updater.load_async())
 
         return Entering(make)

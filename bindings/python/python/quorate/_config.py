@@ -27,7 +27,13 @@ class Updater:
     """Accepts or rejects the candidates of one configuration."""
 
     def __init__(
-        self, core: _quorate.Core, prefix: str, json: bool, validator: Validator | None, timeout: Duration | None
+        self,
+        core: _quorate.Core,
+        prefix: str,
+        document: bool,
+        json: bool,
+        validator: Validator | None,
+        timeout: Duration | None,
     ) -> None:
         if validator is not None and (not callable(validator) or inspect.iscoroutinefunction(validator)):
             raise TypeError("the validator must be a plain function that takes a snapshot")
@@ -37,7 +43,7 @@ class Updater:
         self._accepted: _quorate.Candidate | None = None
         #: The exception behind the latest rejection.
         self._cause: Exception | None = None
-        self.native = _quorate.Config(core, prefix, json, validator is not None, timeout)
+        self.native = _quorate.Config(core, prefix, document, json, validator is not None, timeout)
 
     def load(self) -> Updater:
         """Waits for the first good snapshot, and starts the thread."""

@@ -238,7 +238,7 @@ class Candidate:
 @final
 class Config:
     def __new__(
-        cls, core: Core, prefix: str, json: bool, has_validator: bool, timeout: Duration | None
+        cls, core: Core, prefix: str, document: bool, json: bool, has_validator: bool, timeout: Duration | None
     ) -> Config: ...
     @property
     def prefix(self) -> str: ...

@@ -257,6 +257,7 @@ class Client(BaseClient):
         self,
         prefix: str,
         *,
+        document: bool = False,
         json: bool = False,
         validator: Validator | None = None,
         timeout: Duration | None = None,
@@ -264,15 +265,14 @@ class Client(BaseClient):
         """Loads the keys under ``prefix`` and keeps them up to date in memory. With the client's
         ``cache_dir``, it starts from disk if no server is reachable.
 
+        ``document``: read the configuration document ``NAME`` or ``NAMESPACE/NAME`` instead.
         ``json``: decode each value; otherwise values are ``bytes``.
         ``validator``: a plain function that gets each new snapshot, and rejects it by raising an
         exception or returning ``False``. The last good one then stays in force. After the first
         snapshot it runs on a background thread.
         ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
-
-        ``document://NAMESPACE/NAME`` reads a configuration document instead.
         """
-        return Config(Updater(self._core, prefix, json, validator, timeout).load())
+        return Config(Updater(self._core, prefix, document, json, validator, timeout).load())
 
     # Keys
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use prost::Message as _;
-use quorate_policy::{parse_service, qualified_name};
+use quorate_policy::parse_service;
 use quorate_proto::v1::configs_client::ConfigsClient;
 use quorate_proto::v1::{
     ConfigEvent, ConfigForm, ConfigInstance, ConfigListener, ConfigReport, ConfigValues,
@@ -19,9 +19,7 @@ use crate::driver::duplex::{Duplex, Event, Inbound, Outbound, inbound};
 use crate::driver::now;
 use crate::engine::config::ConfigValue;
 use crate::error::{NO_QUORUM, Reach};
-use crate::kv::RangeOptions;
 
-const SCHEME: &str = "document://";
 /// A server sends an event at least every 5 s.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long closing waits until a server has a rejection.
@@ -31,20 +29,13 @@ const MAX_INSTANCES: usize = 8;
 const MAX_INSTANCE_BYTES: usize = 30 << 10;
 const MAX_REJECTION_CHARS: usize = 400;
 
-/// The document that a configuration's name stands for. One that ends with a slash is always a prefix of keys.
-pub(super) fn named_by(name: &str, namespace: &str) -> Result<Option<ServiceKey>, Error> {
-    let name = name.strip_prefix(SCHEME).filter(|_| !name.ends_with('/'));
-    let key = name.map(|name| parse_service(name, namespace)).transpose();
-    key.map_err(|error| {
+pub(super) fn parse(name: &str, namespace: &str) -> Result<ServiceKey, Error> {
+    parse_service(name, namespace).map_err(|error| {
         Error::new(
             error.code(),
             error.message().replacen("service", "document", 1),
         )
     })
-}
-
-pub(super) fn prefix_of(document: &ServiceKey) -> String {
-    format!("{SCHEME}{}", qualified_name(document))
 }
 
 pub(super) struct Listener<'a> {
@@ -62,10 +53,6 @@ pub(super) struct Listener<'a> {
     refusal: Option<Error>,
     /// The latest failure to reach a server while the configuration opens.
     outage: Option<Error>,
-    /// The name as a prefix, until the listener has searched it for keys.
-    directory: Option<String>,
-    /// Why there is no document to open, until that search.
-    absence: Option<Error>,
 }
 
 #[derive(Clone, Copy)]
@@ -76,7 +63,7 @@ struct Known {
 }
 
 impl<'a> Listener<'a> {
-    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey, directory: String) -> Self {
+    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey) -> Self {
         let inner = &subscriber.client.inner;
         Self {
             stream: Duplex::new(
@@ -92,32 +79,17 @@ impl<'a> Listener<'a> {
             is_reported: false,
             refusal: None,
             outage: None,
-            directory: Some(directory),
-            absence: None,
             subscriber,
             document,
         }
     }
 
-    /// Returns only if no document can be opened, and there are keys under the name: then it is a prefix, as in release 0.2.
-    pub(super) async fn listen(&mut self) -> String {
+    /// Never returns.
+    pub(super) async fn listen(&mut self) {
         let (shared, mut deadline) = (&self.subscriber.shared, None);
         // Opening must not take longer because the stream waits for a server.
         let mut opening = Some(self.opened + shared.request_timeout);
         loop {
-            if let Some(error) = self.absence.take()
-                && let Some(directory) = self.directory.take()
-            {
-                let count = self
-                    .subscriber
-                    .client
-                    .range(RangeOptions::prefix(&*directory).count_only());
-                if Box::pin(count).await.is_ok_and(|found| found.count > 0) {
-                    self.stream.give_up();
-                    return directory;
-                }
-                self.subscriber.interrupted(error);
-            }
             self.stream.open();
             let awaits_verdict = self.known.is_some() && !self.is_reported;
             let verdict = shared.wait(|| shared.state.lock().verdict().map(drop));
@@ -251,17 +223,8 @@ impl<'a> Listener<'a> {
         true
     }
 
-    fn fail(&mut self, code: ErrorCode, cause: &str) {
-        let error = Error::new(code, cause);
-        let is_absent = matches!(
-            code,
-            ErrorCode::NotFound | ErrorCode::PermissionDenied | ErrorCode::Unimplemented
-        );
-        if is_absent && self.known.is_none() && self.directory.is_some() {
-            self.absence = Some(error);
-        } else {
-            self.subscriber.interrupted(error);
-        }
+    fn fail(&self, code: ErrorCode, cause: &str) {
+        self.subscriber.interrupted(Error::new(code, cause));
     }
 
     /// Sends the verdict on the latest update, if there is one.

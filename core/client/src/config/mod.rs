@@ -52,10 +52,10 @@ pub struct Config {
 }
 
 impl Config {
-    /// The prefix, which ends with `/`; or `document://` and the name of a document.
+    /// The prefix, which ends with `/`; or the name of a document.
     #[must_use]
     pub fn prefix(&self) -> &str {
-        self.shared.prefix()
+        &self.shared.prefix
     }
 
     /// The current value of a key, which is given without the prefix. To read keys that belong together, use one

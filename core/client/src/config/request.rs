@@ -2,12 +2,13 @@
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
 use arc_swap::ArcSwap;
+use quorate_policy::qualified_name;
 use quorate_types::Error;
 use tokio::sync::Notify;
 
@@ -29,6 +30,7 @@ type Validator = dyn Fn(&ConfigSnapshot) -> Verdict + Send + Sync;
 pub struct ConfigRequest {
     client: Client,
     prefix: String,
+    document: bool,
     json: bool,
     validator: Option<Arc<Validator>>,
     timeout: Option<Duration>,
@@ -36,12 +38,11 @@ pub struct ConfigRequest {
 
 impl Client {
     /// The configuration in the keys under `prefix`. The prefix is a directory: `app` means `app/`.
-    ///
-    /// `document://NAME` or `document://NAMESPACE/NAME` reads a configuration document instead, with keys like `db.url`.
     pub fn config(&self, prefix: impl Into<String>) -> ConfigRequest {
         ConfigRequest {
             client: self.clone(),
             prefix: prefix.into(),
+            document: false,
             json: false,
             validator: None,
             timeout: None,
@@ -50,6 +51,13 @@ impl Client {
 }
 
 impl ConfigRequest {
+    /// Reads the configuration document `NAME` or `NAMESPACE/NAME` instead of the keys under a prefix. Its keys are
+    /// like `db.url`.
+    pub fn document(mut self) -> Self {
+        self.document = true;
+        self
+    }
+
     /// Rejects a snapshot unless all its values are JSON. This is checked before the validator runs.
     pub fn json(mut self) -> Self {
         self.json = true;
@@ -98,11 +106,14 @@ impl ConfigRequest {
     pub fn start(self, has_validator: bool) -> Result<Config, Error> {
         let inner = Arc::clone(&self.client.inner);
         let options = &inner.options;
-        let document = document::named_by(&self.prefix, &options.namespace)?;
-        let directory = directory(&self.prefix)?;
-        let prefix = document
-            .as_ref()
-            .map_or_else(|| directory.clone(), document::prefix_of);
+        // Only a prefix ends with a slash, so the two never share a cache file.
+        let (document, prefix) = if self.document {
+            let key = document::parse(&self.prefix, &options.namespace)?;
+            let name = qualified_name(&key);
+            (Some(key), name)
+        } else {
+            (None, directory(&self.prefix)?)
+        };
         let cache = options.cache_dir.clone().map(|directory| CacheFile {
             disk: Disk::new(directory, inner.session.disk_counts()),
             name: config_file::file_name(options, &prefix, self.json, has_validator).into(),
@@ -110,8 +121,7 @@ impl ConfigRequest {
         let state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
         let stop = inner.closing.child_token();
         let shared = Arc::new(Shared {
-            name: prefix,
-            directory: OnceLock::new(),
+            prefix,
             current: ArcSwap::default(),
             state: Mutex::new(state),
             changed: Notify::new(),
@@ -129,10 +139,9 @@ impl ConfigRequest {
             cache,
             timeout: self.timeout,
         };
-        inner.tasks.spawn_on(
-            Box::pin(subscriber.run(document, directory)),
-            &inner.runtime,
-        );
+        inner
+            .tasks
+            .spawn_on(Box::pin(subscriber.run(document)), &inner.runtime);
         Ok(Config {
             shared,
             _stop: Arc::new(stop.drop_guard()),
@@ -157,6 +166,7 @@ impl fmt::Debug for ConfigRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConfigRequest")
             .field("prefix", &self.prefix)
+            .field("document", &self.document)
             .field("json", &self.json)
             .field("timeout", &self.timeout)
             .finish_non_exhaustive()

@@ -1,7 +1,7 @@
 //! The state that a configuration's handles and tasks share, and waiting for it to change.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -14,9 +14,7 @@ use crate::engine::config::{ConfigSnapshot, ConfigState, Rejection, Values};
 use crate::error::Operation;
 
 pub(super) struct Shared {
-    pub(super) name: String,
-    /// Set if the name of a document has turned out to be a prefix of keys.
-    pub(super) directory: OnceLock<String>,
+    pub(super) prefix: String,
     /// The accepted snapshot, for reads without the lock.
     pub(super) current: ArcSwap<Values>,
     pub(super) state: Mutex<ConfigState>,
@@ -29,17 +27,8 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn prefix(&self) -> &str {
-        self.directory.get().unwrap_or(&self.name)
-    }
-
-    pub(super) fn read_keys(&self, directory: String) {
-        self.state.lock().prefix.clone_from(&directory);
-        self.directory.get_or_init(|| directory);
-    }
-
     pub(super) fn operation(&self) -> Operation<'_> {
-        Operation::on("config", self.prefix().as_bytes())
+        Operation::on("config", self.prefix.as_bytes())
     }
 
     pub(super) fn closed(&self) -> Error {
@@ -66,7 +55,7 @@ impl Shared {
         if let Some(Rejection { revision, key, .. }) = new {
             // Without the message: a validator may quote a secret.
             tracing::warn!(
-                prefix = ?self.prefix(), revision, key = key.map(tracing::field::debug),
+                prefix = ?self.prefix, revision, key = key.map(tracing::field::debug),
                 "rejected the newest values of a configuration; its rejection has the reason"
             );
         }

@@ -37,8 +37,8 @@ pub(super) struct Subscriber {
 
 impl Subscriber {
     /// Runs until the configuration is closed.
-    pub(super) async fn run(self, document: Option<ServiceKey>, directory: String) {
-        let mut listener = document.map(|key| Listener::new(&self, key, directory));
+    pub(super) async fn run(self, document: Option<ServiceKey>) {
+        let mut listener = document.map(|key| Listener::new(&self, key));
         let subscribe = async {
             if let Some(cache) = self.cache.clone()
                 && let Ok(cached) =
@@ -47,12 +47,10 @@ impl Subscriber {
                 self.shared.update(|state| state.set_cached(cached));
             }
             let subscribe = async {
-                if let Some(document) = &mut listener {
-                    let directory = Box::pin(document.listen()).await;
-                    listener = None;
-                    self.shared.read_keys(directory);
+                match &mut listener {
+                    Some(document) => Box::pin(document.listen()).await,
+                    None => Box::pin(self.subscribe()).await,
                 }
-                Box::pin(self.subscribe()).await;
             };
             tokio::join!(subscribe, self.await_outage(), self.await_timeout());
         };
@@ -125,12 +123,12 @@ impl Subscriber {
             is_news
         });
         if is_news && !is_race && !self.shared.current.load().is_unset() {
-            tracing::warn!(prefix = ?self.shared.prefix(), %error, "a configuration is stale; retrying");
+            tracing::warn!(prefix = ?self.shared.prefix, %error, "a configuration is stale; retrying");
         }
     }
 
     async fn read_and_watch(&self, backoff: &mut Backoff) -> Result<Infallible, Error> {
-        let (client, prefix) = (&self.client, self.shared.prefix());
+        let (client, prefix) = (&self.client, self.shared.prefix.as_str());
         let sent = SystemTime::now();
         let read = read_prefix(client, prefix, 0, 1).await?;
         let servers = client.inner.calls.servers();
@@ -169,7 +167,7 @@ impl Subscriber {
     /// off or lagging, and etcd does not end one whose permission is revoked. Returns `false` if changes that are still
     /// arriving leave the result open.
     async fn check(&self) -> Result<bool, Error> {
-        let prefix = self.shared.prefix();
+        let prefix = self.shared.prefix.as_str();
         let Position { revision, keys } = self.shared.state.lock().position();
         let no_put = Compare::mod_revision(prefix, Comparison::Less, revision + 1).prefix();
         let count = Op::range(RangeOptions::prefix(prefix).count_only());

@@ -100,8 +100,7 @@ impl Name {
 
 fn key(name: &str, namespace: &str) -> Result<ServiceKey, Failure> {
     let name = input::trim(name);
-    let key =
-        quorate_policy::parse_service(name.strip_prefix("document://").unwrap_or(name), namespace);
+    let key = quorate_policy::parse_service(name, namespace);
     let renamed = |error: quorate::Error| {
         quorate::Error::new(
             error.code(),

@@ -24,6 +24,7 @@ static void config(struct command *command) {
   int64_t timeout = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
   quorate_config_options_t options;
   quorate_config_options_init(&options, sizeof options);
+  options.document = get_bool(command, false, "document");
   options.json = get_bool(command, false, "json");
   struct thing *of = client_of(command);
   if (of != NULL && ready(command)) {

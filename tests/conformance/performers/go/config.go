@@ -12,7 +12,7 @@ import (
 func init() {
 	define(map[string]operation{
 		"config": func(ctx context.Context, a arguments, _ fields) {
-			options := quorate.ConfigOptions{JSON: a.flag("json")}
+			options := quorate.ConfigOptions{Document: a.flag("document"), JSON: a.flag("json")}
 			if a.has("reject_key") {
 				forbidden := a.text("reject_key")
 				options.Validator = func(snapshot *quorate.ConfigSnapshot) error {

@@ -150,7 +150,12 @@ export async function config(args, signal) {
   const as = args.neededText('as');
   const prefix = args.neededText('prefix');
   const forbidden = args.text('reject_key');
-  const options = given({ json: args.flag('json'), timeoutMs: args.duration('timeout'), signal });
+  const options = given({
+    document: args.flag('document'),
+    json: args.flag('json'),
+    timeoutMs: args.duration('timeout'),
+    signal,
+  });
   args.end();
   if (forbidden !== undefined) {
     options.validator = (snapshot) => {

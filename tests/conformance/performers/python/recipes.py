@@ -158,6 +158,7 @@ class RecipeOperations(Operations):
                 raise ValueError("forbidden key")
 
         options = given(
+            document=arguments.flag("document"),
             json=arguments.flag("json"),
             validator=None if forbidden is None else validator,
             timeout=arguments.seconds("timeout_ms"),

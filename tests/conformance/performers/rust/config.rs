@@ -13,6 +13,9 @@ pub(crate) async fn config(arguments: &mut Arguments) -> Done {
     let client = NAMES.client(arguments)?;
     let name = arguments.needed("as", Arguments::text)?;
     let mut request = client.config(arguments.needed("prefix", Arguments::text)?);
+    if arguments.flag("document")? {
+        request = request.document();
+    }
     if arguments.flag("json")? {
         request = request.json();
     }

@@ -47,11 +47,11 @@ pub(crate) async fn reads(side: &Side, programs: &[Programs]) -> Result<()> {
             ..Default::default()
         })
         .await?;
-    for (label, name) in [
-        ("Rust", PREFIX),
-        ("Rust, a document", "document://bench.yaml"),
+    for (label, request) in [
+        ("Rust", client.config(PREFIX)),
+        ("Rust, a document", client.config("bench.yaml").document()),
     ] {
-        let (config, mut runs) = (client.config(name).json().open().await?, Vec::new());
+        let (config, mut runs) = (request.json().open().await?, Vec::new());
         for _ in 0..RUNS {
             let begin = Instant::now();
             for key in keys.iter().cycle().take(KEYS * ROUNDS) {

@@ -144,7 +144,7 @@ async fn publications(server: &Server, clients: &[Client]) -> Result<()> {
             .await
     };
     publish(1).await?;
-    let opened = stream::iter(clients).map(|client| client.config("document://orders.yaml").open());
+    let opened = stream::iter(clients).map(|client| client.config("orders.yaml").document().open());
     let configs: Vec<_> = opened.buffered(64).try_collect().await?;
     let mut times = Vec::new();
     for version in 2..CHANGES + 2 {

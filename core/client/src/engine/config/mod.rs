@@ -99,7 +99,7 @@ pub(crate) struct Position {
 
 #[derive(Debug)]
 pub(crate) struct ConfigState {
-    pub(crate) prefix: String,
+    prefix: String,
     json: bool,
     request_timeout: Duration,
     mirror: Mirror,

@@ -11,6 +11,7 @@ import io.quorate.ConfigRequest;
 final class ConfigOps {
   static void config(Command c) {
     ConfigRequest request = c.client().config(c.text("prefix"));
+    c.optional("document", FLAG).ifPresent(request::document);
     c.optional("json", FLAG).ifPresent(request::json);
     c.optional("timeout_ms", MILLIS).ifPresent(request::timeout);
     c.optional("reject_key", TEXT).map(ConfigOps::forbidding).ifPresent(request::validator);

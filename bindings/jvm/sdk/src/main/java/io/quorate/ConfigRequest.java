@@ -11,6 +11,7 @@ import org.jspecify.annotations.Nullable;
 public final class ConfigRequest {
   private final RawClient client;
   private final String prefix;
+  private boolean document;
   private boolean json;
   private @Nullable Validator validator;
   private @Nullable Duration timeout;
@@ -25,6 +26,15 @@ public final class ConfigRequest {
   ConfigRequest(RawClient client, String prefix) {
     this.client = client;
     this.prefix = requireNonNull(prefix, "prefix");
+  }
+
+  /**
+   * Reads the configuration document {@code NAME} or {@code NAMESPACE/NAME} instead of the keys
+   * under a prefix.
+   */
+  public ConfigRequest document(boolean document) {
+    this.document = document;
+    return this;
   }
 
   /**
@@ -72,7 +82,9 @@ public final class ConfigRequest {
   ConfigUpdater start() {
     return new ConfigUpdater(
         Native.call(
-            () -> client.config(prefix, json, validator != null, Native.nanosOrNull(timeout))),
+            () ->
+                client.config(
+                    prefix, document, json, validator != null, Native.nanosOrNull(timeout))),
         validator);
   }
 }

@@ -479,7 +479,7 @@ public final class QuorateClient implements AutoCloseable {
 
   /**
    * The live configuration in the keys under a prefix. The prefix is a directory: {@code app} means
-   * {@code app/}. {@code document://NAMESPACE/NAME} reads a configuration document instead.
+   * {@code app/}.
    */
   public ConfigRequest config(String prefix) {
     return new ConfigRequest(raw, prefix);

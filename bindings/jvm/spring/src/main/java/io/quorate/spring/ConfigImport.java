@@ -31,7 +31,7 @@ final class ConfigImport
 
   @Override
   public boolean isResolvable(ConfigDataLocationResolverContext context, ConfigDataLocation at) {
-    return at.hasPrefix(ConfigSource.SCHEME);
+    return at.hasPrefix(ConfigLocation.KEYS) || at.hasPrefix(ConfigLocation.DOCUMENT);
   }
 
   /** Waits for the profiles, whose files may name other servers. */
@@ -45,9 +45,11 @@ final class ConfigImport
       ConfigDataLocationResolverContext context, ConfigDataLocation at, Profiles profiles) {
     var properties =
         context.getBinder().bindOrCreate(QuorateProperties.PREFIX, QuorateProperties.class);
-    String name = at.getNonPrefixedValue(ConfigSource.SCHEME);
-    boolean watched = WatchedImports.contains(name, context.getBinder());
-    return List.of(new Prefix(name, at.isOptional(), watched, properties));
+    boolean isDocument = at.hasPrefix(ConfigLocation.DOCUMENT);
+    String scheme = isDocument ? ConfigLocation.DOCUMENT : ConfigLocation.KEYS;
+    var location = new ConfigLocation(at.getNonPrefixedValue(scheme), isDocument);
+    boolean watched = WatchedImports.contains(location.toString(), context.getBinder());
+    return List.of(new Prefix(location, at.isOptional(), watched, properties));
   }
 
   @Override
@@ -57,18 +59,15 @@ final class ConfigImport
     }
     ConfigSource source;
     try (QuorateClient client = prefix.properties.clientBuilder().build();
-        Config config = client.config(prefix.name).open()) {
-      // The name of a document that does not exist is a prefix, if there are keys under it.
-      boolean hasKeys =
-          ConfigSource.isDocument(prefix.name) && !ConfigSource.isDocument(config.prefix());
-      source = new ConfigSource(hasKeys ? config.prefix() : prefix.name, config.snapshot());
+        Config config = prefix.location.request(client).open()) {
+      source = new ConfigSource(prefix.location, config.snapshot());
     } catch (QuorateException failure) {
       boolean isAbsent = failure.retryable() || failure.code() == ErrorCode.NOT_FOUND;
       if (!prefix.optional || !isAbsent) {
         throw failure;
       }
       log.warn("continuing without " + prefix + ": " + failure.getMessage());
-      source = new ConfigSource(prefix.name);
+      source = new ConfigSource(prefix.location);
     }
     return new ConfigData(
         List.of(source), ConfigData.Option.IGNORE_IMPORTS, ConfigData.Option.IGNORE_PROFILES);
@@ -76,14 +75,15 @@ final class ConfigImport
 
   /** One import. Spring loads equal ones only once. */
   static final class Prefix extends ConfigDataResource {
-    private final String name;
+    private final ConfigLocation location;
     private final boolean optional;
     private final boolean watched;
     private final QuorateProperties properties;
 
-    Prefix(String name, boolean optional, boolean watched, QuorateProperties properties) {
+    Prefix(
+        ConfigLocation location, boolean optional, boolean watched, QuorateProperties properties) {
       super(optional);
-      this.name = name;
+      this.location = location;
       this.optional = optional;
       this.watched = watched;
       this.properties = properties;
@@ -91,17 +91,17 @@ final class ConfigImport
 
     @Override
     public boolean equals(Object other) {
-      return other instanceof Prefix that && name.equals(that.name);
+      return other instanceof Prefix that && location.equals(that.location);
     }
 
     @Override
     public int hashCode() {
-      return name.hashCode();
+      return location.hashCode();
     }
 
     @Override
     public String toString() {
-      return ConfigSource.SCHEME + name;
+      return location.toString();
     }
   }
 }

@@ -5,7 +5,6 @@ import io.quorate.ConfigSnapshot;
 import io.quorate.ErrorCode;
 import io.quorate.QuorateClient;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -38,7 +37,7 @@ final class ConfigRefresher implements SmartLifecycle {
   private final ObjectProvider<RefreshScope> scope;
   private final LastGoodConfig lastGood;
   private final MutablePropertySources sources;
-  private final Map<String, Supplier<String>> states = new ConcurrentHashMap<>();
+  private final Map<ConfigLocation, Supplier<String>> states = new ConcurrentHashMap<>();
   private volatile @Nullable ExecutorService watchers;
 
   ConfigRefresher(
@@ -59,13 +58,12 @@ final class ConfigRefresher implements SmartLifecycle {
     watchers = executor;
     for (var source : sources) {
       if (source instanceof ConfigSource imported) {
-        states.put(imported.prefix(), () -> "unavailable");
-        String prefix = imported.prefix();
-        executor.execute(
-            ConfigSource.isDocument(prefix) ? () -> listen(prefix) : () -> watch(prefix));
+        states.put(imported.location(), () -> "unavailable");
+        ConfigLocation location = imported.location();
+        executor.execute(location.isDocument() ? () -> listen(location) : () -> watch(location));
       }
     }
-    WatchedImports.record(List.copyOf(states.keySet()), sources);
+    WatchedImports.record(states.keySet().stream().map(Object::toString).toList(), sources);
   }
 
   @Override
@@ -85,36 +83,36 @@ final class ConfigRefresher implements SmartLifecycle {
   /** For each prefix, its freshness, or {@code rejected} or {@code unavailable}. */
   Map<String, String> states() {
     Map<String, String> current = new TreeMap<>();
-    states.forEach((prefix, state) -> current.put(prefix, state.get()));
+    states.forEach((location, state) -> current.put(location.label(), state.get()));
     return current;
   }
 
-  private void watch(String prefix) {
+  private void watch(ConfigLocation location) {
     Retrying.untilDone(
-        "watch the configuration " + prefix,
+        "watch the configuration " + location,
         () -> {
-          try (Config config = client.config(prefix).open();
+          try (Config config = location.request(client).open();
               var changes = config.changes()) {
             for (ConfigSnapshot snapshot : changes) {
               boolean accepted =
-                  apply(new ConfigSource(prefix, snapshot), snapshot.revision()).isEmpty();
+                  apply(new ConfigSource(location, snapshot), snapshot.revision()).isEmpty();
               if (accepted) {
-                lastGood.save(client, prefix);
+                lastGood.save(client, location);
               }
               states.put(
-                  prefix, () -> accepted ? config.freshness().state().toString() : "rejected");
+                  location, () -> accepted ? config.freshness().state().toString() : "rejected");
             }
-            return prefix;
+            return location;
           } finally {
-            states.put(prefix, () -> "unavailable");
+            states.put(location, () -> "unavailable");
           }
         });
   }
 
   /** A validator applies each version of a document, so that the server learns of a rejection. */
-  private void listen(String prefix) {
+  private void listen(ConfigLocation location) {
     Retrying.untilDone(
-        "watch the configuration " + prefix,
+        "watch the configuration " + location,
         // The first version may be rejected, or the document deleted, while the application runs.
         failure ->
             failure.retryable()
@@ -122,24 +120,24 @@ final class ConfigRefresher implements SmartLifecycle {
                 || failure.code() == ErrorCode.NOT_FOUND,
         () -> {
           try (Config config =
-                  client.config(prefix).validator(values -> accepts(prefix, values)).open();
+                  location.request(client).validator(values -> accepts(location, values)).open();
               var changes = config.changes()) {
             states.put(
-                prefix,
+                location,
                 () ->
                     config.rejection().isPresent()
                         ? "rejected"
                         : config.freshness().state().toString());
-            changes.forEach(accepted -> lastGood.saveImport(client, prefix));
-            return prefix;
+            changes.forEach(accepted -> lastGood.saveImport(client, location));
+            return location;
           } finally {
-            states.put(prefix, () -> "unavailable");
+            states.put(location, () -> "unavailable");
           }
         });
   }
 
-  private boolean accepts(String prefix, ConfigSnapshot values) {
-    Optional<String> culprit = apply(new ConfigSource(prefix, values), values.revision());
+  private boolean accepts(ConfigLocation location, ConfigSnapshot values) {
+    Optional<String> culprit = apply(new ConfigSource(location, values), values.revision());
     if (culprit.isPresent()) {
       throw new IllegalArgumentException("rejected because of " + culprit.get());
     }

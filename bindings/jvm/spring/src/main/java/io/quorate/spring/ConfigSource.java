@@ -10,23 +10,21 @@ import org.springframework.core.env.MapPropertySource;
  * keys of a document are properties as they are.
  */
 final class ConfigSource extends MapPropertySource {
-  static final String SCHEME = "quorate:";
+  private final ConfigLocation location;
 
-  /** A prefix that could not be read. */
-  ConfigSource(String prefix) {
-    super(SCHEME + prefix, Map.of());
+  /** An import that could not be read. */
+  ConfigSource(ConfigLocation location) {
+    super(location.toString(), Map.of());
+    this.location = location;
   }
 
-  ConfigSource(String prefix, ConfigSnapshot snapshot) {
-    super(SCHEME + prefix, properties(snapshot, isDocument(prefix) ? '/' : '.'));
+  ConfigSource(ConfigLocation location, ConfigSnapshot snapshot) {
+    super(location.toString(), properties(snapshot, location.isDocument() ? '/' : '.'));
+    this.location = location;
   }
 
-  static boolean isDocument(String prefix) {
-    return prefix.startsWith("document://") && !prefix.endsWith("/");
-  }
-
-  String prefix() {
-    return getName().substring(SCHEME.length());
+  ConfigLocation location() {
+    return location;
   }
 
   /** Without the values, which may be secrets; the base class shows them in debug logs. */

@@ -38,16 +38,16 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
   }
 
   /** Writes the prefix's newest values to the cache directory, if there is one and they bind. */
-  void save(QuorateClient client, String prefix) {
+  void save(QuorateClient client, ConfigLocation location) {
     if (properties().cacheDir() != null) {
-      newestThatBinds(client, prefix);
+      newestThatBinds(client, location);
     }
   }
 
   /** Updates the cache file that {@link ConfigImport} reads, for a source that has a validator. */
-  void saveImport(QuorateClient client, String prefix) {
+  void saveImport(QuorateClient client, ConfigLocation location) {
     if (properties().cacheDir() != null) {
-      client.config(prefix).open().close();
+      location.request(client).open().close();
     }
   }
 
@@ -67,7 +67,7 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
   /** Without good values, the start goes on to Spring's own report of the property. */
   private void restore(ConfigSource rejected, String property) {
     try (QuorateClient client = properties().clientBuilder().build()) {
-      newestThatBinds(client, rejected.prefix())
+      newestThatBinds(client, rejected.location())
           .ifPresent(
               good -> {
                 LOG.warn(
@@ -79,13 +79,13 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
     }
   }
 
-  private Optional<ConfigSource> newestThatBinds(QuorateClient client, String prefix) {
+  private Optional<ConfigSource> newestThatBinds(QuorateClient client, ConfigLocation location) {
     try (Config config =
-        client
-            .config(prefix)
-            .validator(values -> unbound(new ConfigSource(prefix, values)).isEmpty())
+        location
+            .request(client)
+            .validator(values -> unbound(new ConfigSource(location, values)).isEmpty())
             .open()) {
-      return Optional.of(new ConfigSource(prefix, config.snapshot()));
+      return Optional.of(new ConfigSource(location, config.snapshot()));
     } catch (QuorateException none) {
       return Optional.empty();
     }

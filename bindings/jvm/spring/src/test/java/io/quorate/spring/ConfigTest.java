@@ -134,7 +134,7 @@ class ConfigTest {
     server.cli("config", "publish", file);
     try (var application =
         Applications.builder(Configured.class, WebApplicationType.NONE, name)
-            .run("--spring.config.import=quorate:document://" + document)) {
+            .run("--spring.config.import=quorate-document:" + document)) {
       Pool pool = application.getBean(Pool.class);
       assertEquals(4, pool.getSize());
       assertEquals("x", application.getEnvironment().getProperty("paths./a[0]"));
@@ -222,6 +222,6 @@ class ConfigTest {
 
   private Object configuration(ConfigurableApplicationContext application) {
     var states = (Map<?, ?>) health(application).getDetails().get("configuration");
-    return states.get(states.containsKey(name) ? name : "document://" + name + ".yaml");
+    return states.get(states.containsKey(name) ? name : "quorate-document:" + name + ".yaml");
   }
 }
