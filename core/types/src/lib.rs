@@ -3,6 +3,7 @@
 //! No I/O, no async, no clock. Its parts:
 //! - [`service`]: a service's validated name and the slot it hashes to;
 //! - [`instance`]: what a service registers, its limits, and its content hash;
+//! - [`origin`]: the marks on instances from other regions and registries;
 //! - [`selector`]: which instances of a service a consumer wants;
 //! - [`input`]: the grammar of durations, sizes and other values that people type;
 //! - [`latency`]: the buckets of the latency histograms that clients report;
@@ -12,6 +13,7 @@ pub mod error;
 pub mod input;
 pub mod instance;
 pub mod latency;
+pub mod origin;
 pub mod selector;
 pub mod service;
 pub mod status;
