@@ -59,7 +59,9 @@ func forward(ctx context.Context, events *quorate.Stream[quorate.ServiceEvent], 
 		}
 		state := resolver.State{ServiceConfig: config}
 		for _, instance := range event.View.Instances {
-			if instance.Status == quorate.StatusUp && instance.Weight > 0 {
+			// Picks return standby instances when no other can take a call.
+			_, standby := instance.Metadata["quorate.standby"]
+			if (instance.Status == quorate.StatusUp || standby) && instance.Weight > 0 {
 				state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: instance.Address}}})
 			}
 		}

@@ -65,6 +65,7 @@ impl Document {
         ];
         let others = [
             "propagate_headers",
+            "regions",
             "callers.verified",
             "rollout.max_error_rate",
             "rollout.max_latency",

@@ -50,8 +50,8 @@ pub use header::{HeaderNames, Headers};
 pub use header_text::{header_text, latin1_header_text};
 pub use level::LEVEL;
 pub use model::{
-    Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, RetryOn,
-    Rollout, Route, Subset, Target, Zones,
+    Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Regions,
+    RetryOn, Rollout, Route, Subset, Target, Zones,
 };
 pub use name::{
     CALLER_HEADER, REFUSED_HEADER, Scope, caller_of_certificate, parse_service, qualified_name,

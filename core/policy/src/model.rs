@@ -25,6 +25,8 @@ pub struct Policy {
     pub lanes: Option<Lanes>,
     /// `None`: zones do not affect picks.
     pub zones: Option<Zones>,
+    /// Failover to other regions, which the servers apply.
+    pub regions: Regions,
     /// For calls that match no route.
     pub call: CallSettings,
     /// The first that matches applies.
@@ -51,6 +53,7 @@ impl Default for Policy {
             subsets: Vec::new(),
             lanes: None,
             zones: None,
+            regions: Regions::default(),
             call: CallSettings::default(),
             routes: Vec::new(),
             callers: Callers::default(),
@@ -108,6 +111,27 @@ pub struct Zones {
     pub then: Vec<String>,
     /// Whether the remaining zones are used last, or never.
     pub others: bool,
+}
+
+/// When calls leave their region, and where they go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Regions {
+    /// With fewer local instances that can take calls, the missing part of the calls leaves.
+    pub min_local: u32,
+    /// The regions to use first, in order.
+    pub then: Vec<String>,
+    /// Whether the remaining regions are used last, or never.
+    pub others: bool,
+}
+
+impl Default for Regions {
+    fn default() -> Self {
+        Self {
+            min_local: 1,
+            then: Vec::new(),
+            others: true,
+        }
+    }
 }
 
 /// Timeouts and retries. `None` leaves a setting to the caller's code.

@@ -68,7 +68,10 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
     }
 
     #tell(view: ServiceView): void {
-      const up = view.instances.filter(({ status, weight }) => status === 'up' && weight > 0);
+      // Picks return standby instances when no other can take a call.
+      const up = view.instances.filter(
+        ({ status, weight, metadata }) => (status === 'up' || 'quorate.standby' in metadata) && weight > 0,
+      );
       this.#target.update(up);
       const endpoints = up.map(({ address }) => ({ addresses: [hostAndPort(address)] }));
       const { statusOrFromValue, CHANNEL_ARGS_CONFIG_SELECTOR_KEY } = grpc.experimental;

@@ -10,8 +10,7 @@ use quorate_types::Instance;
 
 /// The metadata key that has a leader's fencing token, in decimal.
 pub const TOKEN_METADATA: &str = "quorate.leader.token";
-/// The metadata key that has the name of a leader's election.
-pub const ELECTION_METADATA: &str = "quorate.leader.election";
+pub use quorate_types::origin::ELECTION_METADATA;
 
 type Instances = Arc<[Arc<Instance>]>;
 

@@ -77,6 +77,7 @@ pub(super) fn document() -> Shape {
         field("subsets", map(Scalar::Name, Scalar::Selector, MAX_SUBSETS), "Named groups of instances"),
         field("lanes", lanes(), "Routing by the `lane` in a call's baggage"),
         field("zones", zones(), "The order in which zones are used"),
+        field("regions", regions(), "Failover to other regions"),
         field("call", call(), "Timeouts and retries"),
         field("routes", list(route(), 0, MAX_ROUTES), "The first route that matches applies"),
         field("callers", callers(), "The callers that providers admit"),
@@ -130,6 +131,16 @@ fn lanes() -> Vec<Field> {
         field("label", Scalar::Key, "The metadata key that puts an instance in a lane. Default: `lane`"),
         field("missing", choice(&["base", "fail"]),
             "If the lane has no instance: use those in no lane, or fail the pick. Default: `base`"),
+    ]
+}
+
+#[rustfmt::skip]
+fn regions() -> Vec<Field> {
+    vec![
+        field("min_local", Scalar::Count(1, 1_000_000),
+            "With fewer local instances that can take calls, the missing part of the calls leaves the region. Default: 1"),
+        field("then", list(Scalar::Name, 0, 16), "The regions to use first, in order"),
+        field("others", Scalar::Boolean, "Whether the remaining regions come last, or are never used. Default: true"),
     ]
 }
 

@@ -13,8 +13,8 @@ use crate::call::Attribute;
 use crate::condition::{CallerPattern, Condition, PathMatch};
 use crate::header::HeaderNames;
 use crate::model::{
-    Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Rollout,
-    Route, Subset, Target, Zones,
+    Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Regions,
+    Rollout, Route, Subset, Target, Zones,
 };
 use crate::overlay::BalancerOverlay;
 
@@ -55,6 +55,7 @@ pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
             .unwrap_or(outlier["enabled"] != false),
         lanes: document.get("lanes").map(lanes),
         zones: document.get("zones").map(zones),
+        regions: regions(&document["regions"]),
         callers: callers(&document["callers"]),
         headers: HeaderNames::new(&routes, &limits, texts(&document["propagate_headers"])),
         rollout: rollout(&document["rollout"]),
@@ -121,6 +122,15 @@ fn lanes(lanes: &Value) -> Lanes {
             Some("fail") => MissingLane::Fail,
             _ => MissingLane::Base,
         },
+    }
+}
+
+fn regions(regions: &Value) -> Regions {
+    let min_local = regions["min_local"].as_u64();
+    Regions {
+        min_local: min_local.map_or(1, |count| count.clamp(1, u32::MAX.into()) as u32),
+        then: (texts(&regions["then"]).map(str::to_ascii_lowercase)).collect(),
+        others: regions["others"] != false,
     }
 }
 

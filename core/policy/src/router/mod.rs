@@ -9,7 +9,7 @@
 //! | `membership` | the subsets and the lane of an instance |
 //! | `table` | the compiled policy |
 //! | `decision` | route, lane and split, and the fallbacks from an empty subset |
-//! | `zones` | failover between zones within one subset |
+//! | `zones`, `regions` | failover between zones and regions within one subset |
 //! | `facts`, `rules` | the result: names, timeouts and the retry decision |
 //! | `preview`, `steps` | shares and explanations for operators |
 //! | `capacity` | the instances that can take calls, for alerts, rollouts and operators |
@@ -19,6 +19,7 @@ mod decision;
 mod facts;
 mod membership;
 mod preview;
+pub mod regions;
 mod rules;
 mod steps;
 mod table;
@@ -82,7 +83,7 @@ pub fn update<T: Copy>(
     now: Moment,
 ) {
     let endpoints = (inputs.instances.iter())
-        .filter(|instance| instance.status == InstanceStatus::Up && instance.weight > 0)
+        .filter(|instance| regions::is_endpoint(instance))
         .map(|instance| {
             let (id, address) = (instance.id.as_str(), instance.address.as_str());
             EndpointSpec::new(id, address, instance.weight, Arc::clone(instance))
@@ -117,7 +118,9 @@ impl Inputs<'_> {
         up: &[&Endpoint<Arc<Instance>>],
         tag: impl Fn(&str, &str) -> T,
     ) -> (Option<Arc<Table<T>>>, Vec<Group>) {
-        let Some(policy) = self.policy else {
+        let has_regions = || up.iter().any(|one| regions::priority(&one.payload, 0) > 0);
+        let default = (self.policy.is_none() && has_regions()).then(Policy::default);
+        let Some(policy) = self.policy.or(default.as_ref()) else {
             return (None, Vec::new());
         };
         let up = up.iter().map(|endpoint| &*endpoint.payload);

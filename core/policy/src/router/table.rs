@@ -9,7 +9,8 @@ use quorate_types::{Instance, InstanceStatus, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::membership::Traits;
-use super::zones::{Place, Preference, Tier};
+use super::regions::{self, REMOTE};
+use super::zones::{FULL, Place, Preference, Tier};
 use super::{CallRules, Origin, RouteFacts};
 use crate::{Attribute, Condition, MissingLane, Policy};
 
@@ -100,6 +101,8 @@ struct Compiler<'a> {
     policy: &'a Policy,
     instances: &'a [&'a Instance],
     preference: Option<Preference<'a>>,
+    /// The part of the calls that stays in the region, of [`FULL`]; `None` if no instance is up.
+    local_share: Option<u64>,
     /// The positions of the instances outside all lanes.
     base: Vec<usize>,
     lanes: Vec<(Arc<str>, Place)>,
@@ -114,6 +117,7 @@ impl<'a> Compiler<'a> {
             policy,
             instances,
             preference: Preference::of(policy, origin),
+            local_share: regions::local_share(instances.iter().copied(), FULL),
             base: Vec::new(),
             lanes: Vec::new(),
             subsets: HashMap::new(),
@@ -209,37 +213,45 @@ impl<'a> Compiler<'a> {
 
     /// Adds the groups of one subset or lane: one for all zones that the caller may use, and one for each priority.
     fn place(&mut self, key: u64, mut members: Vec<usize>) -> Place {
-        let mut tiers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-        if let Some(preference) = &self.preference {
-            members.retain(|&i| {
-                let priority = preference.priority(&self.instances[i].zone);
-                priority
-                    .inspect(|&p| tiers.entry(p).or_default().push(i))
-                    .is_some()
-            });
+        let is_standby = |&i: &usize| regions::standby_rank(self.instances[i]).is_some();
+        // A subset or lane that only other regions have is empty, as long as anything is up here.
+        if self.local_share.is_some() && members.iter().all(is_standby) {
+            members.clear();
         }
-        let is_remote = tiers.len() == 1 && !tiers.contains_key(&0);
-        let whole = self.tier(key, members, is_remote);
+        let mut tiers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        members.retain(|&i| {
+            let (instance, preference) = (self.instances[i], self.preference.as_ref());
+            let zone = preference.map_or(Some(0), |zones| zones.priority(&instance.zone));
+            zone.inspect(|&zone| {
+                let priority = regions::priority(instance, zone);
+                tiers.entry(priority).or_default().push(i);
+            })
+            .is_some()
+        });
+        let only = tiers.keys().next().filter(|_| tiers.len() == 1);
+        let whole = self.tier(key, members, only.copied().unwrap_or(0));
         if tiers.len() == 1 {
             tiers.clear();
         }
+        let local_share = self.local_share.filter(|_| tiers.contains_key(&REMOTE));
         let tiers = tiers.into_iter().map(|(priority, members)| {
-            self.tier(key.wrapping_add(1 + priority as u64), members, priority > 0)
+            self.tier(key.wrapping_add(1 + priority as u64), members, priority)
         });
         Place {
             whole,
             tiers: tiers.collect(),
+            local_share: local_share.unwrap_or(FULL),
         }
     }
 
-    fn tier(&mut self, key: u64, mut endpoints: Vec<usize>, is_remote: bool) -> Tier {
+    fn tier(&mut self, key: u64, mut endpoints: Vec<usize>, priority: usize) -> Tier {
         let size = endpoints.len();
-        endpoints.retain(|&i| self.instances[i].status == InstanceStatus::Up);
+        endpoints.retain(|&i| self.instances[i].status != InstanceStatus::Down);
         self.groups.push(Group { key, endpoints });
         Tier {
             group: self.groups.len() - 1,
             size,
-            is_remote,
+            priority,
         }
     }
 }

@@ -7,8 +7,12 @@ use super::Origin;
 use super::decision::Request;
 use crate::Policy;
 
+use super::regions::REMOTE;
+
+/// A call goes to standby instances after so many others have failed it: their whole region may be down.
+const TRIED_BEFORE_STANDBY: usize = 2;
 /// The health of a zone that can take all calls.
-const FULL: u64 = 10_000;
+pub(super) const FULL: u64 = 10_000;
 /// The health of a zone whose instances are all available: Envoy's overprovisioning factor of 1.4.
 const OVERPROVISIONED: u64 = 14_000;
 
@@ -49,6 +53,8 @@ pub(super) struct Place {
     pub(super) whole: Tier,
     /// The same by priority; empty if they all have the same.
     pub(super) tiers: Box<[Tier]>,
+    /// The most that the zones of this region take together, of [`FULL`].
+    pub(super) local_share: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,8 +62,8 @@ pub(super) struct Tier {
     pub(super) group: usize,
     /// The group's endpoints, and the instances that would be in it if they were not down.
     pub(super) size: usize,
-    /// Whether it is outside the preferred zone.
-    pub(super) is_remote: bool,
+    /// 0 for the preferred zone.
+    pub(super) priority: usize,
 }
 
 /// Which endpoints can take a call.
@@ -83,7 +89,7 @@ impl Tier {
     fn choice(self, rule: PanicRule) -> ZoneChoice {
         ZoneChoice {
             group: self.group,
-            is_remote: self.is_remote,
+            is_remote: self.priority > 0,
             rule,
         }
     }
@@ -94,7 +100,8 @@ impl Place {
     #[inline]
     pub(super) fn only_pool<'a, P>(&self, groups: &'a [Pool<P>]) -> Option<&'a Pool<P>> {
         let pool = &groups[self.whole.group];
-        (self.tiers.is_empty() && !self.whole.is_remote && pool.available(&[]) > 0).then_some(pool)
+        (self.tiers.is_empty() && self.whole.priority == 0 && pool.available(&[]) > 0)
+            .then_some(pool)
     }
 
     /// Chooses a zone; `None` if the place is empty in this mode.
@@ -125,23 +132,37 @@ impl Place {
                 request.context.exclude,
             )
         };
+        if request.context.exclude.len() >= TRIED_BEFORE_STANDBY {
+            let mut standby = self.tiers.iter().filter(|tier| tier.priority > REMOTE);
+            if let Some(tier) = standby.find(|tier| health(tier) > 0) {
+                return Some(tier.choice(PanicRule::Never));
+            }
+        }
+        // The part of the calls that a tier and those before it take.
+        let add = |sum: u64, tier: &Tier, health: u64| match tier.priority {
+            ..REMOTE => (sum + health).min(self.local_share),
+            _ => sum + health,
+        };
         let mut total = 0;
         for tier in &self.tiers {
+            if total >= FULL || (total > 0 && tier.priority > REMOTE) {
+                break;
+            }
             match health(tier) {
-                FULL if total == 0 => return Some(tier.choice(PanicRule::Never)),
                 0 if mode == Mode::Probing
                     && request.groups[tier.group].is_due(request.context.now) =>
                 {
                     return Some(tier.choice(PanicRule::Never));
                 }
-                health => total += health,
-            }
-            if total >= FULL {
-                break;
+                health if total == 0 && add(0, tier, health) == FULL => {
+                    return Some(tier.choice(PanicRule::Never));
+                }
+                health => total = add(total, tier, health),
             }
         }
         // A zone panics only if all zones together cannot take the calls.
-        let rule = if total < FULL {
+        let has_standby = self.tiers.last().is_some_and(|tier| tier.priority > REMOTE);
+        let rule = if total < FULL && !has_standby {
             PanicRule::Allowed
         } else {
             PanicRule::Never
@@ -149,7 +170,7 @@ impl Place {
         let point = (u64::from(request.draw.zone) * total.min(FULL)) >> 32;
         let mut sum = 0;
         let tier = self.tiers.iter().find(|tier| {
-            sum += health(tier);
+            sum = add(sum, tier, health(tier));
             point < sum
         });
         Some(tier?.choice(rule))

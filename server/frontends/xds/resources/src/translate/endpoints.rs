@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use quorate_balance::Algorithm;
+use quorate_policy::router::regions::{self, REMOTE};
 
 use super::Context;
 use super::groups::Member;
@@ -112,24 +113,36 @@ fn drop_all() -> Policy {
     }
 }
 
-/// The tiers that have an instance up, best first. Each takes the calls that those before it cannot.
+/// The tiers that have an instance up, best first. Each takes the calls that those before it cannot, and standby
+/// instances only if those take none.
 fn tiers<'a>(members: &'a [Member<'a>]) -> Vec<Tier<'a>> {
     let mut tiers: BTreeMap<usize, Tier<'a>> = BTreeMap::new();
     for same in members.chunk_by(|a, b| (&a.host, a.port) == (&b.host, b.port)) {
         let up = same.iter().filter(|member| member.is_up());
-        let weight = up.clone().map(|it| u64::from(it.instance.weight)).sum();
-        match up.min_by_key(|member| member.priority) {
-            Some(best) => (tiers.entry(best.priority).or_default().up).push((best, weight)),
+        match up.clone().min_by_key(|member| member.priority) {
+            Some(best) => {
+                let alike = up.filter(|it| it.is_standby() == best.is_standby());
+                let weight = alike.map(|it| u64::from(it.instance.weight)).sum();
+                (tiers.entry(best.priority).or_default().up).push((best, weight));
+            }
             None => tiers.entry(same[0].priority).or_default().down += 1,
         }
     }
-    let mut tiers: Vec<_> = tiers.into_values().filter(|it| !it.up.is_empty()).collect();
-    let mut left = ALL_CALLS;
-    for tier in &mut tiers {
+    tiers.retain(|_, tier| !tier.up.is_empty());
+    let local_share = regions::local_share(members.iter().map(|it| it.instance), ALL_CALLS);
+    let mut taken = 0;
+    for (&priority, tier) in &mut tiers {
+        let limit = match priority {
+            ..REMOTE => local_share.unwrap_or(ALL_CALLS),
+            _ if priority == REMOTE || taken == 0 => ALL_CALLS,
+            _ => taken,
+        };
         let up = tier.up.len() as u64;
-        tier.share = (CAPACITY * up / (up + tier.down)).max(1).min(left);
-        left -= tier.share;
+        tier.share = (CAPACITY * up / (up + tier.down)).max(1).min(limit - taken);
+        taken += tier.share;
     }
+    let mut tiers = Vec::from_iter(tiers.into_values());
+    tiers.sort_by_key(|tier| tier.share == 0);
     tiers
 }
 

@@ -5,6 +5,7 @@ use crate::cost::{MAX_ENDPOINTS, MAX_SERVICE_ROUTE_BYTES};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_policy::router::regions::{self, REMOTE};
 use quorate_policy::{MissingLane, Subset};
 use quorate_types::{Instance, InstanceStatus};
 
@@ -22,7 +23,7 @@ pub(super) const NO_LANE: Group = Group::Lane(String::new());
 /// The members of each cluster, sorted by address.
 pub(super) type Groups<'a> = BTreeMap<Group, Vec<Member<'a>>>;
 
-/// An instance that is up, or one that is down and only lowers the health of its zone.
+/// An instance that is up or standby, or one that is down and only lowers the health of its zone.
 #[derive(Clone)]
 pub(super) struct Member<'a> {
     pub(super) instance: &'a Instance,
@@ -30,7 +31,7 @@ pub(super) struct Member<'a> {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) has_host_name: bool,
-    /// The rank of its zone for this caller; 0 is the best.
+    /// The rank of its zone or region for this caller; 0 is the best.
     pub(super) priority: usize,
 }
 
@@ -59,7 +60,11 @@ impl<'a> Member<'a> {
     }
 
     pub(super) fn is_up(&self) -> bool {
-        self.instance.status == InstanceStatus::Up
+        self.instance.status != InstanceStatus::Down
+    }
+
+    pub(super) fn is_standby(&self) -> bool {
+        self.priority > REMOTE
     }
 
     fn is_in(&self, subset: &Subset) -> bool {
@@ -98,7 +103,12 @@ pub(super) fn groups<'a>(
             None => base.push(member),
         }
     }
-    lanes.retain(|_, members| members.iter().any(Member::is_up));
+    // A subset or lane that only other regions have is empty, as long as anything is up here.
+    let has_up = instances
+        .iter()
+        .any(|one| one.status == InstanceStatus::Up && one.weight > 0);
+    let counts = |member: &Member<'_>| !(has_up && member.is_standby());
+    lanes.retain(|_, members| members.iter().any(|one| one.is_up() && counts(one)));
     let max_lanes = rules.max_lanes(lanes.keys().copied());
     if let Some(first) = lanes.keys().nth(max_lanes) {
         omitted.push(format!(
@@ -113,7 +123,10 @@ pub(super) fn groups<'a>(
         .collect();
     let mut endpoints = base.len() + groups.values().map(Vec::len).sum::<usize>();
     for subset in &context.policy.subsets {
-        let members = Vec::from_iter(base.iter().filter(|member| member.is_in(subset)));
+        let mut members = Vec::from_iter(base.iter().filter(|member| member.is_in(subset)));
+        if !members.iter().any(|member| counts(member)) {
+            members.clear();
+        }
         endpoints += members.len();
         if endpoints > MAX_ENDPOINTS {
             return Err(format!(
@@ -161,10 +174,10 @@ fn members<'a>(
     let dialect = context.profile.dialect;
     let (mut members, mut unusable) = (Vec::new(), Vec::new());
     for &instance in instances {
-        let counts = matches!(instance.status, InstanceStatus::Up | InstanceStatus::Down);
+        let counts = regions::is_endpoint(instance) || instance.status == InstanceStatus::Down;
         let priority = priority(context, &instance.zone).filter(|_| counts && instance.weight > 0);
         let Some(priority) = priority else { continue };
-        match Member::new(instance, priority, dialect) {
+        match Member::new(instance, regions::priority(instance, priority), dialect) {
             Some(member) => members.push(member),
             None => unusable.push(instance.address.as_str()),
         }

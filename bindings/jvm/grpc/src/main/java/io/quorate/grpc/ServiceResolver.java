@@ -124,11 +124,17 @@ final class ServiceResolver extends NameResolver {
         () -> {
           List<EquivalentAddressGroup> groups =
               instances.stream()
-                  .filter(one -> one.status() == InstanceStatus.UP && one.weight() > 0)
+                  .filter(ServiceResolver::canBePicked)
                   .map(ServiceResolver::lookUp)
                   .toList();
           channel.execute(() -> resolved(groups));
         });
+  }
+
+  /** Picks return standby instances when no other can take a call. */
+  private static boolean canBePicked(Instance instance) {
+    boolean isStandby = instance.metadata().containsKey("quorate.standby");
+    return (instance.status() == InstanceStatus.UP || isStandby) && instance.weight() > 0;
   }
 
   private void resolved(List<EquivalentAddressGroup> groups) {
