@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/certificates.proto",
             "quorate/config.proto",
             "quorate/edge.proto",
+            "quorate/link.proto",
             "quorate/peer.proto",
             "quorate/policy.proto",
             "quorate/log.proto",
@@ -75,6 +76,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.EdgeMessage",
             ".quorate.v1.EdgeRequest",
             ".quorate.v1.EdgeResponse",
+            ".quorate.v1.ChangeLinksRequest",
+            ".quorate.v1.ChangeLinksResponse",
+            ".quorate.v1.ExportRequest",
+            ".quorate.v1.LinkImport",
+            ".quorate.v1.LinkToken",
+            ".quorate.v1.SetImport",
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")

@@ -102,13 +102,24 @@ pub fn removal_reason(wire: i32) -> Option<RemovalReason> {
     match v1::RemovalReason::try_from(wire).ok()? {
         v1::RemovalReason::Unspecified => None,
         v1::RemovalReason::Deregistered => Some(RemovalReason::Deregistered),
-        v1::RemovalReason::LeaseExpired => Some(RemovalReason::LeaseExpired),
+        v1::RemovalReason::LeaseExpired | v1::RemovalReason::LinkLost => {
+            Some(RemovalReason::LeaseExpired)
+        }
         v1::RemovalReason::SessionLost => Some(RemovalReason::SessionLost),
         v1::RemovalReason::Operator => Some(RemovalReason::Operator),
         v1::RemovalReason::Moved => Some(RemovalReason::Moved),
         v1::RemovalReason::Replaced => Some(RemovalReason::Replaced),
         v1::RemovalReason::Unselected => Some(RemovalReason::Unselected),
     }
+}
+
+/// The name of an event's reason, for operators.
+#[must_use]
+pub fn removal_name(wire: i32) -> Option<&'static str> {
+    if wire == v1::RemovalReason::LinkLost as i32 {
+        return Some("link_lost");
+    }
+    removal_reason(wire).map(RemovalReason::name)
 }
 
 impl From<RemovalReason> for v1::RemovalReason {

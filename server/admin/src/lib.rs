@@ -174,6 +174,10 @@ unary! {
         clear_silence(v1::ClearSilenceRequest) -> v1::Silence;
         list_silences(v1::ListSilencesRequest) -> v1::ListSilencesResponse;
     }
+    v1::links_client::LinksClient {
+        list_links(v1::ListLinksRequest) -> v1::LinkList;
+        change_links(v1::ChangeLinksRequest) -> v1::ChangeLinksResponse;
+    }
     v1::quotas_client::QuotasClient {
         list_quotas(v1::ListQuotasRequest) -> v1::ListQuotasResponse;
         set_quota(v1::SetQuotaRequest) -> v1::SetQuotaResponse;

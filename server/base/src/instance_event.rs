@@ -15,7 +15,12 @@ pub fn describe(event: &InstanceEvent) -> (&'static str, &'static str) {
                 }
                 Reason::LeaseExpired => "no heartbeat within the TTL",
                 Reason::SessionLost => "its client's session had no heartbeat within the TTL",
-                Reason::Operator => "removed because its user lost the right to register it",
+                Reason::Operator => {
+                    "its user lost the right to register it; or it is a copy, and its link was removed or an override in its region took it out"
+                }
+                Reason::LinkLost => {
+                    "the link to its region was broken for too long; see 'quorate link list'"
+                }
                 Reason::Moved => "ownership moved to another server",
                 Reason::Replaced => "another client registered the same ID",
                 Reason::Unselected | Reason::Unspecified => "",

@@ -26,6 +26,7 @@ pub mod group;
 pub mod http_client;
 pub mod http_json;
 pub mod instance_event;
+pub mod links;
 pub mod peer_client;
 pub mod policy_json;
 pub mod printable;

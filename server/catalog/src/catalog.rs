@@ -26,6 +26,7 @@ pub use self::overrides::{
     changed_overrides, clear_override, effect_text, numbered_overrides, overrides, target_text,
 };
 use crate::holder::Owner;
+use crate::links;
 
 const SLOTS: &str = "cluster/slots";
 /// Of any text in a target or a signature, in bytes.
@@ -36,10 +37,14 @@ pub fn slot_table(catalog: &Catalog) -> Option<v1::SlotTable> {
     decode(SLOTS, catalog.get(SLOTS)?)
 }
 
-/// Whether the slot table or an override changed between two versions.
+/// Whether the slot table, an override, the region or an import changed between two versions.
 pub fn slots_or_overrides_changed(before: &Catalog, now: &Catalog) -> bool {
     let mut names = now.changed_since(before).into_iter();
-    names.any(|name| name == SLOTS || name.starts_with(OVERRIDES))
+    names.any(|name| {
+        [SLOTS, links::REGION].contains(&name)
+            || name.starts_with(OVERRIDES)
+            || name.starts_with(links::IMPORTS)
+    })
 }
 
 /// An amendment that changes nothing yet.

@@ -10,20 +10,23 @@ use quorate_store::kinds::Kind;
 
 use crate::catalog::INSTANCES;
 use crate::holder::Owner;
+use crate::links;
 
 const PAGE_BYTES: usize = 1 << 20;
 
 /// The kinds of document that discovery depends on.
-const KINDS: [&str; 10] = [
+const KINDS: [&str; 12] = [
     "auth/",
     "cluster/slots",
     "gateway/",
     INSTANCES,
+    links::IMPORTS,
     "override/",
     "policy/",
     "policy-clock",
     "policy-deleted/",
     "quota/",
+    links::REGION,
     "revoked/",
 ];
 
@@ -47,6 +50,9 @@ pub fn pages(catalog: &Catalog, since: u64) -> impl Iterator<Item = MirrorCatalo
 }
 
 fn without_secrets(name: &str, content: Vec<u8>) -> Vec<u8> {
+    if name.starts_with(links::IMPORTS) {
+        return Vec::new();
+    }
     if !name.starts_with(INSTANCES) {
         return quorate_auth::without_secrets(name, content, sha256);
     }

@@ -14,6 +14,7 @@ pub mod edge;
 pub mod gateways;
 mod history;
 pub mod holder;
+pub mod links;
 pub mod policies;
 mod pool;
 pub mod quotas;

@@ -28,6 +28,7 @@ pub mod input_file;
 pub mod job;
 mod kv;
 mod lease;
+mod link;
 mod lock;
 mod locks;
 mod login;
@@ -278,6 +279,9 @@ pub enum ClientCommand {
     /// Show a standby cluster's lag, promote it, or make a cluster a standby
     #[command(after_help = standby::EXAMPLES)]
     Standby(standby::StandbyArguments),
+    /// Link the clusters of several regions, and drain a region
+    #[command(after_help = link::EXAMPLES)]
+    Link(Box<link::LinkArguments>),
     /// Discard old revisions of keys, to free memory and quota
     #[command(after_help = compact::EXAMPLES)]
     Compact(With<compact::CompactArguments>),
@@ -375,6 +379,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Role(arguments) => role::run(arguments).await,
         ClientCommand::Auth(arguments) => auth::run(arguments).await,
         ClientCommand::Quota(arguments) => Box::pin(quota::run(*arguments)).await,
+        ClientCommand::Link(arguments) => Box::pin(link::run(*arguments)).await,
         ClientCommand::Get(with) => with.run(kv::get).await,
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,

@@ -2,12 +2,16 @@
 
 mod edges;
 
+use std::time::Duration;
+
 use clap::Args;
 use quorate::ServerStatus;
 use quorate_proto::v1::{EdgeList, MemberReport};
 use quorate_server_base::failure::{Exit, MAX_MESSAGE};
+use quorate_server_base::links::state::LinkState;
 use quorate_server_base::printable::printable;
 use quorate_server_base::quota::{QUOTA_ADVICE, is_near_quota};
+use quorate_server_base::readable::duration;
 use quorate_server_base::readable::size;
 use quorate_server_diagnosis::{ClusterView, MemberView};
 use serde_json::{Value, json};
@@ -54,6 +58,9 @@ pub(super) async fn run(context: &Context, arguments: StatusArguments) -> Ending
         Format::Table => {
             context.printer.rows(&COLUMNS, rows(&survey))?;
             for cluster in &survey.clusters {
+                if let Some(summary) = links_summary(cluster) {
+                    context.printer.raw(summary.as_bytes())?;
+                }
                 if let Some(list) = edges.of(cluster) {
                     edges::print(&context.printer, list, arguments.all_edges)?;
                 }
@@ -78,6 +85,21 @@ pub(super) async fn run(context: &Context, arguments: StatusArguments) -> Ending
         return Ok((Exit::Unavailable as u8).into());
     }
     Ok(0.into())
+}
+
+fn links_summary(cluster: &ClusterView) -> Option<String> {
+    let mut summary = format!("region: {}", cluster.region()?.0);
+    for import in cluster.imports() {
+        let (state, lag) = (
+            LinkState::of(&import).name(),
+            duration(Duration::from_millis(import.lag_ms)),
+        );
+        summary += &format!(
+            "; link from {}: {state}, {} copies, lag {lag}",
+            import.region, import.copies
+        );
+    }
+    Some(format!("\n{}", printable(&summary, usize::MAX)))
 }
 
 /// The member that responded at an endpoint; if none did, the one that advertises it.
@@ -200,6 +222,16 @@ fn cluster_json(cluster: &ClusterView, edges: Option<&EdgeList>) -> Value {
         "id": format!("{:x}", cluster.id),
         "quorum": cluster.has_quorum,
         "standby": cluster.standby_lag().is_some(),
+        "region": cluster.region().map(|(name, drained)| json!({
+            "name": name,
+            "drained_percent": drained,
+            "imports": cluster.imports().iter().map(|one| json!({
+                "region": one.region,
+                "state": LinkState::of(one),
+                "copies": one.copies,
+                "lag_ms": one.lag_ms,
+            })).collect::<Value>(),
+        })),
         "backups": cluster.backups().map(|report| json!({
             "stored_at_ms": report.stored_at_ms,
             "archived_at_ms": report.archived_at_ms,
@@ -255,7 +287,10 @@ fn warnings(clusters: &[ClusterView]) -> Vec<String> {
         } else if !down.is_empty() {
             warnings.push(format!("down: {down} ({voters}); run 'quorate doctor'"));
         }
-        let findings = cluster.backup_findings().into_iter();
+        let findings = cluster
+            .backup_findings()
+            .into_iter()
+            .chain(cluster.link_findings());
         warnings.extend(findings.map(|finding| finding.problem + "; run 'quorate doctor'"));
         if cluster.standby_lag().is_some() {
             warnings.push(format!(

@@ -165,7 +165,7 @@ fn past(event: &InstanceEvent) -> Entry {
     Entry {
         at_ms: event.at_ms,
         event: name,
-        reason: convert::removal_reason(event.reason).map(|reason| reason.name()),
+        reason: convert::removal_name(event.reason),
         status: None,
         meaning: meaning.to_owned(),
     }

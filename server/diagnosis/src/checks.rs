@@ -104,6 +104,7 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
         findings.extend(security::exposure(cluster));
         findings.extend(issuers::disagreements(cluster));
         findings.extend(cluster.backup_findings());
+        findings.extend(cluster.link_findings());
         for member in &cluster.members {
             let mut own = addresses(cluster, member);
             own.extend(down(cluster, member));

@@ -1,6 +1,6 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
-//! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
+//! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `links`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
 //! - `report`, `slots`, `edges`: the documents of `GET /v1/cluster` and the routes below it.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -9,6 +9,7 @@ mod backups;
 mod checks;
 mod edges;
 mod issuers;
+mod links;
 mod report;
 mod secrets;
 mod security;

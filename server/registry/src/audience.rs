@@ -45,6 +45,7 @@ pub(crate) struct Connection {
     pub(crate) source: OnceLock<IpAddr>,
     /// Whether it obeys policies. If not, it is only counted.
     pub(crate) has_governance: bool,
+    pub(crate) knows_standby: bool,
     /// `None` if it obeys every field.
     pub(crate) gaps: Option<&'static PolicyGaps>,
     /// A sidecar's registering session. The census counts the sidecar's xDS stream instead.

@@ -92,7 +92,7 @@ impl Plane {
         }
     }
 
-    /// Counts once per version of the service and its routing, and not under the slot's lock.
+    /// Of the instances of this region. Counts once per version of the service and its routing, and not under the slot's lock.
     pub(crate) fn capacity(&self, key: &ServiceKey) -> v1::ServiceCapacity {
         let routing = self.routing(key);
         let mut slot = self.slots.lock(key);
@@ -114,7 +114,10 @@ impl Plane {
         }
         let records = Vec::from_iter(service.entries().map(|(record, _)| record.clone()));
         drop(slot);
-        let shown = records.iter().map(|record| &**record);
+        let shown = records
+            .iter()
+            .map(|record| &**record)
+            .filter(|record| record.region().is_none());
         let counts = to_wire(&routing.capacity(&rules, shown.filter(|one| !rules.hides(one))));
         if let Some(service) = self.slots.lock(key).get_mut(key)
             && service.order() == order

@@ -78,6 +78,7 @@ impl Plane {
                 let rank = |one: &v1::ServiceSummary| {
                     (
                         one.instances,
+                        one.copies,
                         one.matching,
                         one.out_of_service,
                         one.up,
@@ -180,7 +181,8 @@ impl Plane {
         let has_capacity = is_kept && slot.get(key).is_some_and(Service::was_registered);
         if let Some(service) = slot.get_mut(key).filter(|_| is_kept) {
             let hidden = service.hidden(&Rules::of(&overrides, key));
-            summary.instances = service.len() as u32;
+            summary.copies = service.copy_count() as u32;
+            summary.instances = service.len() as u32 - summary.copies;
             summary.up = (service.up() - hidden.up) as u32;
             summary.out_of_service = hidden.all as u32;
         }

@@ -203,6 +203,7 @@ impl Plane {
                     }
                     if !touched.is_empty() {
                         service.restart_history(moment);
+                        self.regions.exports.note_change(service.key());
                         subscribers.push(service.subscribers());
                     }
                 }

@@ -10,6 +10,9 @@ use crate::lease_clock::WAY_BACK;
 use crate::replication::Run;
 use crate::session::SessionState;
 
+/// The last heartbeat of a copy from another region, which stays until its import removes it.
+const FOREVER: u64 = u64::MAX / 2;
+
 /// Who keeps an instance alive.
 #[derive(Clone, Debug)]
 pub(crate) enum Owner {
@@ -81,6 +84,20 @@ impl Keeper {
 // === impl Owner ===
 
 impl Owner {
+    /// This node, as the importer of a copy.
+    pub(crate) fn of_copy() -> Self {
+        Self::Lease(Box::new(Lease {
+            last_sign: FOREVER,
+            scheduled: u64::MAX,
+            user: None,
+            bound_at: 0,
+        }))
+    }
+
+    pub(crate) fn is_importer(&self) -> bool {
+        matches!(self, Self::Lease(lease) if lease.last_sign == FOREVER)
+    }
+
     /// Who registered the instance, if that is known.
     pub(crate) fn user(&self) -> Option<&Arc<User>> {
         match self {

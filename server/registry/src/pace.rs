@@ -113,6 +113,7 @@ impl Behind {
 impl Plane {
     /// A service has changed: whom to wake, if it is not too early.
     pub(crate) fn changed(&self, service: &mut Service) -> Option<Wake> {
+        self.regions.exports.note_change(service.key());
         let now = self.lease.elapsed_micros();
         service.pace.changed_at.get_or_insert(now);
         let shortest = self.options.push_interval.as_millis() as u64;

@@ -84,8 +84,17 @@ impl Plane {
     }
 
     /// # Errors
-    /// `FailedPrecondition` if the instance is persistent.
+    /// `FailedPrecondition` if the instance is persistent, or a copy.
     pub(crate) fn check_deregistration(&self, key: &ServiceKey, id: &str) -> Result<(), Error> {
+        if self
+            .record(key, id)
+            .is_some_and(|record| record.region().is_some())
+        {
+            let why = format!(
+                "instance {id} of service {key} is a copy from another region; deregister it there, or hide it here with 'quorate override out'"
+            );
+            return Err(Error::new(ErrorCode::FailedPrecondition, why));
+        }
         let advice =
             "remove it with 'quorate persistent remove', or hide it with 'quorate override out'";
         match self.persistent.definition(key, id) {

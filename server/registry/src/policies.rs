@@ -82,6 +82,12 @@ impl Plane {
             scopes.push(scope);
         }
         drop(table);
+        self.review_failover(|key| {
+            scopes.iter().any(|scope| match scope {
+                Scope::Service(service) => service == key,
+                Scope::Namespace(name) => name == key.namespace(),
+            })
+        });
         for scope in &scopes {
             self.audiences.announce(scope, &self.policies);
         }

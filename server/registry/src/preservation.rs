@@ -149,8 +149,8 @@ impl Plane {
         let Some(budget) = budget.filter(|_| given != Some(100)) else {
             return true;
         };
-        let size = service.len();
-        let all = self.counters.instances.get() as usize;
+        let size = service.len() - service.copy_count();
+        let all = (self.counters.instances.get() as usize).saturating_sub(self.copy_count());
         let key = service.key().clone();
         let of_service = &mut service.allowance;
         let mut state = self.preservation.state.lock();

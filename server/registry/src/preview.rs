@@ -107,7 +107,8 @@ impl Plane {
 }
 
 fn records(service: &Service) -> impl Iterator<Item = &Record> {
-    service.entries().map(|(record, _)| &**record)
+    let all = service.entries().map(|(record, _)| &**record);
+    all.filter(|record| record.region().is_none())
 }
 
 fn effect(key: &ServiceKey, matching: u32, before: &Capacity, after: &Capacity) -> RegistryEffect {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use quorate_policy::{Policy, router};
 use quorate_proto::{convert, v1};
+use quorate_types::origin::{self, ORIGIN_METADATA};
 use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Selector, Ttl};
 
 /// An immutable version of an instance.
@@ -105,12 +106,31 @@ impl Record {
         }
     }
 
+    /// The value of a metadata key.
+    pub(crate) fn label(&self, key: &str) -> Option<&[u8]> {
+        let mut fields = Fields(&self.packed);
+        let [_id, _address, _zone, _version] = [(); 4].map(|()| fields.text());
+        fields
+            .labels()
+            .find_map(|(name, value)| (name == key.as_bytes()).then_some(value))
+    }
+
+    /// As [`Instance::region`].
+    pub(crate) fn region(&self) -> Option<&[u8]> {
+        let in_id = origin::region_in_id(self.id())?;
+        let region = self
+            .label(ORIGIN_METADATA)?
+            .strip_prefix(origin::REGION.as_bytes());
+        region.filter(|region| *region == in_id)
+    }
+
     pub(crate) fn passes(&self, selector: &Selector) -> bool {
         let mut fields = Fields(&self.packed);
         let [_id, _address, zone, version] = [(); 4].map(|()| fields.text());
         selector.admits(zone, version, |key, value| {
             let mut labels = Fields(fields.0).labels();
             labels.any(|label| label == (key.as_bytes(), value.as_bytes()))
+                || ((key, value) == (ORIGIN_METADATA, origin::LOCAL) && self.region().is_none())
         })
     }
 
@@ -171,8 +191,11 @@ impl Record {
         let remade = Self::from_peer(wire.clone())
             .and_then(|record| convert::instance(Some(record.to_wire())))
             .map(|instance| Draft::new(instance).into_record(wire.revision));
-        remade
-            .is_ok_and(|record| *record.packed == *wire.packed && record.hash.value() == wire.hash)
+        remade.is_ok_and(|record| {
+            record.region().is_none()
+                && *record.packed == *wire.packed
+                && record.hash.value() == wire.hash
+        })
     }
 
     /// The instance, to be changed and registered again.
@@ -232,6 +255,10 @@ impl Draft {
 
     pub(crate) fn size(&self) -> usize {
         self.packed.len()
+    }
+
+    pub(crate) fn is_copy(&self) -> bool {
+        self.instance.region().is_some()
     }
 
     /// Whether it says the same as a record, apart from the revision.

@@ -221,6 +221,8 @@ impl Registry {
         let key = convert::service_key(request.service.as_ref())?;
         self.plane.check_deregistration(&key, &request.id)?;
         self.plane.learn_of(&key, &request.id, &Anonymous).await?;
+        // Only now does a mirror know a copy.
+        self.plane.check_deregistration(&key, &request.id)?;
         let routes = self.plane.nodes.routes();
         let route = routes.of(key.slot().number());
         let is_cut_off = !route.is_kept && route.source.is_none();

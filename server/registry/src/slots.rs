@@ -57,6 +57,8 @@ pub(crate) struct Slot {
     holding: Holding,
     /// The same in all slots: here they change together with the versions of the services.
     pub(crate) overrides: Arc<Overrides>,
+    /// How often an audit has found that another node had changed its copies.
+    pub(crate) drifts: u32,
 }
 
 // === impl Slots ===
@@ -70,6 +72,7 @@ impl Slots {
                 services: HashMap::new(),
                 floor,
                 overrides: overrides.clone(),
+                drifts: 0,
                 number,
                 holding,
             })

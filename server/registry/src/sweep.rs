@@ -169,6 +169,7 @@ impl Plane {
             self.sweep_receipts(now);
             self.sweep_warm_up(now);
             self.spread_sessions();
+            self.advance_drain(now);
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use quorate_proto::convert;
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::plane::Plane;
 use crate::service::Reading;
@@ -74,7 +74,16 @@ impl ServiceWatch {
         request: &v1::WatchServiceRequest,
     ) -> Result<Self, Error> {
         let key = convert::service_key(request.service.as_ref())?;
-        let mut reading = Reading::new(&request.selector, request.known.map(Position::from))?;
+        let reading = Reading::new(&request.selector, request.known.map(Position::from))?;
+        Self::reading(plane, requester, key, reading)
+    }
+
+    pub(crate) fn reading(
+        plane: &Arc<Plane>,
+        requester: &dyn Requester,
+        key: ServiceKey,
+        mut reading: Reading,
+    ) -> Result<Self, Error> {
         let holder = Holder::of(requester, key.namespace());
         plane.admit_reading(&key, &mut reading, holder)?;
         let charge = plane.pools.watches.take(holder, 1).ok_or_else(|| {

@@ -153,6 +153,10 @@ impl Server {
         ));
         keepers.spawn(quorate_server_node::quotas::keep(member.clone(), &registry));
         keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
+        keepers.spawn(quorate_server_node::tasks::links::import(
+            member.store().catalog(),
+            registry.clone(),
+        ));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
         keepers.spawn(slot_placement::plan(
             member.clone(),

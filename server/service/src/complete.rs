@@ -160,7 +160,11 @@ async fn all_services<F: Future<Output = Result<v1::ListServicesResponse, Error>
         if !was_complete || !is_complete() {
             return Err(incomplete("the list of services"));
         }
-        for summary in page.services.iter().filter(|one| one.instances > 0) {
+        for summary in page
+            .services
+            .iter()
+            .filter(|one| one.instances + one.copies > 0)
+        {
             services.push(convert::service_key(summary.service.as_ref())?);
         }
         request.after = page.services.last().and_then(|last| last.service.clone());

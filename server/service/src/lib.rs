@@ -15,7 +15,7 @@
 //! - `configs`: configuration documents; `policies`: traffic policies; `quotas`: those of users and namespaces;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
-//! - `diagnosis`: the cluster's state and findings; `edges`: its edge nodes;
+//! - `diagnosis`: the cluster's state and findings; `edges`: its edge nodes; `links`: its links to other regions;
 //! - `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
@@ -49,6 +49,7 @@ mod inventory;
 mod key_events;
 mod kv;
 mod lease;
+mod links;
 pub mod list_clients;
 mod lock;
 mod maintenance;

@@ -152,10 +152,19 @@ impl Permitted {
         &self,
         service: &ServiceKey,
     ) -> Result<Option<v1::ServiceSnapshot>, Error> {
+        self.select(service, String::new()).await
+    }
+
+    /// The instances that pass a selector.
+    pub async fn select(
+        &self,
+        service: &ServiceKey,
+        selector: String,
+    ) -> Result<Option<v1::ServiceSnapshot>, Error> {
         self.require(service, Discover)?;
         let request = v1::DiscoverRequest {
             service: Some(service.into()),
-            selector: String::new(),
+            selector,
         };
         Ok(self
             .site
@@ -178,9 +187,9 @@ impl Permitted {
     }
 
     /// As [`watch`](Self::watch), with the service's policy and ejections.
-    pub fn feed(&self, service: &ServiceKey) -> Result<Feed, Error> {
+    pub fn feed(&self, service: &ServiceKey, knows_standby: bool) -> Result<Feed, Error> {
         self.require(service, Discover)?;
-        self.site.registry().feed(self, service)
+        self.site.registry().feed(self, service, knows_standby)
     }
 
     /// A live instance, for a user who may register it.

@@ -21,7 +21,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Coordination", "lock elect locks queue barrier once"),
     (
         "Cluster",
-        "status doctor member resize wait slots cluster-version",
+        "status doctor member resize wait slots cluster-version link",
     ),
     (
         "Security",

@@ -6,13 +6,15 @@
 //! - `ca`: creating, loading and replacing the CA, and signing with it; `holder`: what a certificate says;
 //! - `certificate`: reading certificates, and key files; `serial`: serial numbers;
 //! - `records`: the CA, join tokens and issued certificates in the catalog; `join_token`: the token as a string;
-//! - `files`: the member's own credentials in its data directory; `succession`: how one CA vouches for the next.
+//! - `files`: the member's own credentials in its data directory; `succession`: how one CA vouches for the next;
+//! - `pinned`: finding a cluster's CA by the pin in a token.
 
 mod ca;
 pub mod certificate;
 pub mod files;
 mod holder;
 mod join_token;
+pub mod pinned;
 pub mod records;
 pub mod serial;
 pub mod succession;

@@ -46,6 +46,7 @@ const RPCS: &[(&str, &str)] = &[
     ("quorate.v1.Quotas", "ListQuotas"),
     ("quorate.v1.Standby", "StandbyStatus"),
     ("quorate.v1.Edges", "List"),
+    ("quorate.v1.Links", "ListLinks Export"),
     ("quorate.v1.Access", "WhoAmI ServiceRights ExternalUsers"),
     (
         "quorate.v1.Certificates",

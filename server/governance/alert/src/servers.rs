@@ -1,4 +1,4 @@
-//! The conditions on the servers' own disks, memory, CPU and latency. One alert names all members that it concerns.
+//! The conditions on the servers' own disks, memory, CPU, latency and links. One alert names all members that it concerns.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,7 +21,8 @@ const RESOLVES_BELOW: f64 = 0.9;
 type Measure = fn(&Server, u64) -> Option<(f64, String)>;
 
 /// The name of each alert, and how long its condition must hold.
-pub(crate) const RULES: [(&str, Duration, Measure); 6] = [
+pub(crate) const RULES: [(&str, Duration, Measure); 7] = [
+    ("LinkDown", SECOND.saturating_mul(10), |one, _| one.links()),
     ("ServerDiskHung", SECOND.saturating_mul(5), |one, _| {
         one.disk(DiskState::Hung)
     }),
@@ -147,6 +148,23 @@ impl Server {
         let path = disk.map_or("its data directory", |disk| &disk.fullest_path);
         let text = format!("the disk of {path} has {} MiB free", free >> 20);
         Some((min_free as f64 / free.max(1) as f64, text))
+    }
+
+    fn links(&self) -> Option<(f64, String)> {
+        // The slots of a member that is down have another leader.
+        let imports = &self
+            .report
+            .links
+            .as_ref()
+            .filter(|_| !self.samples.is_empty())?
+            .imports;
+        let down = Vec::from_iter(
+            imports
+                .iter()
+                .filter(|it| it.stale_slots > 0)
+                .map(|it| &*it.region),
+        );
+        (!down.is_empty()).then(|| (1.0, format!("its link from {} is down", down.join(" and "))))
     }
 
     fn memory(&self) -> Option<(f64, String)> {

@@ -56,6 +56,10 @@ impl Member {
         }
     }
 
+    pub fn registry(&self) -> &quorate_registry::Registry {
+        self.traffic().registry()
+    }
+
     /// Adds the state of these issuers to this member's report.
     pub fn report_issuers_of(&self, auth: &Auth) {
         self.0.auth.get_or_init(|| auth.clone());
@@ -96,6 +100,7 @@ impl Member {
                 .map(Auth::issuer_reports)
                 .unwrap_or_default(),
             secrets: Some(self.secrets_report()),
+            links: self.registry().links_report(),
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),

@@ -11,6 +11,7 @@ pub mod credentials;
 pub mod disk_watch;
 mod leading;
 pub mod lease_expiry;
+pub mod links;
 pub mod lock_delays;
 mod orphaned_instances;
 pub mod peer_address;

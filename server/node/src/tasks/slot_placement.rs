@@ -7,6 +7,7 @@ use quorate_proto::v1::SlotTable;
 use quorate_registry::{Planner, Registry};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
+use quorate_server_catalog::links;
 use quorate_store::Catalog;
 
 use crate::member::Member;
@@ -20,6 +21,7 @@ pub fn hand_over(catalog: &Catalog, registry: &Registry) {
         registry.adopt(table);
     }
     registry.set_overrides(catalog::overrides(catalog));
+    registry.set_region(links::region(catalog), links::imported_regions(catalog));
 }
 
 /// Does that with every change, until this future is dropped.

@@ -159,6 +159,7 @@ impl Plane {
         let limit = &self.options.limits.instances;
         // The gauge is below zero for a moment if a removal is counted before its registration.
         let count = self.counters.instances.get().cast_signed().max(0) as usize;
+        let count = count.saturating_sub(self.copy_count());
         if !limit.is_reached(count) {
             return Ok(());
         }

@@ -8,6 +8,7 @@ mod instances;
 mod subscribers;
 
 use crate::holders::Pools;
+use crate::regions::Regions;
 use std::sync::{Arc, OnceLock};
 
 use quorate_types::ServiceKey;
@@ -59,6 +60,7 @@ pub(crate) struct Plane {
     /// Whose subscribers are told in a moment.
     pub(crate) behind: Behind,
     pub(crate) persistent: Persistent,
+    pub(crate) regions: Regions,
     pub(crate) policies: Policies,
     pub(crate) ejections: Ejections,
     pub(crate) audiences: Audiences,
@@ -101,6 +103,7 @@ impl Plane {
             deadlines: Deadlines::default(),
             behind: Behind::default(),
             persistent: Persistent::default(),
+            regions: Regions::default(),
             policies: Policies::default(),
             ejections: Ejections::default(),
             audiences: Audiences::default(),
@@ -119,6 +122,7 @@ impl Plane {
             me: &self.runs.me,
             revisions: &self.revisions,
             limits: &self.options.limits,
+            copies: &self.regions.copies,
         }
     }
 

@@ -89,7 +89,12 @@ impl Plane {
             moment,
         };
         match slot.get_mut(key) {
-            Some(service) => read(service, &conditions),
+            Some(service) => {
+                if service.copy_count() > 0 {
+                    service.set_failover(self.failover(key), moment);
+                }
+                read(service, &conditions)
+            }
             None => read(
                 &mut Service::new(key.clone().into(), slot.floor(), Arc::default()),
                 &conditions,

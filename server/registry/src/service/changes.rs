@@ -2,8 +2,10 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
+use quorate_types::origin;
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
 use super::{Entry, Service, What};
@@ -23,6 +25,8 @@ pub(crate) struct Context<'a> {
     pub(crate) me: &'a Arc<Run>,
     pub(crate) revisions: &'a Revisions,
     pub(crate) limits: &'a Limits,
+    /// The node's count of copies from other regions.
+    pub(crate) copies: &'a AtomicUsize,
 }
 
 /// Who removes an instance.
@@ -86,6 +90,13 @@ impl Service {
         owner: Owner,
         context: Context<'_>,
     ) -> Result<Registered, Error> {
+        if draft.is_copy() != owner.is_importer() {
+            let why = format!(
+                "instance {} has the id and the metadata of a copy from another region; register it with another id",
+                draft.id()
+            );
+            return Err(Error::new(ErrorCode::InvalidArgument, why));
+        }
         let id = draft.id().as_bytes();
         let existing = self.get(id).map(|(record, _)| record.clone());
         let newest = self.newest(draft.id());
@@ -122,7 +133,7 @@ impl Service {
             .filter(|revision| newest == 0 && *revision < claim)
             .unwrap_or(claim);
         let record = Arc::new(draft.into_record(revision));
-        if previous.is_none() {
+        if previous.is_none() && record.region().is_none() {
             self.losses.replace(record.place().1);
         }
         self.put(record.clone(), owner, claim, context);
@@ -238,7 +249,17 @@ impl Service {
         existing: Option<&Record>,
         limits: &Limits,
     ) -> Result<(), Error> {
-        if existing.is_none() && self.live.len() >= limits.instances_per_service {
+        // Copies and local instances each have the whole limits.
+        let copies = self
+            .copies
+            .as_ref()
+            .map_or((0, 0), |it| (it.count, it.bytes));
+        let (count, bytes) = match draft.is_copy() {
+            true => copies,
+            false => (self.live.len() - copies.0, self.bytes - copies.1),
+        };
+        let existing = existing.filter(|record| record.region().is_some() == draft.is_copy());
+        if existing.is_none() && count >= limits.instances_per_service {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
@@ -248,7 +269,7 @@ impl Service {
                 ),
             ));
         }
-        let bytes = self.bytes - existing.map_or(0, Record::size) + draft.size();
+        let bytes = bytes - existing.map_or(0, Record::size) + draft.size();
         if bytes > limits.bytes_per_service {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
@@ -279,19 +300,24 @@ impl Service {
         context: Context<'_>,
     ) -> Option<Owner> {
         let (ById(record), _) = self.live.get_key_value(id)?;
-        let hash = record.hash();
+        let (hash, is_copy) = (record.hash(), record.region().is_some());
         let entry = self.live.get_mut(id)?;
         let print = |claim| fingerprint(self.stable_hash, hash, claim);
         let before = context.run_of(&entry.owner);
         before.loses(self.slot, print(entry.claim));
-        self.digest ^= print(entry.claim);
+        let old = print(entry.claim);
         entry.claim = claim.unwrap_or(entry.claim);
-        self.digest ^= print(entry.claim);
+        let change = old ^ print(entry.claim);
+        self.digest ^= change;
         context.run_of(&owner).gains(self.slot, print(entry.claim));
         owner.count_instance();
         entry.owner.uncount_instance();
-        self.kept.count(&owner, 1);
-        self.kept.count(&entry.owner, -1);
+        if let Some(copies) = self.copies.as_mut().filter(|_| is_copy) {
+            copies.digest ^= change;
+        } else {
+            self.kept.count(&owner, 1);
+            self.kept.count(&entry.owner, -1);
+        }
         Some(mem::replace(&mut entry.owner, owner))
     }
 
@@ -303,14 +329,12 @@ impl Service {
         context: Context<'_>,
     ) {
         let order = self.next_order(context.moment);
-        self.was_registered = true;
-        self.namespace_instances.fetch_add(1, Relaxed);
         owner.count_instance();
         self.hash += record.hash();
         self.up += usize::from(record.is_up());
         self.bytes += record.size();
-        self.kept.count(&owner, 1);
         let print = fingerprint(self.stable_hash, record.hash(), claim);
+        self.count(&record, &owner, print, 1, context);
         context.run_of(&owner).gains(self.slot, print);
         self.digest ^= print;
         self.by_order.insert(order, record.clone());
@@ -322,16 +346,37 @@ impl Service {
         self.live.insert(ById(record), entry);
     }
 
+    /// Counts a copy among the copies, and any other instance toward the limits and quotas. `change` is 1 or -1.
+    fn count(
+        &mut self,
+        record: &Record,
+        owner: &Owner,
+        print: u64,
+        change: isize,
+        context: Context<'_>,
+    ) {
+        let total = if let Some(region) = record.region() {
+            let copies = self.copies.get_or_insert_default();
+            copies.count(record, region, change);
+            copies.digest ^= print;
+            context.copies
+        } else {
+            self.was_registered = true;
+            self.kept.count(owner, change);
+            &*self.namespace_instances
+        };
+        total.fetch_add(change.cast_unsigned(), Relaxed);
+    }
+
     pub(super) fn take(&mut self, id: &[u8], context: Context<'_>) -> Option<(Arc<Record>, Entry)> {
         let (ById(record), entry) = self.live.remove_entry(id)?;
         self.by_order.remove(&entry.order);
-        self.namespace_instances.fetch_sub(1, Relaxed);
         entry.owner.uncount_instance();
         self.hash -= record.hash();
         self.up -= usize::from(record.is_up());
         self.bytes -= record.size();
-        self.kept.count(&entry.owner, -1);
         let print = fingerprint(self.stable_hash, record.hash(), entry.claim);
+        self.count(&record, &entry.owner, print, -1, context);
         context.run_of(&entry.owner).loses(self.slot, print);
         self.digest ^= print;
         // Leave room to grow again, but do not keep that of a fleet that has gone.
@@ -349,9 +394,12 @@ impl Service {
         address: Option<&[u8]>,
         context: Context<'_>,
     ) {
-        self.was_registered = true;
+        let is_local = origin::region_in_id(tombstone.id.as_bytes()).is_none();
+        self.was_registered |= is_local;
         let address = record.map(Record::address).or(address);
-        if let Some(record) = record.filter(|one| tombstone.reason.is_silence() && one.is_up()) {
+        if let Some(record) =
+            record.filter(|one| is_local && tombstone.reason.is_silence() && one.is_up())
+        {
             self.losses.lose(record.place().1, context.moment.lease);
         }
         let what = What::Removed(tombstone.reason);

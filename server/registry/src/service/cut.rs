@@ -1,4 +1,5 @@
-//! A service as somebody sees it who does not see it as it is: through a selector, or with overrides.
+//! A service as somebody sees it who does not see it as it is: through a selector, with overrides, or with the copies
+//! from other regions that its failover uses.
 //!
 //! The order of a service's changes does not tell what has changed for such a subscriber. So it holds on to the *cut* it
 //! was sent last, a pointer for each instance, and its delta is the difference to the next. Subscribers with the same
@@ -15,6 +16,7 @@ use std::ops::Bound::Unbounded;
 use std::sync::{Arc, Weak};
 
 use quorate_proto::v1::ServiceCapacity;
+use quorate_types::origin::ORIGIN_METADATA;
 use quorate_types::{ContentHash, Error, ErrorCode, RemovalReason, Selector};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -42,6 +44,9 @@ pub(crate) struct Cut {
 /// A capacity, with the routing that it was counted by.
 type Counted = Option<Box<(Routing, ServiceCapacity)>>;
 
+/// What readers must have in common to share a cut: the selector, and whether they get standby instances.
+type Kind = (Option<Arc<Selector>>, bool);
+
 /// What was worked out for a service's newest version.
 #[derive(Default)]
 pub(super) struct Cuts {
@@ -49,9 +54,9 @@ pub(super) struct Cuts {
     is_overridden: Option<bool>,
     hidden: Option<Hidden>,
     capacity: Counted,
-    shared: HashMap<Option<Arc<Selector>>, Weak<Cut>>,
-    /// The cut without a selector, if no reader keeps it.
-    uncharged: Option<Arc<Cut>>,
+    shared: HashMap<Kind, Weak<Cut>>,
+    /// The cuts without a selector, if no reader keeps them; by whether they have standby instances.
+    uncharged: [Option<Arc<Cut>>; 2],
 }
 
 /// The numbers of a service's instances that overrides keep from calls.
@@ -75,6 +80,7 @@ pub(crate) struct Reading {
     /// The room for its next cut.
     reserved: Option<Charge>,
     obeys_policy: bool,
+    knows_standby: bool,
     /// It may know newer instances from another node, which a stale snapshot must not remove.
     may_know_more: bool,
     /// The policy by whose subsets, lanes and zones its `subset=` is applied.
@@ -118,6 +124,14 @@ impl Reading {
         }
     }
 
+    /// The same for a client that uses standby instances only when no other can take a call.
+    pub(crate) fn knowing_standby(self, knows_standby: bool) -> Self {
+        Self {
+            knows_standby,
+            ..self
+        }
+    }
+
     /// The same for an SDK, which keeps its instances when it changes nodes.
     pub(crate) fn of_session(self) -> Self {
         Self {
@@ -153,7 +167,7 @@ impl Service {
         }
         let mut hidden = Hidden::default();
         for record in self.touched_by(rules) {
-            if rules.hides(record) {
+            if rules.hides(record) && record.region().is_none() {
                 hidden.all += 1;
                 hidden.up += usize::from(record.is_up());
             }
@@ -171,7 +185,8 @@ impl Service {
         let (Some(_), Some((pool, holder))) = (&reading.selector, &reading.account) else {
             return true;
         };
-        let shared = self.cuts().shared.get(&reading.selector);
+        let kind = self.kind(reading);
+        let shared = self.cuts().shared.get(&kind);
         if shared.is_some_and(|cut| cut.strong_count() > 0) {
             return true;
         }
@@ -267,6 +282,13 @@ impl Service {
         Some((push, must_forget))
     }
 
+    fn kind(&self, reading: &Reading) -> Kind {
+        (
+            reading.selector.clone(),
+            reading.knows_standby && self.copy_count() > 0,
+        )
+    }
+
     fn cuts(&mut self) -> &mut Cuts {
         if self.cuts.order != self.order {
             self.cuts = Cuts {
@@ -282,7 +304,9 @@ impl Service {
             let is_overridden = self.touched_by(&conditions.rules).next().is_some();
             self.cuts.is_overridden = Some(is_overridden);
         }
-        reading.selector.is_none() && self.cuts.is_overridden == Some(false)
+        reading.selector.is_none()
+            && self.cuts.is_overridden == Some(false)
+            && self.copy_count() == 0
     }
 
     /// Whether a reader has what is in a cut; it holds on to this one then.
@@ -303,7 +327,8 @@ impl Service {
 
     fn cut(&mut self, reading: &mut Reading, conditions: &Conditions<'_>) -> Arc<Cut> {
         let reserved = reading.reserved.take();
-        let shared = self.cuts().shared.get(&reading.selector);
+        let kind = self.kind(reading);
+        let shared = self.cuts().shared.get(&kind);
         if let Some(cut) = shared.and_then(Weak::upgrade) {
             return cut;
         }
@@ -311,13 +336,21 @@ impl Service {
         crate::tests::CUTS_MADE.with(|made| made.update(|made| made + 1));
         let selector = reading.selector.as_deref();
         let policy = reading.policy.as_deref();
-        let passed = self
-            .by_order
-            .values()
-            .filter(|record| selector.is_none_or(|selector| record.passes(selector)));
-        let mut records: Vec<_> = passed
-            .filter_map(|record| conditions.rules.show(record))
-            .collect();
+        let shown = self.by_order.values();
+        let mut records = Vec::from_iter(shown.filter_map(|record| conditions.rules.show(record)));
+        // A reader that names an origin gets the instances as they are.
+        let names_origin = selector.is_some_and(|it| it.metadata.contains_key(ORIGIN_METADATA));
+        let copies = self
+            .copies
+            .as_ref()
+            .filter(|it| it.count > 0 && !names_origin);
+        let shares = copies.map(|it| it.failover.decide(&records, conditions.freshness.complete));
+        records.retain(|record| {
+            selector.is_none_or(|selector| record.passes(selector))
+                && shares
+                    .as_ref()
+                    .is_none_or(|shares| shares.includes(record, kind.1))
+        });
         if let Some(Selector {
             subset: Some(size),
             consumer: Some(consumer),
@@ -326,6 +359,9 @@ impl Service {
             && records.len() > size.get()
         {
             records = choose(records, size.get(), consumer, policy);
+        }
+        if let Some(shares) = &shares {
+            shares.apply(&mut records, kind.1);
         }
         let mut hash = ContentHash::default();
         records.iter().for_each(|record| hash += record.hash());
@@ -338,7 +374,11 @@ impl Service {
         let cut = Arc::new(Cut {
             charge: reserved
                 .or_else(|| account.and_then(|(pool, holder)| pool.take(*holder, self.len()))),
-            position: Position::new(conditions.epoch ^ mark, self.order, hash),
+            position: Position::new(
+                conditions.epoch ^ mark ^ u64::from(kind.1),
+                self.order,
+                hash,
+            ),
             caveat: (!conditions.freshness.complete || conditions.freshness.is_stale).then(|| {
                 self.touched_by(&conditions.rules)
                     .fold(0, |all, record| all ^ record.hash().value())
@@ -347,7 +387,7 @@ impl Service {
         });
         let is_left_here = cut.charge.is_none() && account.is_some() && selector.is_none();
         if is_left_here {
-            self.cuts.uncharged = Some(cut.clone());
+            self.cuts.uncharged[usize::from(kind.1)] = Some(cut.clone());
         }
         if (cut.charge.is_some() || is_left_here) && !has_subset(reading) {
             let shared = &mut self.cuts.shared;
@@ -356,7 +396,7 @@ impl Service {
                 // Room for as many again, so that purging takes amortized constant time.
                 shared.reserve(shared.len());
             }
-            shared.insert(reading.selector.clone(), Arc::downgrade(&cut));
+            shared.insert(kind, Arc::downgrade(&cut));
         }
         cut
     }
@@ -412,7 +452,7 @@ impl Service {
     }
 }
 
-/// At most `size` instances of each group that the policy routes to, by rendezvous hashing (Thaler and Ravishankar,
+/// At most `size` instances of each region and group that the policy routes to, by rendezvous hashing (Thaler and Ravishankar,
 /// 1998). So a small canary, lane or zone cannot drop out.
 fn choose(
     records: Vec<Arc<Record>>,
@@ -424,6 +464,9 @@ fn choose(
     let mut groups: BTreeMap<u64, Vec<_>> = BTreeMap::new();
     for record in records {
         let group = policy.map_or(0, |policy| record.stratum(&policy.policy));
+        let group = record
+            .region()
+            .map_or(group, |region| xxh3_64_with_seed(region, group));
         groups.entry(group).or_default().push(record);
     }
     for group in groups.values_mut().filter(|group| group.len() > size) {

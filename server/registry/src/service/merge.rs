@@ -190,7 +190,7 @@ impl Service {
             self.removed.take(id);
             self.note(id, former.is_none().then_some(What::Registered), context);
         }
-        if former.is_none() {
+        if former.is_none() && record.region().is_none() {
             self.losses.replace(record.place().1);
         }
         self.put(record, owner, claim, context);

@@ -20,6 +20,8 @@ mod removed;
 mod timeline;
 
 use crate::holders::{Charge, InstanceCount};
+use crate::lease_clock::Moment;
+use crate::regions::{Copies, Failover};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -72,6 +74,8 @@ pub(crate) struct Service {
     /// The charge of the reader that has brought it into memory, until it is registered.
     pub(crate) first_reader: Option<Charge>,
     was_registered: bool,
+    /// If it has ever had an instance of another region.
+    pub(crate) copies: Option<Box<Copies>>,
     /// If it is followed at another node.
     pub(crate) mirror: Option<Box<Mirror>>,
     /// When subscribers are told.
@@ -120,6 +124,7 @@ impl Service {
             holder: None,
             first_reader: None,
             was_registered: false,
+            copies: None,
             mirror: None,
             up: 0,
             bytes: 0,
@@ -151,8 +156,22 @@ impl Service {
         self.live.len()
     }
 
+    /// The instances of this region with status `Up`.
     pub(crate) fn up(&self) -> usize {
-        self.up
+        self.up - self.copies.as_ref().map_or(0, |copies| copies.up)
+    }
+
+    /// The instances of other regions.
+    pub(crate) fn copy_count(&self) -> usize {
+        self.copies.as_ref().map_or(0, |copies| copies.count)
+    }
+
+    /// Readers get the result as a new version.
+    pub(crate) fn set_failover(&mut self, failover: Failover, moment: Moment) {
+        if let Some(copies) = self.copies.as_mut().filter(|it| it.failover != failover) {
+            copies.failover = failover;
+            self.restart_history(moment);
+        }
     }
 
     pub(crate) fn has_tombstones(&self) -> bool {
@@ -360,7 +379,7 @@ impl Service {
     }
 
     /// The records and tombstones above a place in the order; all without one.
-    fn since(&self, from: Option<u64>) -> (Vec<Arc<Record>>, Vec<Tombstone>) {
+    pub(crate) fn since(&self, from: Option<u64>) -> (Vec<Arc<Record>>, Vec<Tombstone>) {
         let above = from.map_or(Unbounded, Excluded);
         let newer = self.by_order.range((above, Unbounded));
         (
@@ -371,7 +390,7 @@ impl Service {
 
     /// Where a delta starts: only for one who stands at a change of this epoch that history still
     /// reaches.
-    fn delta_from(&self, known: Option<Position>, epoch: u64) -> Option<u64> {
+    pub(crate) fn delta_from(&self, known: Option<Position>, epoch: u64) -> Option<u64> {
         let known = known?;
         let reaches = known.epoch == epoch && (self.floor..self.order).contains(&known.revision);
         reaches.then_some(known.revision)

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_proto::v1;
-use quorate_types::RemovalReason;
+use quorate_types::{RemovalReason, origin};
 
 /// Most events of one service; the oldest go first.
 const MOST: usize = 32;
@@ -104,7 +104,14 @@ impl From<&Event> for v1::InstanceEvent {
         Self {
             at_ms: event.at.as_millis() as u64,
             kind: kind.into(),
-            reason: reason.map_or(0, |reason| v1::RemovalReason::from(reason).into()),
+            reason: reason.map_or(0, |reason| match reason {
+                RemovalReason::LeaseExpired
+                    if origin::region_in_id(event.id.as_bytes()).is_some() =>
+                {
+                    v1::RemovalReason::LinkLost.into()
+                }
+                _ => v1::RemovalReason::from(reason).into(),
+            }),
         }
     }
 }

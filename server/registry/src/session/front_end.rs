@@ -13,6 +13,7 @@ use quorate_types::{Error, ServiceKey};
 use super::SessionEnd;
 use crate::audience::{Connection, Roles};
 use crate::plane::Plane;
+use crate::service::Reading;
 use crate::subscription::{Mailbox, Notice};
 use crate::{PolicyGaps, Registry, Requester, ServicePolicy, ServiceWatch};
 
@@ -41,18 +42,18 @@ pub struct Consumer {
 }
 
 impl Registry {
-    /// Follows one service. It counts as a watch.
+    /// Follows one service. It counts as a watch. `knows_standby` is for clients that have priorities.
     ///
     /// # Errors
     /// As [`watch`](Self::watch).
-    pub fn feed(&self, requester: &dyn Requester, service: &ServiceKey) -> Result<Feed, Error> {
-        let watch = self.watch_as(
-            requester,
-            &v1::WatchServiceRequest {
-                service: Some(service.into()),
-                ..Default::default()
-            },
-        )?;
+    pub fn feed(
+        &self,
+        requester: &dyn Requester,
+        service: &ServiceKey,
+        knows_standby: bool,
+    ) -> Result<Feed, Error> {
+        let reading = Reading::default().knowing_standby(knows_standby);
+        let watch = ServiceWatch::reading(&self.plane, requester, service.clone(), reading)?;
         let mut consumer = Consumer::new(&self.plane, "", None, watch.mailbox().clone());
         let service = Arc::new(service.clone());
         let roles = Roles {
@@ -131,6 +132,7 @@ impl Consumer {
             client_name: name.into(),
             source: OnceLock::new(),
             has_governance: true,
+            knows_standby: false,
             gaps,
             is_for_sidecar: false,
             caller: Mutex::default(),

@@ -258,6 +258,7 @@ impl Session {
                 client_name: open.client_name.as_str().into(),
                 source: OnceLock::new(),
                 has_governance: open.governance,
+                knows_standby: open.governance && open.policy_level > 0,
                 gaps: crate::PolicyGaps::of_sdk(open.policy_level),
                 is_for_sidecar: open.for_sidecar,
                 caller: Mutex::default(),

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use quorate_proto::v1::certificates_client::CertificatesClient;
-use quorate_proto::v1::{EnrollRequest, EnrollResponse, TrustBundleRequest};
-use quorate_server_base::authority::certificate::Fields;
-use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, certificate, succession};
+use quorate_proto::v1::{EnrollRequest, EnrollResponse};
+use quorate_server_base::authority::JoinToken;
+use quorate_server_base::authority::pinned::{self, Successors};
 use quorate_server_base::dial::dial;
-use quorate_tls::{ClientOptions, Connector};
+use quorate_tls::Connector;
 use secrecy::ExposeSecret as _;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
@@ -88,37 +88,14 @@ pub(crate) async fn attempt(
     token: &JoinToken,
     request: EnrollRequest,
 ) -> Result<EnrollResponse, Failed> {
-    let unverified = Connector::new(&ClientOptions {
-        insecure_skip_verify: true,
-        ..ClientOptions::default()
-    });
-    let unverified = unverified.map_err(|error| Failed::Rejected(error.to_string()))?;
-    let mut stranger = CertificatesClient::new(connect(address, &unverified).await?);
-    let bundle = match stranger.trust_bundle(TrustBundleRequest {}).await {
-        Ok(bundle) => bundle.into_inner(),
-        Err(status)
-            if matches!(
-                status.code(),
-                Code::FailedPrecondition | Code::Unimplemented
-            ) =>
-        {
-            return Err(Failed::Foreign);
-        }
-        Err(status) => return Err(unavailable(status)),
-    };
-    let ca = bundle.certificates.get(bundle.signer as usize);
     // A member's token ends with its CA.
-    let successions = match token.role == JoinToken::EDGE {
-        true => &bundle.successions[..],
-        false => &[],
+    let successors = match token.role == JoinToken::EDGE {
+        true => Successors::Trusted,
+        false => Successors::Untrusted,
     };
-    let is_trusted = |ca: Fields| succession::leads(successions, &token.pin, &ca.pin);
-    let ca = ca.filter(|der| Fields::of(der).is_ok_and(is_trusted));
-    let ca = certificate::pem([ca.ok_or(Failed::Foreign)?]);
-    let pinned = unverified.with_ca_pem(ca.as_bytes());
-    let pinned = pinned.map_err(|_| Failed::Foreign)?;
-    let member = connect(address, &pinned.with_server_uri_prefix(MEMBER_URI_PREFIX)).await?;
-    send(member, request).await
+    let tls = pinned::connector(Connector::default(), address, &token.pin, successors).await;
+    let tls = tls.map_err(Failed::Unavailable)?.ok_or(Failed::Foreign)?;
+    send(connect(address, &tls).await?, request).await
 }
 
 pub(crate) async fn connect(address: &str, tls: &Connector) -> Result<Channel, Failed> {

@@ -62,6 +62,10 @@ pub const KINDS: &[Kind] = &[
     kind("authority/", "certificate_authority", Copies::Snapshot),
     kind("certificate/", "certificate", Copies::Snapshot),
     kind("revoked/", "revocation", Copies::Snapshot),
+    // A standby is another region, or none.
+    kind("region", "region", Copies::Snapshot),
+    kind("link-import/", "link_import", Copies::Snapshot),
+    kind("link-export/", "link_export", Copies::Snapshot),
     kind("standby/state", "standby_state", Copies::Snapshot),
     // The defaults that the cluster was created with.
     kind("never-upgraded", "default_limits", Copies::Snapshot),

@@ -158,6 +158,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Standby", "MirrorRange", etcd::RangeRequest { key: "t" });
     rule!(Edge, "quorate.v1.Edges", "Attach");
     rule!(User, "quorate.v1.Edges", "List");
+    rule!(User, "quorate.v1.Links", "ListLinks");
+    rule!(Root, "quorate.v1.Links", "ChangeLinks");
+    rule!(JoinToken, "quorate.v1.Links", "Export");
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");

@@ -39,7 +39,10 @@ pub(super) fn registered<'a>(
     query: &'a Query,
     host: Option<&str>,
 ) -> std::vec::IntoIter<Listed<'a>> {
-    let mut all = Vec::from_iter(tagged(views, query).filter(|one| one.entry.record.is_some()));
+    let mut all = Vec::from_iter(
+        tagged(views, query)
+            .filter(|one| one.entry.record.is_some() && one.entry.region().is_none()),
+    );
     all.sort_by_cached_key(|one| one.entry.is_from(host));
     all.into_iter()
 }
@@ -52,9 +55,10 @@ pub(super) async fn health(
     let only_passing = query.flag("passing")?.unwrap_or_default();
     respond(&api, &query, query.service(&service)?, &|views| {
         let found = tagged(views, &query).filter(|one| !only_passing || one.entry.is_passing());
-        encode(&Vec::from_iter(
-            found.map(|one| one.health(&api.datacenter)),
-        ))
+        encode(&Vec::from_iter(found.map(|one| {
+            let datacenter = one.entry.region().unwrap_or(&api.datacenter);
+            one.health(datacenter)
+        })))
     })
     .await
 }
@@ -95,7 +99,10 @@ pub(super) async fn catalog(
     Path(service): Path<String>,
 ) -> Reply {
     respond(&api, &query, query.service(&service)?, &|views| {
-        let found = tagged(views, &query).map(|one| one.catalog_service(&api.datacenter));
+        let found = tagged(views, &query).map(|one| {
+            let datacenter = one.entry.region().unwrap_or(&api.datacenter);
+            one.catalog_service(datacenter)
+        });
         encode(&Vec::from_iter(found))
     })
     .await
@@ -120,7 +127,7 @@ pub(super) async fn nodes(State(api): State<Api>, Listing(query): Listing) -> Re
         let hosts = BTreeSet::from_iter(tagged(views, &query).map(|one| one.host));
         let nodes = hosts
             .into_iter()
-            .map(|host| json::node(host, &api.datacenter));
+            .map(|host| json::node(host, query.region.as_deref().unwrap_or(&api.datacenter)));
         encode(&Vec::from_iter(nodes))
     })
     .await
@@ -175,8 +182,19 @@ pub(super) async fn agent(State(api): State<Api>, _: Query) -> Json<Value> {
     }))
 }
 
-pub(super) async fn datacenters(State(api): State<Api>) -> Json<[String; 1]> {
-    Json([api.datacenter.to_string()])
+pub(super) async fn datacenters(State(api): State<Api>) -> Json<Vec<String>> {
+    let others = api
+        .consul
+        .regions()
+        .1
+        .into_iter()
+        .filter(|it| !it.eq_ignore_ascii_case(&api.datacenter));
+    Json(
+        [api.datacenter.to_string()]
+            .into_iter()
+            .chain(others)
+            .collect(),
+    )
 }
 
 /// Clients only test whether it is empty. It needs no user, so it repeats the address that the client has used.

@@ -22,6 +22,8 @@ pub(super) struct Query {
     pub(super) namespace: String,
     /// Only in a [`Listing`].
     pub(super) is_anonymous: bool,
+    /// The imported region that `dc` names. Only in a [`Listing`] of the catalog.
+    pub(super) region: Option<String>,
     parameters: Vec<(String, String)>,
 }
 
@@ -51,6 +53,7 @@ impl Query {
             caller: Caller::default(),
             namespace: String::new(),
             is_anonymous: false,
+            region: None,
             parameters: pairs.into_owned().collect(),
         };
         let header = |name: &str| {
@@ -89,25 +92,46 @@ impl Query {
             }
             known => query.caller = known?,
         }
-        query.check(&api.datacenter)?;
+        query.check()?;
+        let is_of_catalog = ["/v1/catalog/", "/v1/health/"]
+            .iter()
+            .any(|it| parts.uri.path().starts_with(it));
+        query.region =
+            query.other_region(api, is_of_catalog && parts.method == http::Method::GET)?;
         Ok(query)
     }
 
     pub(super) fn sender(&self, api: &Api) -> Sender<'_> {
         api.consul.sender(&self.caller, &api.node_name)
     }
-    fn check(&self, datacenter: &str) -> Result<(), Error> {
+    fn check(&self) -> Result<(), Error> {
         self.service("any")?;
         if let Some(name) = UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {
             return Err(invalid(format!(
                 "the parameter '{name}' is not supported; select instances with 'tag' and 'passing'"
             )));
         }
-        match self.get("dc") {
-            Some(other) if !other.eq_ignore_ascii_case(datacenter) => Err(invalid(format!(
+        Ok(())
+    }
+
+    fn other_region(&self, api: &Api, may_be_other: bool) -> Result<Option<String>, Error> {
+        let datacenter = &*api.datacenter;
+        let Some(other) = self
+            .get("dc")
+            .filter(|it| !it.eq_ignore_ascii_case(datacenter))
+        else {
+            return Ok(None);
+        };
+        let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
+        match imported.contains(&name) {
+            true if may_be_other => Ok(Some(name)),
+            true => Err(invalid(format!(
+                "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
+            ))),
+            false if own == Some(name) => Ok(None),
+            false => Err(invalid(format!(
                 "unknown datacenter {other:?}; use {datacenter:?}, or set the server's --consul-datacenter"
             ))),
-            _ => Ok(()),
         }
     }
 

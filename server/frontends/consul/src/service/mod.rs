@@ -37,6 +37,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_server_base::failure::Failure;
 use quorate_server_base::turns::Turns;
+use quorate_server_catalog::links;
 use quorate_server_service::{Caller, Service, Trusted};
 use quorate_types::Error;
 
@@ -121,6 +122,15 @@ impl ConsulService {
             _ => source.to_string(),
         });
         Sender { caller, host }
+    }
+
+    /// This cluster's region, and those that it imports.
+    pub(crate) fn regions(&self) -> (Option<String>, Vec<String>) {
+        let catalog = self.state.server.catalog();
+        (
+            links::region(&catalog).map(|it| it.name),
+            links::imported_regions(&catalog),
+        )
     }
 
     /// Needs no user, as in Consul.

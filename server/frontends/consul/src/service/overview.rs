@@ -109,7 +109,11 @@ async fn live_services(server: &Trusted, namespace: &str) -> Result<BTreeSet<Ser
     while server.is_listing_complete() {
         let page = server.list_services(&request).await?;
         request.after = page.services.last().and_then(|last| last.service.clone());
-        for summary in page.services.iter().filter(|one| one.instances > 0) {
+        for summary in page
+            .services
+            .iter()
+            .filter(|one| one.instances + one.copies > 0)
+        {
             keys.insert(convert::service_key(summary.service.as_ref())?);
         }
         if !page.more && server.is_listing_complete() {

@@ -76,6 +76,19 @@ impl Reader<'_> {
         }
     }
 
+    /// As [`read`](Self::read), with the instances of another region if there is one.
+    pub(crate) async fn read_in(&mut self, region: Option<&str>) -> Result<Views, Error> {
+        let views = self.read().await?;
+        let Some(region) = region else {
+            return Ok(views);
+        };
+        let mut theirs = Vec::new();
+        for view in views.iter() {
+            theirs.push(Arc::new(view.in_region(&self.user, region).await?));
+        }
+        Ok(theirs.into())
+    }
+
     /// Returns when the next read may differ from the last.
     ///
     /// # Errors

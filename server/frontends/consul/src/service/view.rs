@@ -6,6 +6,7 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{self, InstanceStatus};
 use quorate_server_base::address;
 use quorate_server_service::Permitted;
+use quorate_types::origin::{ORIGIN_METADATA, REGION};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use super::State;
@@ -32,6 +33,7 @@ pub(crate) struct Entry {
 }
 
 /// Everything that a view is made from. Taking and comparing one costs the same for a service of any size.
+#[derive(Clone)]
 pub(super) struct Stamp {
     revision: u64,
     registrations: Option<Registrations>,
@@ -95,7 +97,38 @@ impl ServiceView {
     }
 }
 
+impl ServiceView {
+    /// The same service as another region has it.
+    pub(super) async fn in_region(&self, user: &Permitted, region: &str) -> Result<Self, Error> {
+        let selector = format!("metadata.{ORIGIN_METADATA}={REGION}{region}");
+        let snapshot = user.select(&self.key, selector).await?;
+        let mut instances = snapshot
+            .filter(|it| it.complete)
+            .ok_or_else(incomplete)?
+            .instances;
+        instances.retain(|one| {
+            one.metadata
+                .get(STATUS)
+                .is_none_or(|status| status != DEREGISTERED)
+        });
+        instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        Ok(Self {
+            key: self.key.clone(),
+            entries: instances.into_iter().map(Entry::of).collect(),
+            stamp: self.stamp.clone(),
+        })
+    }
+}
+
 impl Entry {
+    /// The home region, if it is a copy.
+    pub(crate) fn region(&self) -> Option<&str> {
+        self.instance
+            .metadata
+            .get(ORIGIN_METADATA)?
+            .strip_prefix(REGION)
+    }
+
     fn of(instance: v1::Instance) -> Self {
         let record = Record::of(&instance.metadata);
         let mut states = States::default();
@@ -108,7 +141,10 @@ impl Entry {
             None => CheckStatus::Critical,
         };
         // Consul has no passing weight of 0, and most of its clients ignore weights.
-        if status == CheckStatus::Passing && instance.weight == 0 {
+        // Nor do the checks of a registration know that its region is drained.
+        let is_drained = instance.status() == InstanceStatus::Draining
+            && record.as_ref().is_some_and(|it| it.maintenance.is_none());
+        if status == CheckStatus::Passing && (instance.weight == 0 || is_drained) {
             (status, states) = (CheckStatus::Critical, States::default());
         }
         Self {

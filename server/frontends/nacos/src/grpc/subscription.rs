@@ -45,7 +45,7 @@ impl Subscription {
         key: ServiceKey,
         selection: Selection,
     ) -> Result<Self, Error> {
-        let feed = user.feed(&key)?;
+        let feed = user.feed(&key, false)?;
         let consumer = || {
             let caller = connection
                 .application

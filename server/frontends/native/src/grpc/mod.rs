@@ -6,6 +6,7 @@ pub(super) mod calls;
 mod certificates;
 mod configs;
 
+mod links;
 mod policies;
 mod quotas;
 mod registry;
@@ -26,6 +27,7 @@ pub(crate) fn add(service: &Service, routes: Routes) -> Routes {
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
         .add_service(configs::server(service.clone()))
+        .add_service(links::server(service.clone()))
         .add_service(policies::server(service.clone()))
         .add_service(quotas::server(service.clone()))
         .add_service(rollouts::server(service.clone()))

@@ -20,6 +20,7 @@ mod inventory;
 mod json;
 mod key_query;
 mod keys;
+mod links;
 mod locks;
 mod login;
 mod me;
@@ -84,6 +85,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),
         Group::new("Quotas", quotas::routes()),
+        Group::new("Regions", links::routes()),
     ]
 }
 

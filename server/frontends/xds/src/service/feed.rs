@@ -24,7 +24,7 @@ pub(super) struct Feed {
 impl Feed {
     pub(super) fn open(user: &Permitted, service: &ServiceKey) -> Result<Self, Error> {
         let (sender, states) = watch::channel(None);
-        let following = follow(user.feed(service)?, service.clone(), sender);
+        let following = follow(user.feed(service, true)?, service.clone(), sender);
         Ok(Self {
             states,
             _task: AbortOnDropHandle::new(tokio::spawn(following)),

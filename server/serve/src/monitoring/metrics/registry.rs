@@ -153,6 +153,7 @@ impl Node {
             "Time from a change of an instance on this member until a subscriber's stream takes the update; includes --push-interval",
             self.registry.push_delay(),
         )?;
+        self.links(to)?;
         let (mut largest, smaller) = self.registry.largest_services(MAX_SERVICES);
         let all = largest.len() + smaller;
         largest.retain(|one| user.is_some_and(|user| user.may_discover(one.service.as_ref())));
@@ -186,6 +187,35 @@ impl Node {
             "quorate_registry_services_omitted",
             "Number of services in this member's slots that the metrics per service leave out",
             all - largest.len(),
+        )
+    }
+
+    fn links(&self, to: &mut Sheet<'_>) -> fmt::Result {
+        let report = self.registry.links_report().unwrap_or_default();
+        let imports = report
+            .imports
+            .iter()
+            .filter(|one| one.slots > 0)
+            .map(|one| ([("home_region", &*one.region)], one));
+        to.gauges(
+"quorate_registry_link_up",
+"1 unless the link from a region is broken for some of the slots that this member leads",
+imports.clone().map(|(labels, one)| (labels, u32::from(one.stale_slots == 0))),
+)?;
+        to.gauges(
+"quorate_registry_link_lag_seconds",
+"A round trip of that link with all pending changes; for a broken link, the time since it last worked",
+imports.clone().map(|(labels, one)| (labels, one.lag_ms as f64 / 1e3)),
+)?;
+        to.gauges(
+            "quorate_registry_link_copies",
+            "Number of instances that this member has copied over that link",
+            imports.map(|(labels, one)| (labels, one.copies)),
+        )?;
+        to.gauge(
+            "quorate_registry_region_drained_ratio",
+            "The part of this region's calls that a drain sends to other regions",
+            f64::from(report.drained_percent) / 100.0,
         )
     }
 }

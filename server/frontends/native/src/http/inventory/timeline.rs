@@ -73,7 +73,7 @@ impl From<v1::RegistryEvent> for TimelineEvent {
             at_ms: happened.at_ms,
             instance: super::given(wire.id),
             event,
-            reason: convert::removal_reason(happened.reason).map(|reason| reason.name()),
+            reason: convert::removal_name(happened.reason),
             meaning,
         }
     }

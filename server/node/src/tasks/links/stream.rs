@@ -1,0 +1,114 @@
+//! Keeps a stream open to one member of a home cluster.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate_proto::v1;
+use quorate_proto::v1::links_client::LinksClient;
+use quorate_registry::SourceId;
+use quorate_server_base::authority::pinned::{self, Successors};
+use quorate_server_base::dial::{dial, readable};
+use quorate_server_base::links::token;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Endpoint;
+use tonic::{Code, Status, Streaming};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A member responds to a ping every second.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
+const MIN_PAUSE: Duration = Duration::from_millis(100);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Enough for 40 MB/s at a round trip of 200 ms.
+const STREAM_WINDOW: u32 = 8 << 20;
+/// The snapshot of the largest service fits.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+const MAX_QUEUED_REQUESTS: usize = 256;
+
+pub(super) enum Event {
+    /// With the stream's address, and the sender of its requests.
+    Opened(SourceId, String, mpsc::Sender<v1::ExportRequest>),
+    Response(SourceId, v1::ExportResponse),
+    Failed(SourceId, String),
+}
+
+/// Runs until this future is dropped.
+pub(super) async fn keep_open(
+    address: String,
+    import: v1::LinkImport,
+    events: mpsc::Sender<Event>,
+) {
+    static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+    let mut pause = MIN_PAUSE;
+    loop {
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let read = async {
+            let opening = timeout(CONNECT_TIMEOUT, Box::pin(open(&address, &import)));
+            let (requests, mut responses) =
+                opening.await.map_err(|_| "timed out while connecting")??;
+            drop(
+                events
+                    .send(Event::Opened(id, address.clone(), requests))
+                    .await,
+            );
+            loop {
+                let response = timeout(RESPONSE_TIMEOUT, responses.message()).await;
+                let response = response
+                    .map_err(|_| "no response in time")?
+                    .map_err(reason)?;
+                let response = response.ok_or("the stream has ended")?;
+                drop(events.send(Event::Response(id, response)).await);
+                pause = MIN_PAUSE;
+            }
+        };
+        let Err::<Infallible, String>(error) = read.await;
+        drop(
+            events
+                .send(Event::Failed(id, format!("{address}: {error}")))
+                .await,
+        );
+        sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
+        pause = (pause * 2).min(MAX_PAUSE);
+    }
+}
+
+async fn open(
+    address: &str,
+    import: &v1::LinkImport,
+) -> Result<
+    (
+        mpsc::Sender<v1::ExportRequest>,
+        Streaming<v1::ExportResponse>,
+    ),
+    String,
+> {
+    let token = import.token.clone().unwrap_or_default();
+    let mut tls = token::connector(import).map_err(|error| error.message().to_owned())?;
+    if !token.ca_pin.is_empty() {
+        let pinned = pinned::connector(tls, address, &token.ca_pin, Successors::Trusted).await?;
+        tls =
+            pinned.ok_or("the server does not have the token's CA, so it is of another cluster")?;
+    }
+    let tls = token::uses_tls(&token).then_some(&tls);
+    let configure = |endpoint: Endpoint| endpoint.initial_stream_window_size(STREAM_WINDOW);
+    let channel = dial(address, tls, configure).await?;
+    let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
+    let first = v1::ExportRequest {
+        region: token.region,
+        secret: token.secret,
+        ..Default::default()
+    };
+    drop(sender.try_send(first));
+    let mut client = LinksClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
+    let responses = client.export(ReceiverStream::new(requests)).await;
+    Ok((sender, responses.map_err(reason)?.into_inner()))
+}
+
+fn reason(status: Status) -> String {
+    match status.code() {
+        Code::Unimplemented => "the server's release has no links; upgrade it".to_owned(),
+        _ => readable(status).message().to_owned(),
+    }
+}
