@@ -33,7 +33,7 @@ pub(crate) const FLAGS: &[&str] = &["--max-connections", "15000"];
 /// Clients, each of which has registered instances of a service with its number.
 struct Fleet(Vec<(Client, Vec<Registered>)>);
 
-fn service(number: u64) -> String {
+pub(crate) fn service(number: u64) -> String {
     format!("fleet-{number}")
 }
 

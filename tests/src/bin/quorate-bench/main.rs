@@ -19,6 +19,7 @@ mod generator;
 mod governance;
 mod kv;
 mod leases;
+mod links;
 mod load;
 mod lock;
 mod memory;
@@ -75,7 +76,7 @@ struct Arguments {
     /// The program built from tests/interop/recipes; without it, etcd's Go queue is skipped.
     #[arg(long)]
     go_recipes: Option<PathBuf>,
-    /// Duration of each run, in seconds.
+    /// Duration of each run, in seconds. Below 1, it also shrinks the part links in proportion.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
     /// Runs per row; the median run is printed.
@@ -138,6 +139,8 @@ enum Part {
     Governance,
     /// One instance change and 1,000 xDS streams. Needs 2,000 open files.
     Xds,
+    /// A link between two regions: its latency, copying a million instances, and its idle cost. Needs about 4 GiB.
+    Links,
     /// Picking an endpoint, in every language.
     Picks,
     /// Locks, in every language.
@@ -247,6 +250,10 @@ async fn main() -> Result<()> {
     }
     if wanted(Part::Xds) {
         xds::propagation(arguments.quorate.as_deref().context("--quorate")?).await?;
+    }
+    if wanted(Part::Links) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        Box::pin(links::between_regions(binary, arguments.seconds.min(1.0))).await?;
     }
     if wanted(Part::Fleet) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
