@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
-use quorate_server_base::links::{state, token};
+use quorate_server_base::links::{EXPORTS, state, token};
 use quorate_types::{Error, ErrorCode, ServiceKey, origin};
 
 use crate::Catalog;
 use crate::catalog::{all, audited, decode, document, unchanged};
 
 pub const REGION: &str = "region";
-/// Both are followed by the other region's name.
+/// Followed by the other region's name, as the directory of the exports is.
 pub const IMPORTS: &str = "link-import/";
-const EXPORTS: &str = "link-export/";
 
 /// In each direction.
 const MAX_LINKS: usize = 32;

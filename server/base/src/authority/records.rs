@@ -59,7 +59,7 @@ pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
         decoded::<JoinToken>(catalog, TOKENS).partition(|(_, token)| is_for_edges(token));
     let mut put = Vec::new();
     // Such tokens exist only from cluster version 5 on.
-    if !of_edges.is_empty()
+    if (!of_edges.is_empty() || catalog.usage(crate::links::EXPORTS).0 > 0)
         && let Some(step) = old.as_ref().and_then(|old| old.endorse(&new))
     {
         let mut successions = successions(catalog);

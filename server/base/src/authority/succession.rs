@@ -1,4 +1,4 @@
-//! Lets an edge node's join token outlast the CA that it names: each CA signs the key of the one that replaces it.
+//! Lets the token of an edge node or a link outlast the CA that it names: each CA signs the key of the one that replaces it.
 
 use quorate_proto::v1::CaSuccession;
 use rustls::ProtocolVersion;

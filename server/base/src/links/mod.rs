@@ -2,3 +2,6 @@
 
 pub mod state;
 pub mod token;
+
+/// The directory of the exports in the catalog. Their tokens outlast a CA.
+pub const EXPORTS: &str = "link-export/";
