@@ -94,7 +94,7 @@ check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
 # The longest first, so that both cores are busy until the end.
-SUITES := rust etcd frontends console docs governance languages stored python edge documents conformance foreign packages-quick c node \
+SUITES := rust etcd frontends console docs governance languages stored python edge regions documents conformance foreign packages-quick c node \
 	recipes jvm go parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
@@ -181,7 +181,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-recipes test-documents test-frontends test-edge test-console chromium
+.PHONY: test-stored test-etcd test-governance test-recipes test-documents test-regions test-frontends test-edge test-console chromium
 
 # TEST selects tests by a part of their name, such as cluster::leases.
 test-rust: $(if $(TEST),debug,test-rustdoc) ## Run the Rust tests, or with TEST=NAME some of them; test-python, -node, -c, -jvm and -go test an SDK
@@ -264,6 +264,9 @@ test-recipes: debug python $(VENV)/etcdctl
 
 test-documents: debug python
 	$(VENV_PYTHON) -m pytest -q tests/documents
+
+test-regions: debug python
+	$(VENV_PYTHON) -m pytest -q tests/regions
 
 test-frontends: debug python target/interop/nacos-python/installed
 	$(VENV_PYTHON) -m pytest -q tests/frontends

@@ -20,6 +20,7 @@ mod preservation;
 mod protocol;
 mod push;
 mod referrals;
+mod regions;
 mod replicas;
 mod resume;
 mod scale;
