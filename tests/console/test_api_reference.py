@@ -134,6 +134,9 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call.each("setSilence", "listSilences", "clearSilence", "listAlertHistory")
     call.each("setQuota", "listQuotas", "deleteQuota")
     call("listXdsClients")
+    as_root(server, "link", "region", "us")
+    as_root(server, "link", "export", "eu", "orders")
+    assert call("listLinks")["exports"]
 
     call.each("publishConfig", "publishConfigs")
     call("readConfig", listener="web-1")

@@ -1,6 +1,7 @@
-// Reports a lost connection or quorum above every page.
+// Reports a lost connection or quorum, and a drain of the region, above every page.
 
 import { type ApiError, type Schema, useLive, useMe } from '../api';
+import { drainText, useRegion } from '../lib/regions';
 import { BASE, hrefWith } from '../lib/url';
 import { Link, Notice, Text, Time } from '../ui';
 
@@ -23,6 +24,18 @@ function Elsewhere({ members }: { members: Schema<'ClusterMember'>[] }) {
         </a>
       ))}
     </div>
+  );
+}
+
+function Drain() {
+  const links = useRegion();
+  const drain = links && drainText(links);
+  if (!drain) return null;
+  return (
+    <Notice tone="warn" title={<Text>{`Region ${links.region} is ${drain}`}</Text>}>
+      That part of its calls goes to other regions, for the services that they have. To end the drain, run{' '}
+      <code>quorate link restore</code>.
+    </Notice>
   );
 }
 
@@ -51,6 +64,7 @@ export function Banner({ error, since }: { error: ApiError | null; since: number
           </Notice>
         )
       )}
+      {!error && server.has_leader && <Drain />}
     </div>
   );
 }

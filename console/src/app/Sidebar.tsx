@@ -3,6 +3,7 @@
 import { useState } from 'react';
 import { Link, useLocation } from 'wouter';
 import { api, call, useCan, useMe } from '../api';
+import { useRegion } from '../lib/regions';
 import { toggleTheme, useTheme } from '../lib/theme';
 import { mayLeave } from '../lib/unsaved';
 import { BASE } from '../lib/url';
@@ -22,6 +23,7 @@ function logOut() {
 export function Sidebar({ trouble }: { trouble: string | false }) {
   const { auth_enabled, user, login, server } = useMe();
   const can = useCan();
+  const region = useRegion()?.region;
   const isDark = useTheme() === 'dark';
   const current = pageAt(useLocation()[0]);
   const [isOpen, setOpen] = useState(false);
@@ -46,6 +48,11 @@ export function Sidebar({ trouble }: { trouble: string | false }) {
           <Icon name={isOpen ? 'close' : 'menu'} />
         </button>
       </div>
+      {region && (
+        <div className="sidebar-region small">
+          <span className="muted">Region</span> <Text truncate>{region}</Text>
+        </div>
+      )}
       <nav aria-label="Main">
         {sections.map(({ title, pages }) => (
           <div key={title ?? ''}>

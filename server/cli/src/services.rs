@@ -1,22 +1,29 @@
 //! `quorate services` and `quorate instances`: who is there.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use clap::Args;
 use futures::StreamExt;
 use quorate::{Instance, ServiceEvent, ServiceView};
-use quorate_proto::v1::{ListServicesRequest, ListServicesResponse, ServiceKey};
+use quorate_proto::v1::{ListLinksRequest, ListServicesRequest, ListServicesResponse, ServiceKey};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::links::state::Links;
 use quorate_server_diagnosis::problems_of;
+use quorate_types::origin::{DRAINED_METADATA, ORIGIN_METADATA, STALE_METADATA, STANDBY_METADATA};
 use serde_json::{Value, json};
 
 use super::admin::query;
 use super::auth::warn_if_filtered;
 use super::command::Signals;
+use super::output::Format;
 use super::registry_calls::{discover, key, out_of_service};
 use super::traffic::{ejected, failing};
 use super::{Connection, Context, Ending, With, edge_state};
+
+/// Longer than the server waits for a member that is down.
+const LINKS_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Args, Debug)]
 pub struct ServicesArguments {
@@ -28,7 +35,8 @@ pub struct ServicesArguments {
 pub(super) const SERVICES_EXAMPLES: &str = "\
 CALLABLE counts the instances that can take calls: up, in service, with a weight, not ejected, in no lane, and reached \
 by a route of the policy. PROBLEMS names routes without instances, instances that were recently lost, and calls that \
-fail or are refused.";
+fail or are refused. If links copy instances from other regions, the column COPIES counts them; the other columns are \
+of this region alone.";
 
 pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending {
     let connection = &context.connection;
@@ -48,13 +56,18 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     warn_if_filtered(listed.filtered);
     let summaries = listed.services.iter();
     let summaries: HashMap<_, _> = summaries.map(|one| (&one.service, one)).collect();
+    let has_copies = listed.services.iter().any(|one| one.copies > 0);
     let rows = services.iter().map(|one| {
         let key = ServiceKey::from(&one.service);
         let summary = summaries.get(&Some(key.clone())).copied();
         let problems = summary.into_iter().flat_map(problems_of);
+        let copies = summary.map_or(0, |one| one.copies);
+        // A service may run in other regions only.
+        let problems =
+            problems.filter(|problem| !problem.outage || one.instances > 0 || copies == 0);
         let problems = problems.map(|problem| problem.text);
         let problems = Vec::from_iter(problems.chain(failing.remove(&key)));
-        vec![
+        let mut row: Vec<Value> = vec![
             key.namespace.into(),
             key.name.into(),
             one.instances.into(),
@@ -64,10 +77,12 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
             summary
                 .and_then(|one| Some(one.capacity.as_ref()?.callable))
                 .into(),
-            (!problems.is_empty()).then(|| problems.join("; ")).into(),
-        ]
+        ];
+        row.extend(has_copies.then(|| copies.into()));
+        row.push((!problems.is_empty()).then(|| problems.join("; ")).into());
+        row
     });
-    let columns = [
+    let mut columns = vec![
         "namespace",
         "service",
         "instances",
@@ -75,8 +90,9 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
         "subscribers",
         "out_of_service",
         "callable",
-        "problems",
     ];
+    columns.extend(has_copies.then_some("copies"));
+    columns.push("problems");
     context.printer.rows(&columns, rows.collect())?;
     Ok(0.into())
 }
@@ -104,6 +120,14 @@ pub(super) async fn list(
     }
 }
 
+/// The cluster's links, for output that is valid without them. `None` if it has no region, or no server responds in time.
+pub(super) async fn links(connection: &Connection) -> Option<Links> {
+    let send = |server: Admin| server.list_links(ListLinksRequest {});
+    let listed = tokio::time::timeout(LINKS_TIMEOUT, Box::pin(query(connection, send))).await;
+    let listed = listed.ok()?.ok()?;
+    listed.region.is_some().then(|| listed.into())
+}
+
 pub(super) const INSTANCES_EXAMPLES: &str = "\
 Examples:
   quorate instances web
@@ -111,7 +135,10 @@ Examples:
   quorate instances web --select zone=eu-1,metadata.tier=gold --watch
       Follow those that a consumer with this selector sees
 
-While an instance is ejected for all callers, the list has the column 'ejected'; 'quorate why' shows the evidence.";
+While an instance is ejected for all callers, the list has the column 'ejected'; 'quorate why' shows the evidence.
+
+With instances of other regions, it has the columns 'region' and 'note'. A standby instance takes calls only if the \
+others cannot; in JSON, its status is 'starting'. While regions share the calls, the weights are scaled to their shares.";
 
 #[derive(Args, Debug)]
 pub struct InstancesArguments {
@@ -147,11 +174,18 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
  }
  warn(staleness(cut_off.as_deref()));
 }
-            let mut rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
+            let format = context.printer.format();
+            let mut rows: Vec<_> = view.instances.iter().map(|one| row(one, format)).collect();
             if rows.is_empty() {
                 return Err(no_instances(&connection, &service, &selector).await);
             }
             let (mut columns, ejected) = (COLUMNS.to_vec(), ejected(&connection, &service).await);
+            if view.instances.iter().any(|one| one.region().is_some()) {
+                columns.extend(["region", "note"]);
+                for (row, instance) in rows.iter_mut().zip(view.instances.iter()) {
+                    row.extend([Value::from(instance.region()), note(instance).into()]);
+                }
+            }
             if !ejected.is_empty() {
                 columns.push("ejected");
                 for (row, instance) in rows.iter_mut().zip(view.instances.iter()) {
@@ -191,7 +225,42 @@ const COLUMNS: [&str; 8] = [
     "id", "address", "weight", "status", "zone", "version", "metadata", "revision",
 ];
 
-fn row(instance: &Instance) -> Vec<Value> {
+/// Servers list a standby instance as `starting`, for the sake of programs that know no standby.
+fn status(instance: &Instance, format: Format) -> &'static str {
+    match format {
+        Format::Table if instance.metadata.contains_key(STANDBY_METADATA) => "standby",
+        _ => instance.status.name(),
+    }
+}
+
+/// What an instance's marks say about its region.
+fn note(instance: &Instance) -> Option<String> {
+    let has = |key: &str| instance.metadata.contains_key(key);
+    let is_drained =
+        has(DRAINED_METADATA) || (has(STANDBY_METADATA) && instance.region().is_none());
+    let notes = [
+        (has(STALE_METADATA), "stale"),
+        (is_drained, "region drained"),
+    ];
+    let notes = Vec::from_iter(
+        notes
+            .into_iter()
+            .filter_map(|(holds, text)| holds.then_some(text)),
+    );
+    (!notes.is_empty()).then(|| notes.join(", "))
+}
+
+fn row(instance: &Instance, format: Format) -> Vec<Value> {
+    let mut metadata = instance.metadata.clone();
+    // Other columns show the marks.
+    if format == Format::Table {
+        metadata.remove(STANDBY_METADATA);
+        if instance.region().is_some() {
+            metadata.retain(|key, _| {
+                ![ORIGIN_METADATA, STALE_METADATA, DRAINED_METADATA].contains(&key.as_str())
+            });
+        }
+    }
     let text = |text: &str| {
         if text.is_empty() {
             Value::Null
@@ -203,10 +272,10 @@ fn row(instance: &Instance) -> Vec<Value> {
         instance.id.as_str().into(),
         instance.address.as_str().into(),
         instance.weight.into(),
-        instance.status.name().into(),
+        status(instance, format).into(),
         text(&instance.zone),
         text(&instance.version),
-        json!(instance.metadata),
+        json!(metadata),
         instance.revision.into(),
     ]
 }
@@ -280,7 +349,7 @@ fn show_one(
         &instance.id,
         &instance.address,
         &weight,
-        instance.status.name(),
+        status(instance, Format::Table),
     ];
     let mut value = json!({ "event": what, "instance": instance });
     if let Some(reason) = reason {

@@ -6,17 +6,20 @@ use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{
-    EdgeNode, FleetEjection, Instance, InstanceEvent, InstanceOwner, InstanceStatus, InstanceStory,
-    ListEdgesRequest, ProbeFailure, Signature,
+    EdgeNode, FleetEjection, Instance, InstanceEvent, InstanceEventKind, InstanceOwner,
+    InstanceStatus, InstanceStory, ListEdgesRequest, ProbeFailure, RemovalReason, Signature,
 };
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::instance_event;
+use quorate_server_base::links::state::{LinkState, Links};
 use quorate_server_base::readable::duration;
 use quorate_server_catalog::catalog::{effect_text, target_text};
+use quorate_types::origin::{DRAINED_METADATA, STALE_METADATA, region_in_id};
 use serde_json::Value;
 
 use super::output::Printer;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
+use super::services::links;
 use super::{Connection, Ending, admin, edge_state};
 
 pub(super) const EXAMPLES: &str = "\
@@ -28,7 +31,7 @@ Examples:
 
 The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
 ten minutes. The row with a status is the present; an ejection, overrides and the output of the last failed \
-probe follow it.";
+probe follow it. So do a drain of this region, and the state of the link for a copy from another region.";
 
 #[derive(Args, Debug)]
 pub struct WhyArguments {
@@ -81,10 +84,12 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_millis() as u64);
     let services = answer.stories.chunk_by(|a, b| a.service == b.service);
-    let edges = Box::pin(owning_edges(&connection, &answer.stories))
-        .await
-        .unwrap_or_default();
-    let rows = services.flat_map(|stories| rows(stories, &edges, now));
+    let (edges, links) = tokio::join!(
+        Box::pin(owning_edges(&connection, &answer.stories)),
+        Box::pin(links(&connection))
+    );
+    let edges = edges.unwrap_or_default();
+    let rows = services.flat_map(|stories| rows(stories, &edges, links.as_ref(), now));
     Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
     Ok(0.into())
 }
@@ -128,10 +133,20 @@ struct Entry {
 }
 
 /// What happened to the instances of one service, and how they are now.
-fn rows(stories: &[InstanceStory], edges: &[EdgeNode], now: u64) -> Vec<Vec<Value>> {
+fn rows(
+    stories: &[InstanceStory],
+    edges: &[EdgeNode],
+    links: Option<&Links>,
+    now: u64,
+) -> Vec<Vec<Value>> {
     let mut entries: Vec<(&InstanceStory, Entry)> = Vec::new();
     for story in stories {
-        entries.extend(story.events.iter().map(|event| (story, past(event))));
+        entries.extend(
+            story
+                .events
+                .iter()
+                .map(|event| (story, past(event, home_region(story)))),
+        );
     }
     entries.sort_by_key(|(_, entry)| entry.at_ms);
     // An address is not gone while one of its instances is there.
@@ -141,6 +156,11 @@ fn rows(stories: &[InstanceStory], edges: &[EdgeNode], now: u64) -> Vec<Vec<Valu
     let any_exists = stories.iter().any(exists);
     for story in stories.iter().filter(|one| exists(one) || !any_exists) {
         entries.push((story, present(story, edges, now)));
+        let regional = links.and_then(|links| match home_region(story) {
+            Some(region) => link(links, region, now),
+            None => drain(links, now).filter(|_| story.instance.is_some()),
+        });
+        entries.extend(regional.map(|entry| (story, entry)));
         entries.extend(story.ejection.iter().map(|one| (story, ejection(one))));
         entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
         entries.extend(overrides(story).map(|entry| (story, entry)));
@@ -160,25 +180,54 @@ fn rows(stories: &[InstanceStory], edges: &[EdgeNode], now: u64) -> Vec<Vec<Valu
     entries.into_iter().map(row).collect()
 }
 
-fn past(event: &InstanceEvent) -> Entry {
+/// Of a copy.
+fn home_region(story: &InstanceStory) -> Option<&str> {
+    std::str::from_utf8(region_in_id(story.id.as_bytes())?).ok()
+}
+
+fn past(event: &InstanceEvent, home_region: Option<&str>) -> Entry {
     let (name, meaning) = instance_event::describe(event);
+    let meaning = match (home_region, event.kind(), event.reason()) {
+        (Some(region), InstanceEventKind::Registered, _) => format!("copied from region {region}"),
+        (Some(region), InstanceEventKind::Removed, RemovalReason::Deregistered) => {
+            format!("deregistered in region {region}, or no longer exported by it")
+        }
+        (Some(region), InstanceEventKind::Removed, RemovalReason::SessionLost) => {
+            format!("evicted in region {region}, where it missed its heartbeats")
+        }
+        _ => meaning.to_owned(),
+    };
     Entry {
         at_ms: event.at_ms,
         event: name,
         reason: convert::removal_name(event.reason),
         status: None,
-        meaning: meaning.to_owned(),
+        meaning,
     }
 }
 
 fn present(story: &InstanceStory, edges: &[EdgeNode], now: u64) -> Entry {
-    let (event, status, meaning) = match &story.instance {
-        None if story.owner() == InstanceOwner::Persistent => {
+    let (event, status, meaning) = match (&story.instance, home_region(story)) {
+        (None, _) if story.owner() == InstanceOwner::Persistent => {
             let meaning = "persistent, but not registered now; it awaits its first probe, or a heartbeat of its Consul TTL check";
             (PENDING, Some(PENDING), meaning.to_owned())
         }
-        None => ("gone", None, "not registered now".to_owned()),
-        Some(instance) => {
+        (None, _) => ("gone", None, "not registered now".to_owned()),
+        (Some(instance), Some(region)) => {
+            let (status, effect) = as_consumers_see(story, instance);
+            let has = |key: &str| instance.metadata.contains_key(key);
+            let stale = if has(STALE_METADATA) { "stale " } else { "" };
+            let drained = if has(DRAINED_METADATA) {
+                ", which is drained"
+            } else {
+                ""
+            };
+            let meaning = format!(
+                "a {stale}copy from region {region}{drained}, for a failover or a drain; {effect}"
+            );
+            ("present", Some(status), meaning)
+        }
+        (Some(instance), None) => {
             let (status, effect) = as_consumers_see(story, instance);
             let (event, state) = match (story.silent, story.owner()) {
                 (true, _) => (
@@ -203,6 +252,43 @@ fn present(story: &InstanceStory, edges: &[EdgeNode], now: u64) -> Entry {
         status,
         meaning,
     }
+}
+
+fn link(links: &Links, region: &str, now: u64) -> Option<Entry> {
+    let link = links.imports.iter().find(|one| one.region == region)?;
+    let [lag, keep] = [link.lag_ms, link.keep_ms].map(|ms| duration(Duration::from_millis(ms)));
+    let state = match link.state {
+        LinkState::Up => format!("is up, with a lag of {lag}"),
+        LinkState::Syncing => "is connecting, or reading the region's services".to_owned(),
+        LinkState::Down => {
+            format!("has been down for {lag}, and its copies are removed after {keep}")
+        }
+    };
+    let error = link
+        .error
+        .as_ref()
+        .map_or_else(String::new, |error| format!(": {error}"));
+    Some(Entry {
+        at_ms: now,
+        event: "link",
+        reason: Some(link.state.name()),
+        status: None,
+        meaning: format!("the link from {region} {state}{error}"),
+    })
+}
+
+fn drain(links: &Links, now: u64) -> Option<Entry> {
+    let (region, percent) = (links.region.as_ref()?, links.drained_percent);
+    (percent > 0).then(|| Entry {
+        at_ms: now,
+        event: "drained",
+        reason: Some("operator"),
+        status: None,
+        meaning: format!(
+            "region {region} is drained: {percent}% of the calls go to other regions, if they have instances of the \
+             service; 'quorate link restore' ends it"
+        ),
+    })
 }
 
 /// An instance's status after overrides, and what follows from it.
@@ -290,7 +376,7 @@ fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_proto::v1::{InstanceEventKind, RemovalReason, ServiceKey};
+    use quorate_proto::v1::ServiceKey;
 
     use super::*;
 
@@ -309,7 +395,7 @@ mod tests {
             events: vec![removed],
             ..Default::default()
         };
-        let rows = rows(&[story], &[], 8_500);
+        let rows = rows(&[story], &[], None, 8_500);
         assert_eq!(rows.len(), 2);
         assert!(rows.iter().all(|row| row.len() == COLUMNS.len()));
         assert_eq!(rows[0][1], 3);

@@ -1,4 +1,4 @@
-// The cluster: its members, the findings of doctor, the registry's slots, and the edge nodes.
+// The cluster: its members, the findings of doctor, the links to other regions, the registry's slots, and the edge nodes.
 
 import type { Schema } from '../../api';
 import { count, duration } from '../../lib/format';
@@ -8,6 +8,7 @@ import { EdgeNodes } from './EdgeNodes';
 import { Findings } from './Findings';
 import { labelOf, Members } from './members';
 import { QuorumStat } from './QuorumStat';
+import { Regions } from './Regions';
 import { type ClusterQuery, useCluster, useIsOffline } from './report';
 import { Slots } from './Slots';
 
@@ -35,6 +36,7 @@ export default function Cluster() {
           )}
         </Loaded>
         {query.data && <Findings query={query} />}
+        <Regions />
         <Slots />
         <EdgeNodes />
       </Page>

@@ -5,6 +5,7 @@ import { overload, refusals } from '../../lib/calls';
 import { compact, percent, plural, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
 import { splitName } from '../../lib/names';
+import { remoteShare } from '../../lib/regions';
 import { Link } from '../../ui';
 import { type Edge, type Graph, isFailing, isService, labelOf, MAX_EXPANDED, type View } from './edges';
 import { arrange, LABEL, NODE, type Point } from './layout';
@@ -149,12 +150,14 @@ function ServiceNode({ node, graph, view, linkTo, onToggle }: Props & { node: st
   const isFull = !isExpanded && view.expanded.length >= MAX_EXPANDED;
   const alerts = graph.alerts.get(node);
   const omitted = graph.omitted[node] ?? 0;
+  const remote = graph.remote.get(node);
   return (
     <>
       <Link className="graph-name" href={linkTo(node)}>
         <strong>{name}</strong>{' '}
         <span className="muted small">
           {alerts && <span className="tone-bad">{plural(alerts.length, 'alert')} · </span>}
+          {remote && `${remoteShare(remote)} remote · `}
           {omitted > 0 && `${compact(omitted)} hidden · `}
           {namespace}
         </span>

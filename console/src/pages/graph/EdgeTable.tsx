@@ -3,6 +3,7 @@
 import { overload, refusals } from '../../lib/calls';
 import { count, duration, percent, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
+import { remoteText } from '../../lib/regions';
 import { Badge, Link, Table, Text } from '../../ui';
 import { Traces } from '../services/Traces';
 import { type Edge, type Graph, isFailing, isService, labelOf } from './edges';
@@ -24,7 +25,13 @@ function Errors({ edge }: { edge: Edge }) {
 const rank = (edge: Edge): number =>
   isFailing(edge) || isRefused(edge) ? 3 : Math.sign(edge.calls) + Math.sign(edge.errors);
 
-export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; linkTo: (node: string) => string }) {
+export function EdgeTable({
+  graph: { edges, alerts, remote },
+  linkTo,
+}: {
+  graph: Graph;
+  linkTo: (node: string) => string;
+}) {
   const name = (node: string) =>
     isService(node) ? (
       <Link href={linkTo(node)}>
@@ -59,6 +66,10 @@ export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; 
           header: 'Refused',
           align: 'right',
           cell: (edge) => <Refusals edge={edge} />,
+        },
+        remote.size > 0 && {
+          header: "Service's calls to other regions",
+          cell: ({ service }) => remoteText(remote.get(service) ?? []) || '–',
         },
         edges.some(({ traces }) => traces) && { header: 'Traces', cell: ({ traces }) => <Traces traces={traces} /> },
         { header: 'p99', align: 'right', wide: true, cell: ({ p99_ms }) => (p99_ms ? duration(p99_ms) : '–') },

@@ -32,6 +32,8 @@ export interface Graph {
   omitted: Record<string, number>;
   /** The names of each service's firing alerts. */
   alerts: Map<string, string[]>;
+  /** Each service's calls to other regions, of all its callers together. */
+  remote: Map<string, Schema<'TrafficRemoteCalls'>[]>;
   partial: string[];
   filtered: boolean;
 }
@@ -65,8 +67,15 @@ async function load({ center, namespace, expanded, search, period }: View, signa
   ]);
   const edges = new Map<string, Edge>();
   const omitted: Graph['omitted'] = {};
+  const remote: Graph['remote'] = new Map();
   const add = (node: string, page: typeof first) => {
     omitted[node] = page.omitted;
+    const regions = page.remote ?? [];
+    for (const { service } of regions)
+      remote.set(
+        service,
+        regions.filter((one) => one.service === service),
+      );
     for (const edge of page.edges.map(edgeOf)) edges.set(edge.id, edge);
   };
   add(center, first);
@@ -82,7 +91,7 @@ async function load({ center, namespace, expanded, search, period }: View, signa
     if (node) alerts.set(node, [...(alerts.get(node) ?? []), name]);
   }
   const sorted = [...edges.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-  return { edges: sorted, omitted, alerts, partial: first.partial, filtered: first.filtered };
+  return { edges: sorted, omitted, alerts, remote, partial: first.partial, filtered: first.filtered };
 }
 
 export function useGraph(view: View) {

@@ -55,6 +55,11 @@ function problems(sources: Sources): Problem[] {
     ['warn', worst && Number(!isOutage), () => failing],
     ['warn', worst && (traffic?.data?.failing_total ?? 1) - 1, (n) => `${are(n, 'other service')} failing calls`],
     ['warn', Number(!!refuses), () => refuses],
+    [
+      'warn',
+      cluster.data?.findings.filter(({ code }) => code === 'link_down').length,
+      (n) => `${plural(n, 'link')} from ${n === 1 ? 'another region is' : 'other regions are'} down`,
+    ],
     ['warn', totals?.lost, (n) => `Recently lost ${plural(n, 'instance')}`],
     ['warn', silenced, (n) => `${are(n, 'silenced alert')} firing`],
     ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],

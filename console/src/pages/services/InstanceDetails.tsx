@@ -6,7 +6,7 @@ import { duration, percent, plural, rate } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
 import { Button, Code, Dialog, Empty, Facts, Link, Loaded, Text, Time } from '../../ui';
 import { StateBadge } from './badges';
-import { InstanceActions, Labels, Weight, whyNotUp } from './instance';
+import { InstanceActions, Labels, Region, Weight, whyNotUp } from './instance';
 import { denial, type Instance, type OpenChange, type ServiceKey, targetOf } from './model';
 import { OverrideTable } from './Overrides';
 
@@ -27,7 +27,7 @@ export function InstanceDetails({ service, id, open, onClose }: Props) {
   const instance = query.data?.instances[0];
   const footer = instance && (
     <>
-      {instance.owner === 'persistent' && (
+      {instance.owner === 'persistent' && !instance.copy && (
         <Button
           icon="trash"
           denied={denied}
@@ -86,6 +86,7 @@ function InstanceFacts({ instance }: { instance: Instance }) {
     </>
   );
   const text = (value: string) => (value ? <Text>{value}</Text> : null);
+  const region = <Region instance={instance} />;
   const weight = <Weight instance={instance} />;
   const metadata = <Labels labels={instance.metadata} />;
   const probeText =
@@ -110,6 +111,7 @@ function InstanceFacts({ instance }: { instance: Instance }) {
       items={[
         ['State', state],
         instance.state === 'out_of_service' && ['Own status', instance.status],
+        instance.copy && ['Region', region],
         ['Address', text(instance.address)],
         traffic && ['Calls', `${rate(traffic.rate)}, ${percent(traffic.shares.errors ?? 0)} errors`],
         traffic && !!overload(traffic) && ['Overloaded', overload(traffic)],
@@ -118,7 +120,7 @@ function InstanceFacts({ instance }: { instance: Instance }) {
         ['Zone', text(instance.zone)],
         ['Version', text(instance.version)],
         ['Metadata', metadata],
-        ['Registered by', owners[instance.owner]],
+        ['Registered by', instance.copy ? 'A link. To change or remove it, go to its region' : owners[instance.owner]],
         !!probeText && ['Probe', text(probeText)],
         output && ['Last failed probe', output],
         ejected && ['Ejected', ejected],

@@ -6,7 +6,7 @@ import { hrefWith, useCursor, useParam, useParams } from '../../lib/url';
 import { Button, Card, Empty, Link, Loaded, Notice, Pager, SearchField, Select, Table, Text, Toolbar } from '../../ui';
 import { STATES, StateBadge } from './badges';
 import { figureColumns, NONE } from './figures';
-import { InstanceActions, Labels, Weight, whyNotUp } from './instance';
+import { InstanceActions, Labels, ownLabels, Region, Weight, whyNotUp } from './instance';
 import { denial, type Instance, type OpenChange, type ServiceKey, targetOf } from './model';
 
 export const INSTANCE_FILTERS = ['search', 'state', 'zone', 'version'];
@@ -106,6 +106,7 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
         empty={empty}
         columns={[
           { header: 'Instance', cell: identity },
+          page.counts.copies > 0 && { header: 'Region', cell: (one) => <Region instance={one} /> },
           { header: 'State', cell: state },
           ...(has((one) => !!one.traffic)
             ? figureColumns<Instance>(page.instances, (one) => one.traffic, true).slice(0, -1)
@@ -113,10 +114,10 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
           { header: 'Weight', align: 'right', wide: true, cell: (one) => <Weight instance={one} /> },
           page.zones.length > 0 && { header: 'Zone', wide: true, cell: ({ zone }) => text(zone) },
           page.versions.length > 0 && { header: 'Version', wide: true, cell: ({ version }) => text(version) },
-          has(({ metadata }) => Object.keys(metadata).length > 0) && {
+          has((one) => Object.keys(ownLabels(one)).length > 0) && {
             header: 'Metadata',
             wide: true,
-            cell: ({ metadata }) => <Labels labels={metadata} max={LABELS_IN_ROW} />,
+            cell: (one) => <Labels labels={ownLabels(one)} max={LABELS_IN_ROW} />,
           },
           {
             header: 'Actions',
@@ -136,8 +137,9 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
   );
 }
 
-function identity({ id, address, owner }: Instance) {
-  const notes = [address !== id && address, owner === 'persistent' && 'persistent'].filter(Boolean).join(' · ');
+function identity({ id, address, owner, copy }: Instance) {
+  const isNamed = id !== (copy ? `${address}@region:${copy.region}` : address);
+  const notes = [isNamed && address, owner === 'persistent' && 'persistent'].filter(Boolean).join(' · ');
   return (
     <div className="services-identity">
       <Link href={hrefWith({ instance: id })}>

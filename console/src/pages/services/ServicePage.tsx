@@ -6,6 +6,7 @@ import { TrafficCharts } from '../../charts/TrafficCharts';
 import { overload, refusals } from '../../lib/calls';
 import { duration, percent, rate } from '../../lib/format';
 import { isRefused } from '../../lib/health';
+import { remoteShare, remoteText } from '../../lib/regions';
 import { href, links, useParam } from '../../lib/url';
 import { Card, ErrorNotice, Page, ServiceLinks, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
 import { History } from '../alerts/lists';
@@ -17,7 +18,7 @@ import { isFailing } from './figures';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
-import { AlertNotices, ProblemNotices, RolloutNotice, useAlerts } from './notices';
+import { AlertNotices, ProblemNotices, RemoteNotice, RolloutNotice, useAlerts } from './notices';
 import { Overrides } from './Overrides';
 import { Timeline } from './Timeline';
 
@@ -56,6 +57,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
       actions={<ServiceLinks namespace={namespace} service={name} current="service" />}
     >
       {page?.complete && <ProblemNotices page={page} />}
+      {page?.complete && <RemoteNotice page={page} />}
       <AlertNotices alerts={alerts} />
       <RolloutNotice service={service} />
       {page && <Figures service={service} page={page} row={total} />}
@@ -125,6 +127,7 @@ function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
         tone={isFailing(row?.error_ratio) ? 'bad' : 'neutral'}
         href={charts}
       />
+      {page.remote && <Stat label="To other regions" value={remoteShare(page.remote)} hint={remoteText(page.remote)} />}
       {overloaded && <Stat label="Overloaded" value={overloaded} tone={tone} href={charts} />}
       {refused && <Stat label="Refused" value={refused} tone={tone} href={charts} />}
       <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />

@@ -64,7 +64,7 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
 function instances(row: Row) {
   return (
     <>
-      <span className="nowrap">{callableText(row)} callable</span>{' '}
+      <span className="nowrap">{row.health === 'remote' ? 'None here' : `${callableText(row)} callable`}</span>{' '}
       <span className="muted small">{capacityNotes(row)}</span>
     </>
   );

@@ -16,6 +16,7 @@ const EVENTS: Record<string, [string, Tone]> = {
   deregistered: ['Deregistered', 'neutral'],
   lease_expired: ['Evicted', 'bad'],
   session_lost: ['Evicted', 'bad'],
+  link_lost: ['Link lost', 'bad'],
   removed: ['Removed', 'warn'],
   replaced: ['Replaced', 'info'],
   preserved: ['Preserved', 'warn'],

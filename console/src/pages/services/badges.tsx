@@ -10,6 +10,7 @@ export const HEALTH: Record<Schema<'ServiceHealth'>, [string, Tone]> = {
   degraded: ['Degraded', 'warn'],
   down: ['Down', 'bad'],
   empty: ['No instances', 'bad'],
+  remote: ['In other regions', 'info'],
 };
 
 export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
@@ -36,6 +37,7 @@ export function HealthBadge({ health, problems, traffic, alerts = [] }: HealthPr
   const isUp = health === 'healthy' || health === 'degraded';
   if (isUp && problems.some(({ outage }) => outage)) return <Badge tone="bad">Up, but unreachable</Badge>;
   if (isUp && isFailing(traffic?.error_ratio)) return <Badge tone="bad">Up, but failing</Badge>;
+  if (health === 'remote' && isFailing(traffic?.error_ratio)) return <Badge tone="bad">Remote, and failing</Badge>;
   if (health === 'healthy' && alerts.length > 0) return <Badge tone="bad">Up, but alerting</Badge>;
   if (isUp && traffic && isRefused(traffic)) return <Badge tone="warn">Up, but refusing</Badge>;
   const [label, tone] = HEALTH[health === 'healthy' && problems.length > 0 ? 'degraded' : health];

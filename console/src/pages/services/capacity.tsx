@@ -19,6 +19,7 @@ export function capacityNotes(counts: Counts, suspects = 0): string {
     [counts.ejected, 'ejected'],
     [counts.unrouted, 'without a route'],
     [counts.in_lane, 'in a lane'],
+    [counts.copies, instances > 0 ? 'more in other regions' : 'in other regions'],
   ];
   return notes.flatMap(([number, text]) => (number > 0 ? [`${count(number)} ${text}`] : [])).join(', ');
 }

@@ -3,7 +3,7 @@
 import { useCan } from '../../api';
 import { count, duration, percent } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
-import { Button, printable, Tag, Text } from '../../ui';
+import { Badge, Button, printable, Tag, Text } from '../../ui';
 import { NONE } from './figures';
 import { denial, type Instance, type OpenChange, type ServiceKey, targetOf } from './model';
 
@@ -11,7 +11,11 @@ const hiding = ({ overrides }: Instance) => overrides.filter(({ effect }) => eff
 
 /** Why an instance does not get its share of the calls; nothing if it does. */
 export function whyNotUp(instance: Instance): string | undefined {
-  const { probe, probe_failure: failure, ejection } = instance;
+  const { probe, probe_failure: failure, ejection, copy } = instance;
+  if (copy && (instance.state === 'up' || instance.state === 'suspect')) {
+    if (copy.stale) return 'The link is down; it may have changed or gone';
+    return copy.drained ? 'Gets calls only if no other instance can' : 'Gets calls in a failover or a drain';
+  }
   switch (instance.state) {
     case 'out_of_service': {
       const { target, user, why } = hiding(instance).at(-1) ?? {};
@@ -19,7 +23,7 @@ export function whyNotUp(instance: Instance): string | undefined {
       return `Taken out${place}${user ? ` by ${user}` : ''}${why ? `: ${why}` : ''}`;
     }
     case 'down':
-      if (!probe) return 'Reports itself unhealthy';
+      if (!probe) return copy ? 'Unhealthy in its region' : 'Reports itself unhealthy';
       return failure?.consecutive ? `Probe failed: ${failure.output}` : 'Waiting for its probe to pass';
     case 'suspect':
       return 'Missing heartbeats; evicted unless they resume';
@@ -40,6 +44,23 @@ export function whyNotUp(instance: Instance): string | undefined {
       if (instance.availability === 'in_lane') return 'Gets only the calls of its lane';
       return instance.availability === 'unrouted' ? 'No route of the policy sends calls to it' : undefined;
   }
+}
+
+/** The marks of a copy, which `Region` shows. */
+const MARKS = ['quorate.origin', 'quorate.stale', 'quorate.drained'];
+
+export const ownLabels = ({ metadata, copy }: Instance): Record<string, string> =>
+  Object.fromEntries(Object.entries(metadata).filter(([key]) => !copy || !MARKS.includes(key)));
+
+export function Region({ instance: { copy } }: { instance: Instance }) {
+  if (!copy) return <span className="muted">Local</span>;
+  return (
+    <div className="row">
+      <Text>{copy.region}</Text>
+      {copy.stale && <Badge tone="warn">Stale</Badge>}
+      {copy.drained && <Badge>Drained</Badge>}
+    </div>
+  );
 }
 
 export function Weight({ instance: { weight, effective_weight } }: { instance: Instance }) {
@@ -79,9 +100,13 @@ export function InstanceActions({ service, instance, open, small }: ActionsProps
   const denied = denial(can, targetOf(service));
   const [override, ...others] = hiding(instance);
   const named = (action: string) => ({ small, label: `${action} ${printable(instance.id)}`, children: action });
+  // A copy is changed in its region. An override of a host or a zone may still hide it here.
+  if (instance.copy && !override) return null;
   return (
     <>
-      <Button {...named('Set weight')} denied={denied} onClick={() => open({ kind: 'weight', instance })} />
+      {!instance.copy && (
+        <Button {...named('Set weight')} denied={denied} onClick={() => open({ kind: 'weight', instance })} />
+      )}
       {!override ? (
         <Button {...named('Take out')} denied={denied} onClick={() => open({ kind: 'out_of_service', instance })} />
       ) : others.length === 0 ? (

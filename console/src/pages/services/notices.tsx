@@ -26,6 +26,15 @@ export function ProblemNotices({ page: { problems, health } }: { page: Schema<'I
   ));
 }
 
+export function RemoteNotice({ page: { health } }: { page: Schema<'InventoryInstances'> }) {
+  if (health !== 'remote') return null;
+  return (
+    <Notice tone="info" title="No instance is registered in this region">
+      Callers use the instances of other regions, unless the service's policy excludes those regions.
+    </Notice>
+  );
+}
+
 export function AlertNotices({ alerts }: { alerts: Alert[] }) {
   const [target, setTarget] = useState<SilenceTarget>();
   return (

@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 
-use crate::view::Graph;
+use crate::view::{Graph, percent};
 
-/// A digraph with an edge per caller and service. Unhealthy edges are red, and those without calls dashed.
+/// A digraph with an edge per caller and service. Unhealthy edges are red, and those without calls dashed. A dotted
+/// edge leads from a service to each other region that takes some of its calls.
 #[must_use]
 pub fn render(graph: &Graph) -> String {
     let mut text = "digraph calls {\n  rankdir=LR;\n  node [shape=box];\n".to_owned();
@@ -18,6 +19,12 @@ pub fn render(graph: &Graph) -> String {
         let [from, to, label] =
             [edge.caller_label(), &edge.service, &figures.summary()].map(quoted);
         let _ = writeln!(text, "  {from} -> {to} [label={label}{style}];");
+    }
+    for remote in &graph.remote {
+        let (region, share) = (format!("region {}", remote.region), percent(remote.share));
+        let [from, to, label] = [&*remote.service, &region, &share].map(quoted);
+        let _ = writeln!(text, "  {to} [shape=ellipse];");
+        let _ = writeln!(text, "  {from} -> {to} [label={label}, style=dotted];");
     }
     text + "}"
 }

@@ -14,7 +14,7 @@
 //! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
 //! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz;
 //! - `shares`: the callers' and the providers' counts of the same calls;
-//! - `notable`: the failing and busiest edges of a large graph.
+//! - `notable`: the failing and busiest edges of a large graph; `remote`: the calls to other regions.
 
 mod collector;
 mod counts;
@@ -31,6 +31,7 @@ mod notable;
 mod pool;
 mod query;
 mod quota;
+mod remote;
 mod replica;
 mod report;
 mod samples;
@@ -49,6 +50,7 @@ pub use gather::Gather;
 pub use name::{name_matches, refused_caller, service_key, traffic_name};
 pub use notable::{EdgeFilter, NotableEdges};
 pub use query::{Period, Query, Selected, group_by, set_window};
+pub use remote::RemoteCalls;
 pub use replica::Replica;
 pub use report::{Report, Role};
 pub use timing::Timing;

@@ -6,6 +6,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::name::name_matches;
+use crate::remote::RemoteCalls;
 use crate::view::{Graph, Row};
 
 /// The most notable edges of a call graph.
@@ -13,6 +14,9 @@ use crate::view::{Graph, Row};
 pub struct NotableEdges {
     /// The most notable first. Around a service, the edges into it come before those out of it.
     pub edges: Vec<Row>,
+    /// The called services' calls to other regions, up to 16 regions for each. Absent without any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remote: Vec<RemoteCalls>,
     /// Edges that match, but exceed `limit`.
     pub omitted: usize,
     /// Why calls or edges may be missing; empty if the result is complete.

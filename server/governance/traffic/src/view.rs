@@ -14,6 +14,7 @@ use utoipa::ToSchema;
 
 use crate::counts::Counts;
 use crate::name::service_key;
+use crate::remote::RemoteCalls;
 pub use crate::shares::Shares;
 use crate::shares::{Reconciled, reconcile};
 
@@ -241,6 +242,9 @@ pub struct Graph {
     /// The named ends of the edges, sorted.
     pub nodes: BTreeSet<String>,
     pub edges: Vec<Row>,
+    /// The called services' calls to other regions, up to 16 regions for each. Absent without any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remote: Vec<RemoteCalls>,
     #[serde(flatten)]
     pub page: Page,
 }
@@ -270,6 +274,7 @@ impl From<v1::TrafficResponse> for Graph {
         Self {
             nodes: ends.cloned().collect(),
             edges,
+            remote: Vec::new(),
             page,
         }
     }

@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 /// `healthy`: every instance in service is up. `degraded`: some are not up, or are ejected. `down`: none is up
 /// with a weight above 0.
 /// `empty`: none is registered, though the service has subscribers or lost its last instance recently.
+/// `remote`: none is registered in this region, but other regions have some.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ServiceHealth {
@@ -18,6 +19,7 @@ pub enum ServiceHealth {
     Degraded,
     Down,
     Empty,
+    Remote,
 }
 
 /// The numbers of a service's instances.
@@ -41,6 +43,8 @@ pub struct ServiceCounts {
     pub(super) in_lane: u32,
     /// Evicted for missed heartbeats in the last ten minutes, and not replaced. They are not among `instances`.
     pub(super) lost: u32,
+    /// The instances of other regions. No other count includes them.
+    pub(super) copies: u32,
 }
 
 /// The numbers of services by health, and the sums of their instances.
@@ -51,24 +55,35 @@ pub struct ServiceTotals {
     degraded: u32,
     down: u32,
     empty: u32,
+    remote: u32,
     /// The services that have instances up, but none for some or all of their calls.
     unreachable: u32,
-    /// The services that are not healthy, or have a problem.
+    /// The services that are degraded, down or empty, or have a problem.
     impaired: u32,
     #[serde(flatten)]
     counts: ServiceCounts,
 }
 
 impl ServiceCounts {
-    pub(super) fn of_states(states: &BTreeMap<InstanceState, u32>) -> Self {
+    /// `states` includes the `copies`.
+    pub(super) fn of_states(
+        states: &BTreeMap<InstanceState, u32>,
+        copies: &[InstanceState],
+    ) -> Self {
         use InstanceState::{Ejected, OutOfService, Pending, Suspect, Up, ZeroWeight};
-        let count = |state| states.get(&state).copied().unwrap_or(0);
+        let count = |state: InstanceState| {
+            let copied = copies.iter().filter(|one| **one == state).count() as u32;
+            states
+                .get(&state)
+                .map_or(0, |all| all.saturating_sub(copied))
+        };
         Self {
-            instances: states.values().sum::<u32>() - count(Pending),
+            instances: states.keys().copied().map(count).sum::<u32>() - count(Pending),
             up: [Up, Suspect, Ejected].map(count).iter().sum(),
             zero_weight: count(ZeroWeight),
             out_of_service: count(OutOfService),
             ejected: count(Ejected),
+            copies: copies.len() as u32,
             ..Self::default()
         }
     }
@@ -82,18 +97,22 @@ impl ServiceCounts {
             lost: capacity.lost.iter().map(|one| one.count).sum(),
             ..self
         };
-        (
-            counts,
-            quorate_alert::problems(capacity, self.out_of_service),
-        )
+        let mut problems = quorate_alert::problems(capacity, self.out_of_service);
+        problems.retain(|one| !one.outage || counts.health() != ServiceHealth::Remote);
+        (counts, problems)
     }
 
     pub(super) fn is_impaired(self, problems: &[Problem]) -> bool {
-        self.health() != ServiceHealth::Healthy || !problems.is_empty()
+        !matches!(
+            self.health(),
+            ServiceHealth::Healthy | ServiceHealth::Remote
+        ) || !problems.is_empty()
     }
 
     pub fn health(self) -> ServiceHealth {
-        if self.instances == 0 {
+        if self.instances == 0 && self.copies > 0 {
+            ServiceHealth::Remote
+        } else if self.instances == 0 {
             ServiceHealth::Empty
         } else if self.up == 0 {
             ServiceHealth::Down
@@ -117,6 +136,7 @@ impl ServiceTotals {
             ServiceHealth::Degraded => &mut self.degraded,
             ServiceHealth::Down => &mut self.down,
             ServiceHealth::Empty => &mut self.empty,
+            ServiceHealth::Remote => &mut self.remote,
         } += 1;
         self.counts.instances += service.instances;
         self.counts.up += service.up;
@@ -127,5 +147,6 @@ impl ServiceTotals {
         self.counts.unrouted += service.unrouted;
         self.counts.in_lane += service.in_lane;
         self.counts.lost += service.lost;
+        self.counts.copies += service.copies;
     }
 }

@@ -7,11 +7,11 @@ use futures::future::{join, join_all};
 use quorate_alert::Problem;
 use quorate_auth::ServiceRight::Discover;
 use quorate_proto::v1;
-use quorate_registry::{InstancePage, InstanceQuery};
+use quorate_registry::{InstancePage, InstanceQuery, InstanceState, Registry};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_base::version;
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode, ServiceKey, origin};
 use tokio::time::timeout;
 
 use super::{ServiceCounts, TRAFFIC_TIMEOUT};
@@ -57,7 +57,11 @@ impl Service {
         query.ejected = ejections.iter().map(|one| one.id.clone().into()).collect();
 
         let (registry, service) = (admin.registry.clone(), key.clone());
-        let page = away(move || Ok(registry.instances(&service, &query))).await?;
+        let read = move || {
+            let page = registry.instances(&service, &query);
+            Ok((page, states_of_copies(&registry, &service, query)))
+        };
+        let (page, copies) = away(read).await?;
         let (mut probers, mut probes) = (BTreeSet::new(), request());
         for one in page.instances.iter().filter(|one| one.probe.is_some()) {
             probers.insert(one.owner_member_id);
@@ -74,7 +78,7 @@ impl Service {
         let failures = failures.into_iter();
         let ejections = ejections.into_iter().map(|one| (one.id.clone(), one));
         let (counts, problems) =
-            ServiceCounts::of_states(&page.states).with_capacity(&page.capacity);
+            ServiceCounts::of_states(&page.states, &copies).with_capacity(&page.capacity);
         Ok(InstanceListing {
             counts,
             problems,
@@ -123,6 +127,26 @@ impl Admin {
     pub(crate) fn may_inspect(&self) -> bool {
         self.member.options().cluster_version.get() >= version::INSPECTION
     }
+}
+
+fn states_of_copies(
+    registry: &Registry,
+    key: &ServiceKey,
+    query: InstanceQuery,
+) -> Vec<InstanceState> {
+    if registry.links_report().is_none() {
+        return Vec::new();
+    }
+    let query = InstanceQuery {
+        search: format!("@{}", origin::REGION),
+        limit: usize::MAX,
+        suspects: query.suspects,
+        ejected: query.ejected,
+        ..InstanceQuery::default()
+    };
+    let found = registry.instances(key, &query).instances.into_iter();
+    let copies = found.filter(|one| origin::region_in_id(one.instance.id.as_bytes()).is_some());
+    copies.map(|one| one.state).collect()
 }
 
 /// The responses that arrive in time, in the order of the members' ids.

@@ -1,9 +1,11 @@
 //! The registry as an operator sees it. Nothing here waits for a quorum.
 //!
-//! - `health`: what counts as healthy; `services`: all services; `instances`: one service's instances and events.
+//! - `health`: what counts as healthy; `services`: all services; `instances`: one service's instances and events;
+//! - `remote`: the calls to other regions.
 
 mod health;
 mod instances;
+mod remote;
 mod services;
 
 use std::time::Duration;
@@ -15,3 +17,4 @@ pub use self::services::{ListedService, ServiceFilter};
 
 /// A page is returned without the traffic that has not arrived by then.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(1);
+const TRAFFIC_QUERIES_IN_FLIGHT: usize = 8;

@@ -12,7 +12,9 @@ use quorate_server_node::member::traffic::Traffic;
 use quorate_traffic::name_matches;
 use quorate_types::{Error, ServiceKey};
 
-use super::{ServiceCounts, ServiceHealth, ServiceTotals, TRAFFIC_TIMEOUT};
+use super::{
+    ServiceCounts, ServiceHealth, ServiceTotals, TRAFFIC_QUERIES_IN_FLIGHT, TRAFFIC_TIMEOUT,
+};
 use crate::registry_admission::ALL_NAMESPACES;
 use crate::{Caller, Service};
 
@@ -20,7 +22,6 @@ use crate::{Caller, Service};
 const BATCH: u32 = 1_000;
 /// All callers share one census for this long.
 const CENSUS_MAX_AGE: Duration = Duration::from_millis(500);
-const TRAFFIC_QUERIES_IN_FLIGHT: usize = 8;
 
 /// The counts and problems of all services, by name.
 pub(crate) type Census = Result<Vec<(ServiceKey, ServiceCounts, Vec<Problem>)>, Error>;
@@ -176,6 +177,7 @@ async fn take_census(registry: Registry) -> Census {
                 zero_weight,
                 out_of_service: summary.out_of_service,
                 ejected: capacity.ejected,
+                copies: summary.copies,
                 ..ServiceCounts::default()
             };
             let (counts, problems) = counts.with_capacity(&capacity);

@@ -87,10 +87,17 @@ async fn list_notable_edges(
         query.after.clone_from(&page.next);
         notable.add(page.into(), &filter);
         if query.after.is_none() {
-            return Ok(Json(notable));
+            break;
         }
     }
-    let why = "the graph is too large to read whole; choose a namespace or a shorter window";
-    notable.partial.push(why.to_owned());
+    if query.after.is_some() {
+        let why = "the graph is too large to read whole; choose a namespace or a shorter window";
+        notable.partial.push(why.to_owned());
+    }
+    let partial = &mut notable.partial;
+    let remote = api
+        .registry
+        .remote_calls(&caller, &notable.edges, query.window_ms, partial);
+    notable.remote = Box::pin(remote).await;
     Ok(Json(notable))
 }

@@ -86,13 +86,28 @@ impl Parameters {
     }
 }
 
-async fn page<T: From<v1::TrafficResponse>>(
+async fn page(
     api: &Api,
     caller: &Caller,
     query: v1::TrafficQuery,
-) -> Result<Json<T>, HttpError> {
+) -> Result<Json<Traffic>, HttpError> {
     let page = budget::read(|| api.registry.query_traffic(caller, query.clone())).await?;
     Ok(Json(page.send().into()))
+}
+
+async fn graph(
+    api: &Api,
+    caller: &Caller,
+    query: v1::TrafficQuery,
+) -> Result<Json<Graph>, HttpError> {
+    let page = budget::read(|| api.registry.query_traffic(caller, query.clone())).await?;
+    let mut graph = Graph::from(page.send());
+    let partial = &mut graph.page.partial;
+    let remote = api
+        .registry
+        .remote_calls(caller, &graph.edges, query.window_ms, partial);
+    graph.remote = Box::pin(remote).await;
+    Ok(Json(graph))
 }
 
 /// Reads the rate, errors and latency of the services of a namespace, sorted by name.
@@ -123,7 +138,7 @@ async fn get_graph(
     Known(caller): Known,
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Json<Graph>, HttpError> {
-    page(&api, &caller, parameters.graph_query(String::new())?).await
+    graph(&api, &caller, parameters.graph_query(String::new())?).await
 }
 
 /// Reads one service's callers, and the services that it calls.
@@ -134,5 +149,5 @@ async fn get_neighbours(
     Names(service): Names<String>,
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Json<Graph>, HttpError> {
-    page(&api, &caller, parameters.graph_query(service)?).await
+    graph(&api, &caller, parameters.graph_query(service)?).await
 }

@@ -13,8 +13,10 @@ use quorate_server_service::{
     InstanceDetails, InstanceListing, InstanceQuery, InstanceState, Service, ServiceCounts,
     ServiceHealth,
 };
+use quorate_traffic::RemoteCalls;
 use quorate_traffic::view::{Ejection, Figures};
 use quorate_types::ServiceKey;
+use quorate_types::origin::{DRAINED_METADATA, STALE_METADATA, region_in_id};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -66,13 +68,16 @@ struct InventoryInstances {
     counts: ServiceCounts,
     /// What keeps calls from the instances, the most serious first.
     problems: Vec<Problem>,
-    /// Number of instances in each state that occurs.
+    /// Number of instances in each state that occurs, including those of other regions.
     #[schema(value_type = BTreeMap<String, u32>)]
     states: BTreeMap<InstanceState, u32>,
     /// The first 100 zones that occur, by name.
     zones: Vec<String>,
     /// The first 100 versions that occur, by name.
     versions: Vec<String>,
+    /// The calls of the last six report intervals that went to other regions. Omitted without any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    remote: Vec<RemoteCalls>,
     /// False while instances may be missing: after a server start, or while no replica can be reached.
     complete: bool,
     /// Pass it as `after` to get the next page. Omitted on the last one.
@@ -94,6 +99,11 @@ struct InventoryInstance {
     effective_weight: u16,
     #[schema(inline)]
     owner: Owner,
+    /// Present if it is an instance of another region. Its `owner` and `ttl_ms` are then those of the copy, which the
+    /// servers keep.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    copy: Option<InstanceCopy>,
     /// The overrides that apply to it, the oldest first.
     overrides: Vec<Override>,
     /// Present while it is ejected for all callers.
@@ -118,6 +128,27 @@ enum Owner {
     Session,
     Heartbeats,
     Persistent,
+}
+
+/// The origin of an instance that a link has copied. It takes calls only in a failover or a drain.
+#[derive(Serialize, ToSchema)]
+struct InstanceCopy {
+    /// Its home region.
+    region: String,
+    /// The link is broken, so the instance may have changed or gone.
+    stale: bool,
+    /// Its region is drained.
+    drained: bool,
+}
+
+impl InstanceCopy {
+    fn of(instance: &v1::Instance) -> Option<Self> {
+        Some(Self {
+            region: String::from_utf8_lossy(region_in_id(instance.id.as_bytes())?).into_owned(),
+            stale: instance.metadata.contains_key(STALE_METADATA),
+            drained: instance.metadata.contains_key(DRAINED_METADATA),
+        })
+    }
 }
 
 /// The latest probe that failed.
@@ -172,6 +203,7 @@ impl From<InstanceListing> for InventoryInstances {
             mut probe_failures,
             traffic,
         } = listing;
+        let remote = traffic.as_ref().map(RemoteCalls::of).unwrap_or_default();
         let rows = rows_with_calls(traffic).map(|row| (row.instance, row.figures));
         let mut traffic: HashMap<_, _> = rows.collect();
         let last = page.instances.last().filter(|_| page.more);
@@ -180,6 +212,7 @@ impl From<InstanceListing> for InventoryInstances {
             ejection: ejections.remove(&one.instance.id).map(Into::into),
             probe_failure: probe_failures.remove(&one.instance.id).map(Into::into),
             traffic: traffic.remove(&one.instance.id),
+            copy: InstanceCopy::of(&one.instance),
             instance: one.instance.into(),
             state: one.state,
             availability: one.availability.name(),
@@ -201,6 +234,7 @@ impl From<InstanceListing> for InventoryInstances {
             states: page.states,
             zones: page.zones,
             versions: page.versions,
+            remote,
             complete: page.complete,
             next,
         }

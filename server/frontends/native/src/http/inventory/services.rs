@@ -32,8 +32,8 @@ struct Parameters {
     namespace: String,
     /// Up to 16 words that must all occur in `namespace/name`, in any case.
     search: String,
-    /// Lists only the services with this health. `unhealthy` is any but `healthy`, and `impaired` adds the healthy
-    /// ones that have a problem.
+    /// Lists only the services with this health. `unhealthy` is `degraded`, `down` or `empty`, and `impaired` adds
+    /// the others that have a problem.
     #[param(inline)]
     health: Option<HealthFilter>,
     /// Size of the page, at most 200.
@@ -53,6 +53,7 @@ enum HealthFilter {
     Degraded,
     Down,
     Empty,
+    Remote,
 }
 
 /// One page of services, in the order of their namespaces and names.
@@ -99,7 +100,7 @@ async fn list_service_health(
     Known(caller): Known,
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Response, HttpError> {
-    use ServiceHealth::{Degraded, Down, Empty, Healthy};
+    use ServiceHealth::{Degraded, Down, Empty, Healthy, Remote};
     page::check_search(&parameters.search)?;
     let filter = ServiceFilter {
         after: super::given(parameters.after).map(|text| after(&parameters.namespace, &text)),
@@ -112,6 +113,7 @@ async fn list_service_health(
             Some(HealthFilter::Degraded) => &[Degraded],
             Some(HealthFilter::Down) => &[Down],
             Some(HealthFilter::Empty) => &[Empty],
+            Some(HealthFilter::Remote) => &[Remote],
         },
         impaired: matches!(parameters.health, Some(HealthFilter::Impaired)),
         limit: page::size(parameters.limit),
