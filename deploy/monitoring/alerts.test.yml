@@ -513,3 +513,60 @@ tests:
             exp_annotations:
               summary: "The standby quorate is more than a minute behind its source."
               runbook: docs/operations/runbook.md#quoratestandbylagging
+
+  - name: QuorateLinkDown
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_link_up{job="quorate", instance="a", home_region="eu"}'
+        values: 0x90
+      - series: 'quorate_registry_link_up{job="quorate", instance="b", home_region="eu"}'
+        values: 1x90
+      - series: 'quorate_registry_link_up{job="quorate", instance="a", home_region="ap"}'
+        values: 0 1x90
+    alert_rule_test:
+      - { alertname: QuorateLinkDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateLinkDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", home_region: "eu" }
+            exp_annotations:
+              summary: "The link from eu to quorate is down."
+              runbook: docs/operations/runbook.md#quoratelinkdown
+
+  - name: QuorateLinkLagging
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_link_lag_seconds{job="quorate", instance="a", home_region="eu"}'
+        values: 6x90
+      - series: 'quorate_registry_link_up{job="quorate", instance="a", home_region="eu"}'
+        values: 1x90
+      - series: 'quorate_registry_link_lag_seconds{job="quorate", instance="a", home_region="ap"}'
+        values: 60+60x90
+      - series: 'quorate_registry_link_up{job="quorate", instance="a", home_region="ap"}'
+        values: 0x90
+    alert_rule_test:
+      - { alertname: QuorateLinkLagging, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateLinkLagging
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", home_region: "eu" }
+            exp_annotations:
+              summary: "The link from eu to quorate is more than 5 s behind."
+              runbook: docs/operations/runbook.md#quoratelinklagging
+
+  - name: QuorateRegionDrained
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_region_drained_ratio{job="quorate", instance="a"}'
+        values: 0.3x90
+      - series: 'quorate_registry_region_drained_ratio{job="restored", instance="b"}'
+        values: 1x30 0x60
+    alert_rule_test:
+      - { alertname: QuorateRegionDrained, eval_time: 59m, exp_alerts: [] }
+      - alertname: QuorateRegionDrained
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "The region of quorate has been drained for an hour."
+              runbook: docs/operations/runbook.md#quorateregiondrained

@@ -268,3 +268,35 @@ groups:
         annotations:
           summary: "The standby {{ $labels.job }} is more than a minute behind its source."
           runbook: docs/operations/runbook.md#quoratestandbylagging
+
+  - name: quorate-regions
+    rules:
+      - alert: QuorateLinkDown
+        expr: min by (job, namespace, home_region) (quorate_registry_link_up) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link from {{ $labels.home_region }} to {{ $labels.job }} is down."
+          runbook: docs/operations/runbook.md#quoratelinkdown
+
+      # The lag of a link that is down also grows, but that has its own alert.
+      - alert: QuorateLinkLagging
+        expr: |
+          max by (job, namespace, home_region) (quorate_registry_link_lag_seconds) > 5
+          and min by (job, namespace, home_region) (quorate_registry_link_up) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link from {{ $labels.home_region }} to {{ $labels.job }} is more than 5 s behind."
+          runbook: docs/operations/runbook.md#quoratelinklagging
+
+      - alert: QuorateRegionDrained
+        expr: max by (job, namespace) (quorate_registry_region_drained_ratio) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The region of {{ $labels.job }} has been drained for an hour."
+          runbook: docs/operations/runbook.md#quorateregiondrained
