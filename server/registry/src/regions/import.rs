@@ -208,6 +208,7 @@ impl Import {
             }
         }
         slot.source = Some((id, Progress::Current));
+        slot.current_at = self.plane.lease.now();
     }
 
     /// Follows the changes of leaders and sources. Call it several times a second.
@@ -380,6 +381,7 @@ impl Import {
         }
         .to_owned();
         state.copies = self.state.copies;
+        state.is_drained |= state.current_slots == 0 && self.state.is_drained;
         if state.current_slots != self.state.current_slots
             || self.counted_at + COUNT_INTERVAL <= now
         {

@@ -214,10 +214,13 @@ impl Simulation {
                     let (found, is_complete) =
                         self.select(other, node, "a", &format!("region:{}", NAMES[home]));
                     let has_it = found.iter().any(|it| it.id.starts_with("stable@"));
-                    assert!(
-                        has_it || !is_complete,
-                        "a live instance has left link {index}"
-                    );
+                    if !has_it && is_complete {
+                        let removed = self.clusters[other].discover(node, "a").removed;
+                        let report = self.clusters[other].world(node).registry.links_report();
+                        panic!(
+                            "a live instance has left link {index} at node {node}: {removed:?}, {report:?}"
+                        );
+                    }
                 }
             }
         }
@@ -300,6 +303,7 @@ impl Simulation {
             self.random.usize(..3),
             self.random.usize(..3),
         );
+        println!("fault {kind}: region {region}, node {node}, link {link}");
         match kind {
             0 => {
                 self.kill(region, node);
@@ -345,11 +349,12 @@ impl Simulation {
     }
 }
 
-/// `QUORATE_REGION_SEEDS=N` runs N seeds.
+/// `QUORATE_REGION_SEEDS=0..100` runs other seeds.
 #[test]
 fn linked_clusters_agree_after_every_fault_and_lose_no_live_instance() {
-    let seeds = std::env::var("QUORATE_REGION_SEEDS").map_or(1, |it| it.parse().unwrap());
-    for seed in 0..seeds {
+    let seeds = std::env::var("QUORATE_REGION_SEEDS").unwrap_or_else(|_| "16..17".to_owned());
+    let (first, end) = seeds.split_once("..").unwrap();
+    for seed in first.parse().unwrap()..end.parse::<u64>().unwrap() {
         println!("seed {seed}");
         let mut all = Simulation::new(seed);
         all.settle("the start");
