@@ -10,8 +10,9 @@ import pytest
 import quorate
 from ads_client import EDS, Ads, find, node
 from consul_support import Agent
+from migration_support import nacos_address
 from regions_support import connect, deregister, expect, link, listed, region, register
-from servers import TIMEOUT, until
+from servers import TIMEOUT, fetch, until
 
 LOCAL, NEAR, FAR = "10.1.0.1:1", "10.2.0.1:2", "10.3.0.1:3"
 
@@ -43,7 +44,7 @@ def service(regions, request):
 
 
 def policy(server, service, text):
-    server.quorate("policy", "apply", "-", stdin=f"service: {service}\n{text}")
+    return server.quorate("policy", "apply", "-", stdin=f"service: {service}\n{text}")
 
 
 def shares(client, service, count=2000):
@@ -170,3 +171,51 @@ def test_a_remote_leader_does_not_hide_the_local_one(regions):
     with quorate.Client(us.client) as client:
         client.discover("writer")
         assert client.pick("writer").address == LOCAL
+
+
+def test_a_small_drain_does_not_follow_a_subset_that_only_another_region_has(regions, service):
+    us, eu, _ = regions
+    canary = "10.2.0.2:2"
+    register(eu, service, canary, version="2", zone="b")
+    expect(us, service, NEAR, canary, origin="region:eu")
+    split = "subsets: {all: zone=a, new: version=2}\n"
+    split += "routes: [{name: r, to: [{subset: all, weight: 50}, {subset: new, weight: 50}]}]"
+    policy(us, service, f"regions: {{then: [eu]}}\nzones: {{others: false}}\n{split}")
+    with quorate.Client(us.client, zone="a") as client:
+        link(us, "drain", "--percent", "10", "--over", "0")
+        await_shares(client, service, {LOCAL: 0.9, NEAR: 0.1})
+        assert "10% of all calls go to eu" in us.quorate("policy", "explain", service).stdout
+        link(us, "drain", "--over", "0")
+        await_shares(client, service, {NEAR: 0.5, canary: 0.5})
+    assert "does not import" in policy(us, service, "regions: {then: [ue]}").stderr
+
+
+def test_a_drain_does_not_change_what_a_consul_client_has_registered(regions):
+    us, eu, _ = regions
+    register(eu, "agent", NEAR)
+    expect(us, "agent", NEAR)
+    us.consul.register({"ID": "own", "Name": "agent", "Address": "10.1.0.1", "Port": 1})
+    registered = us.consul.get("agent/service/own")
+
+    def passing(query=""):
+        return [one["Service"]["Port"] for one in us.consul.get(f"health/service/agent?passing{query}")]
+
+    for percent, ports in (30, [1, 2]), (100, [2]), (0, [1]):
+        link(us, "drain", "--percent", percent, "--over", "0")
+        until("the drain is in force", lambda ports=ports: sorted(passing()) == ports)
+        assert (us.consul.get("agent/service/own"), passing("&dc=us")) == (registered, [1])
+        assert us.consul.http("agent/health/service/id/own")[0] == 200
+
+
+def test_nacos_reads_and_updates_only_its_regions_instance(servers):
+    address = nacos_address(servers)
+    us, eu = region(servers, "us", "--listen-nacos", address)[0], region(servers, "eu")[0]
+    nacos = f"http://{address}/nacos/v1/ns/instance?serviceName=shop&ip=10.1.0.1&port=1"
+    register(eu, "shop", LOCAL, zone="DEFAULT")
+    register(eu, "shop", NEAR)
+    connect(eu, us)
+    assert [fetch(nacos)[0], fetch(f"{nacos}&enabled=false", method="PUT")[0]] == [404, 404]
+    assert fetch(nacos, method="POST")[0] == 200
+    link(us, "drain", "--over", "0")
+    until("the drain is in force", lambda: NEAR in listed(us, "shop"))
+    assert json.loads(fetch(nacos)[1])["enabled"]

@@ -43,7 +43,8 @@ def test_only_exported_instances_cross_after_overrides_and_no_copy_crosses_again
     with quorate.Client(us.client) as client, pytest.raises(quorate.InvalidArgumentError):
         client.register("shop", C, id=f"{C}@region:eu", metadata={"quorate.origin": "region:eu"})
 
-    link(eu, "export", "us", "private")
+    assert us.http(f"/v1/services/shop/instances/{B}@region:eu/heartbeat", method="POST")[0] == 404
+    assert "no longer names default/shop*" in link(eu, "export", "us", "private").stderr
     expect(us, "private", A)
     expect(us, "shop-admin")
     link(us, "remove", "import", "eu")
@@ -137,8 +138,36 @@ def test_clusters_with_their_own_cas_link_with_a_token_that_outlasts_a_ca(server
     until("the token is rejected", lambda: "does not accept" in (imports(us)["eu"]["error"] or ""))
     assert list(listed(us, "shop")) == [A]
     in_us("link", "import", "-", stdin=second)
+    assert "does not accept" in in_us("link", "import", "-", stdin=first, check=False).stderr
+    assert imports(us)["eu"]["state"] == "up"
     for text in eu.output(), us.output(), in_us("audit").stdout, in_us("link", "list", "--output", "json").stdout:
         assert second.strip()[-40:] not in text
+
+
+def test_a_link_keeps_its_client_certificate_for_a_home_with_its_own_tls(servers, tmp_path):
+    def issue(name, *arguments):
+        key, certificate = tmp_path / f"{name}.key", tmp_path / f"{name}.crt"
+        new = ["req", "-x509", "-nodes", "-days", "1", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+        run("openssl", *new, "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, *arguments)
+        (tmp_path / name).write_text(certificate.read_text() + key.read_text())
+        return tmp_path / name
+
+    ca, ca_file = issue("ca"), tmp_path / "ca.crt"
+    leaf = ("-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE")
+    identity = issue("leaf", "-CA", ca, "-CAkey", ca, *leaf)
+    context = ssl.create_default_context(cafile=ca_file)
+    context.load_cert_chain(identity)
+    tls = "--cert-file", identity, "--key-file", identity, "--trusted-ca-file", ca_file
+    eu, us = servers.start("serve", *FLAGS, *tls, context=context), region(servers, "us")[0]
+    in_eu = "--tls-ca", ca_file, "--tls-cert", identity, "--tls-key", identity
+    link(eu, "region", "eu", *in_eu)
+    assert "private key" in link(eu, "export", "us", "*/*", "--server-ca", ca, *in_eu, check=False).stderr
+    exported = link(eu, "export", "us", "*/*", "--server-ca", ca_file, *in_eu).stdout
+
+    link(us, "import", "-", "--no-wait", stdin=exported)
+    until("the link says what it lacks", lambda: "--client-identity" in (imports(us)["eu"]["error"] or ""))
+    link(us, "import", "-", "--client-identity", identity, stdin=exported)
+    assert "is up" in link(us, "import", "-", "--keep", "1h", stdin=exported).stdout
 
 
 def test_rights_edge_nodes_and_a_restore(servers, tmp_path):

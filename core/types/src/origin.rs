@@ -59,6 +59,12 @@ pub fn copy_id(id: &str, origin: &str) -> String {
     format!("{start}{:016x}@{origin}", xxh3_64(id.as_bytes()))
 }
 
+/// The selector of one origin's instances, as they are without failover.
+#[must_use]
+pub fn selector(origin: &str) -> String {
+    format!("metadata.{ORIGIN_METADATA}={origin}")
+}
+
 /// The region at the end of an id.
 #[must_use]
 pub fn region_in_id(id: &[u8]) -> Option<&[u8]> {

@@ -187,7 +187,7 @@ pub fn set_export(
     audited(catalog, put(catalog, name, &export), action, by)
 }
 
-/// Also returns the home region.
+/// Also returns the import, which keeps the earlier settings that the change leaves out.
 ///
 /// # Errors
 /// `InvalidArgument` for a token that is damaged, or for another region.
@@ -195,7 +195,7 @@ pub fn set_import(
     catalog: &Catalog,
     change: &v1::SetImport,
     by: &v1::Signature,
-) -> Result<(Amendment, String), Error> {
+) -> Result<(Amendment, v1::LinkImport), Error> {
     if change.token.len() + change.client_identity.len() > MAX_IMPORT_BYTES {
         return Err(invalid(
             "the token and the client certificate have more than 128 KiB; check the files",
@@ -213,21 +213,26 @@ pub fn set_import(
     }
     let before = (catalog.get(&name)).and_then(|content| decode::<v1::LinkImport>(&name, content));
     let keep = match Duration::from_millis(change.keep_ms) {
-        Duration::ZERO => before.map_or(DEFAULT_KEEP, |it| Duration::from_millis(it.keep_ms)),
+        Duration::ZERO => before
+            .as_ref()
+            .map_or(DEFAULT_KEEP, |it| Duration::from_millis(it.keep_ms)),
         keep if (MIN_KEEP..=MAX_KEEP).contains(&keep) => keep,
         _ => return Err(invalid("copies can be kept for 5s to 7d")),
     };
     let import = v1::LinkImport {
         token: Some(token),
         keep_ms: keep.as_millis() as u64,
-        client_identity: change.client_identity.clone(),
+        client_identity: match before {
+            Some(before) if change.client_identity.is_empty() => before.client_identity,
+            _ => change.client_identity.clone(),
+        },
         signature: Some(by.clone()),
     };
     token::connector(&import)?;
     let action = format!("import the region {home}");
     Ok((
         audited(catalog, put(catalog, name, &import), action, by)?,
-        home,
+        import,
     ))
 }
 

@@ -36,6 +36,8 @@ Examples:
 Callers stay in their region while it has instances that can take calls; see 'regions' in 'quorate policy'.";
 
 const MAX_FILE_BYTES: usize = 64 << 10;
+/// The server tries a token before it stores it.
+const TOKEN_CHECK_TIME: Duration = Duration::from_secs(2);
 /// Longer than the servers share a report, which may be about a link's former token.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
@@ -122,7 +124,7 @@ struct ImportArguments {
     /// How long the copies stay after the link has broken, from 5s to 7d [default: 10m, or as before]
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     keep: Option<Duration>,
-    /// PEM file with a client certificate and its key, if the other region's servers require one
+    /// PEM file with a client certificate and its key, if the other region's servers require one [default: as before]
     #[arg(long, value_name = "FILE")]
     client_identity: Option<PathBuf>,
     /// Do not wait until the link is up
@@ -164,7 +166,7 @@ pub(super) async fn run(arguments: LinkArguments) -> Ending {
         signature: Some(signing.into()),
     };
     let send = |server: Admin| server.change_links(request);
-    let changed = once(&connection, Duration::ZERO, send).await?;
+    let changed = once(&connection, TOKEN_CHECK_TIME, send).await?;
     for warning in &changed.warnings {
         warn(printable(warning, usize::MAX));
     }

@@ -277,10 +277,11 @@ impl Registry {
         })
     }
 
-    /// One instance as it is registered, whatever operators have decided.
+    /// One instance of this region as it is registered, whatever operators have decided.
     pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
         self.plane.learn_of(service, id, &Anonymous).await.ok()?;
-        Some(self.plane.record(service, id)?.to_wire())
+        let record = self.plane.record(service, id)?;
+        record.region().is_none().then(|| record.to_wire())
     }
 
     /// Why an instance is there, or is not: what is remembered of it.

@@ -8,6 +8,7 @@ use quorate_auth::ServiceRight::Discover;
 use quorate_policy::router::{Origin, Preview};
 use quorate_policy::{Call, Policy};
 use quorate_proto::{convert, v1};
+use quorate_types::origin;
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
 
 use super::{Caller, Permitted, RegistryService, ServicePolicy, Trusted};
@@ -110,7 +111,24 @@ impl Permitted {
         &self,
         service: &ServiceKey,
     ) -> Result<Vec<(Instance, f64)>, Error> {
-        let mut instances = instances_of(service, self.discover(service).await?)?;
+        self.weighted(service, String::new()).await
+    }
+
+    /// The same for the instances of this region, whatever its failover.
+    pub async fn weighted_local_instances(
+        &self,
+        service: &ServiceKey,
+    ) -> Result<Vec<(Instance, f64)>, Error> {
+        self.weighted(service, origin::selector(origin::LOCAL))
+            .await
+    }
+
+    async fn weighted(
+        &self,
+        service: &ServiceKey,
+        selector: String,
+    ) -> Result<Vec<(Instance, f64)>, Error> {
+        let mut instances = instances_of(service, self.select(service, selector).await?)?;
         instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         let is_up = |one: &Instance| one.status == InstanceStatus::Up;
         let total: f64 = instances

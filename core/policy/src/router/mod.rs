@@ -118,7 +118,10 @@ impl Inputs<'_> {
         up: &[&Endpoint<Arc<Instance>>],
         tag: impl Fn(&str, &str) -> T,
     ) -> (Option<Arc<Table<T>>>, Vec<Group>) {
-        let has_regions = || up.iter().any(|one| regions::priority(&one.payload, 0) > 0);
+        let has_regions = || {
+            up.iter()
+                .any(|one| regions::priority(&one.payload, Some(0)) != Some(0))
+        };
         let default = (self.policy.is_none() && has_regions()).then(Policy::default);
         let Some(policy) = self.policy.or(default.as_ref()) else {
             return (None, Vec::new());

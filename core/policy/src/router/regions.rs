@@ -22,14 +22,21 @@ pub fn is_endpoint(instance: &Instance) -> bool {
         && (instance.status == InstanceStatus::Up || standby_rank(instance).is_some())
 }
 
-/// The priority of an instance whose zone has the priority `of_zone`. Zone names repeat, so it counts only here.
+/// The priority of an instance whose zone has the priority `of_zone`; `None` if it gets no calls. Zone names repeat, so
+/// those of other regions mean nothing.
 #[must_use]
-pub fn priority(instance: &Instance, of_zone: usize) -> usize {
-    match standby_rank(instance) {
-        Some(rank) => REMOTE + 1 + usize::from(rank),
-        None if instance.region().is_some() => REMOTE,
-        None => of_zone,
-    }
+pub fn priority(instance: &Instance, of_zone: Option<usize>) -> Option<usize> {
+    let active = instance.region().map_or(of_zone, |_| Some(REMOTE))?;
+    Some(standby_rank(instance).map_or(active, |rank| REMOTE + 1 + usize::from(rank)))
+}
+
+/// Whether an instance keeps its subset or lane from being empty, at a [`local_share`] in percent. Otherwise a small
+/// drain would send a subset's whole share to the only region that has it.
+#[must_use]
+pub fn fills_subset(instance: &Instance, local_percent: Option<u64>) -> bool {
+    local_percent.is_none_or(|local| {
+        standby_rank(instance).is_none() && (instance.region().is_none() || local <= 50)
+    })
 }
 
 /// The part of `all` that stays in this region; `None` if no instance is up.

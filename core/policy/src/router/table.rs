@@ -131,6 +131,7 @@ impl<'a> Compiler<'a> {
             }
         }
         for (lane, members) in lanes {
+            let members = compiler.unless_remote(members);
             let place = compiler.place(xxh3_64_with_seed(lane, 1), members);
             let name = String::from_utf8_lossy(lane).into();
             compiler.lanes.push((name, place));
@@ -205,28 +206,35 @@ impl<'a> Compiler<'a> {
         let subset = index.map(|index| &self.policy.subsets[index]);
         let mut members = self.base.clone();
         members.retain(|&i| subset.is_none_or(|subset| traits(self.instances[i]).is_in(subset)));
+        if subset.is_some() {
+            members = self.unless_remote(members);
+        }
         let key = subset.map_or(0, |subset| xxh3_64_with_seed(subset.name.as_bytes(), 0));
         let place = self.place(key, members);
         self.subsets.insert(index, place.clone());
         place
     }
 
-    /// Adds the groups of one subset or lane: one for all zones that the caller may use, and one for each priority.
-    fn place(&mut self, key: u64, mut members: Vec<usize>) -> Place {
-        let is_standby = |&i: &usize| regions::standby_rank(self.instances[i]).is_some();
-        // A subset or lane that only other regions have is empty, as long as anything is up here.
-        if self.local_share.is_some() && members.iter().all(is_standby) {
+    /// The members of a subset or lane; none if they are only in other regions, and most calls stay here.
+    fn unless_remote(&self, mut members: Vec<usize>) -> Vec<usize> {
+        let local_percent = self.local_share.map(|share| (share * 100).div_ceil(FULL));
+        let fills = |&i: &usize| regions::fills_subset(self.instances[i], local_percent);
+        if !members.iter().any(fills) {
             members.clear();
         }
+        members
+    }
+
+    /// Adds the groups of one subset or lane: one for all zones that the caller may use, and one for each priority.
+    fn place(&mut self, key: u64, mut members: Vec<usize>) -> Place {
         let mut tiers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         members.retain(|&i| {
             let (instance, preference) = (self.instances[i], self.preference.as_ref());
             let zone = preference.map_or(Some(0), |zones| zones.priority(&instance.zone));
-            zone.inspect(|&zone| {
-                let priority = regions::priority(instance, zone);
-                tiers.entry(priority).or_default().push(i);
-            })
-            .is_some()
+            let priority = regions::priority(instance, zone);
+            priority
+                .inspect(|&p| tiers.entry(p).or_default().push(i))
+                .is_some()
         });
         let only = tiers.keys().next().filter(|_| tiers.len() == 1);
         let whole = self.tier(key, members, only.copied().unwrap_or(0));

@@ -94,6 +94,9 @@ pub fn plan(
         outcome
             .warnings
             .extend(split_warning(catalog, &scope, before, now));
+        outcome
+            .warnings
+            .extend(region_warning(catalog, &after, &scope));
     }
     let mut amendment = None;
     if !after.changed.is_empty() {
@@ -307,6 +310,22 @@ fn validate(
         return Ok(scopes);
     }
     Err(file::rejection(&problems))
+}
+
+fn region_warning(catalog: &Catalog, draft: &Draft, scope: &Scope) -> Option<String> {
+    let (document, imported) = (
+        draft.effective(scope).ok()??,
+        crate::links::imported_regions(catalog),
+    );
+    let unknown = document
+        .policy()
+        .regions
+        .then
+        .iter()
+        .find(|it| !imported.contains(it))?;
+    Some(format!(
+        "regions.then names {unknown}, which this cluster does not import; see 'quorate link list'"
+    ))
 }
 
 fn split_warning(

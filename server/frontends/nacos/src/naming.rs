@@ -192,7 +192,7 @@ impl Api {
             live = stories
                 .into_iter()
                 .filter_map(|story| convert::instance(story.instance).ok())
-                .find(|one| one.zone == change.zone());
+                .find(|one| one.zone == change.zone() && one.region().is_none());
             id = live.as_ref().map_or(id, |live| live.id.clone());
         }
         let own_weight = live.as_ref().map(|live| live.weight);

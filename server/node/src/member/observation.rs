@@ -10,15 +10,15 @@ use quorate_rollout::{Observation, Targets};
 use quorate_server_base::clock::steady_ms;
 use quorate_server_catalog::policies;
 use quorate_traffic::Period;
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Error, ServiceKey, origin};
 
 use super::Member;
 
-/// A service's instances; `None` if the registry cannot be reached.
+/// A service's instances in this region; `None` if the registry cannot be reached.
 async fn snapshot(registry: &Registry, service: &ServiceKey) -> Option<v1::ServiceSnapshot> {
     let request = v1::DiscoverRequest {
         service: Some(service.into()),
-        selector: String::new(),
+        selector: origin::selector(origin::LOCAL),
     };
     registry.discover(&request).await.ok()?.snapshot
 }

@@ -341,7 +341,8 @@ impl Plane {
         let Some(service) = slot.get_mut(key) else {
             return Err(no_such_instance(key, id));
         };
-        let Some((record, owner)) = service.get(id.as_bytes()) else {
+        let found = service.get(id.as_bytes());
+        let Some((record, owner)) = found.filter(|(record, _)| record.region().is_none()) else {
             return Err(no_such_instance(key, id));
         };
         let record = record.clone();

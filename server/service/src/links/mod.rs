@@ -14,6 +14,7 @@ use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::{address, version};
 use quorate_server_catalog::{Catalog, links};
 use quorate_server_node::member::Member;
+use quorate_server_node::tasks::links::check_token;
 use quorate_types::{Error, ErrorCode, origin};
 
 use super::diagnosis::REPORT_TIMEOUT;
@@ -100,6 +101,11 @@ impl Service {
         let (member, change) = (&admin.member, request.change.ok_or_else(no_change)?);
         member.require_version(version::LINKS, "links").await?;
         let signature = audit::signed(request.signature, &user);
+        if let Change::SetImport(change) = &change {
+            member.catch_up().await;
+            let (_, import) = links::set_import(&member.catalog(), change, &signature)?;
+            Box::pin(check_token(&import)).await?;
+        }
         let amend = |catalog: Catalog| {
             let drained = admin
                 .registry
@@ -128,8 +134,19 @@ fn plan(
         }
         Change::SetExport(change) => {
             response.region = origin::name("region", &change.region)?;
-            let before = links::export(catalog, &response.region).filter(|_| !change.new_token);
-            let secret_hash = match before {
+            let before = links::export(catalog, &response.region);
+            let earlier = before.iter().flat_map(|it| &it.services);
+            let dropped = Vec::from_iter(
+                earlier
+                    .filter(|it| !change.services.contains(it))
+                    .map(state::scope_text),
+            );
+            if !dropped.is_empty() {
+                response
+                    .warnings
+                    .push(format!("the export no longer names {}", dropped.join(", ")));
+            }
+            let secret_hash = match before.filter(|_| !change.new_token) {
                 None => new_token(member, catalog, change, &mut response)?,
                 Some(before) if change.addresses.is_empty() && change.ca_pem.is_empty() => {
                     before.secret_hash
@@ -149,8 +166,8 @@ fn plan(
             links::set_export(catalog, export, by)?
         }
         Change::SetImport(change) => {
-            let (amendment, home) = links::set_import(catalog, change, by)?;
-            response.region = home;
+            let (amendment, import) = links::set_import(catalog, change, by)?;
+            response.region = import.token.unwrap_or_default().home_region;
             amendment
         }
         Change::RemoveExport(name) | Change::RemoveImport(name) => {

@@ -1,7 +1,8 @@
 //! Follows one call through a policy, with the router that the SDKs run.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
+use quorate_policy::router::regions;
 use quorate_policy::router::{Origin, Preview};
 use quorate_policy::{
     Call, Headers, LimitKind, Policy, Scope, baggage, parse_service, qualified_name,
@@ -121,6 +122,16 @@ fn explain(
         .collect();
     if *policy == Policy::default() {
         steps.insert(0, step("route", "the service has no policy".to_owned()));
+    }
+    let local = regions::local_share(instances.iter(), 100);
+    if let Some(local) = local.filter(|local| *local < 100) {
+        let used = BTreeSet::from_iter(instances.iter().filter_map(Instance::region));
+        let text = format!(
+            "{}% of all calls go to {}, because this region is drained or has too few instances; see 'quorate link list'",
+            100 - local,
+            Vec::from_iter(used).join(" and ")
+        );
+        steps.push(step("region", text));
     }
     let (admitted, verdict) = admission(policy, &call);
     steps.push(step("callers", verdict));

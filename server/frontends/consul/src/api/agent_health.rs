@@ -52,7 +52,10 @@ async fn respond(
 ) -> Result<Response, Error> {
     let views = match query.is_anonymous {
         true => Default::default(),
-        false => api.consul.reader(&query.caller, subject)?.read().await?,
+        false => {
+            let mut reader = api.consul.reader(&query.caller, subject)?;
+            Box::pin(reader.read_from(query.origin.as_deref())).await?
+        }
     };
     let host = query.sender(api).host;
     let all = registered(&views, query, host.as_deref());

@@ -69,7 +69,7 @@ pub(super) async fn respond(
     let mut reader = api.consul.reader(&query.caller, subject)?;
     let mut may_wait = known != 0;
     loop {
-        match Box::pin(reader.read_in(query.region.as_deref())).await {
+        match Box::pin(reader.read_from(query.origin.as_deref())).await {
             Ok(views) => {
                 let body = render(&views)?;
                 let index = next_index(known, crc32c::crc32c(&body));

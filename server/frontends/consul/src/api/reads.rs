@@ -39,10 +39,7 @@ pub(super) fn registered<'a>(
     query: &'a Query,
     host: Option<&str>,
 ) -> std::vec::IntoIter<Listed<'a>> {
-    let mut all = Vec::from_iter(
-        tagged(views, query)
-            .filter(|one| one.entry.record.is_some() && one.entry.region().is_none()),
-    );
+    let mut all = Vec::from_iter(tagged(views, query).filter(|one| one.entry.record.is_some()));
     all.sort_by_cached_key(|one| one.entry.is_from(host));
     all.into_iter()
 }
@@ -124,10 +121,11 @@ pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) ->
 
 pub(super) async fn nodes(State(api): State<Api>, Listing(query): Listing) -> Reply {
     respond(&api, &query, query.all_services(), &|views| {
-        let hosts = BTreeSet::from_iter(tagged(views, &query).map(|one| one.host));
+        let hosts = tagged(views, &query).map(|one| (one.host, one.entry.region()));
+        let hosts = BTreeSet::from_iter(hosts);
         let nodes = hosts
             .into_iter()
-            .map(|host| json::node(host, query.region.as_deref().unwrap_or(&api.datacenter)));
+            .map(|(host, region)| json::node(host, region.unwrap_or(&api.datacenter)));
         encode(&Vec::from_iter(nodes))
     })
     .await

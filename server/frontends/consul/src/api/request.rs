@@ -7,6 +7,7 @@ use http::request::Parts;
 use quorate_server_api::caller;
 use quorate_server_api::http::basic;
 use quorate_server_service::Caller;
+use quorate_types::origin::{LOCAL, REGION};
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 
 use super::Api;
@@ -22,8 +23,8 @@ pub(super) struct Query {
     pub(super) namespace: String,
     /// Only in a [`Listing`].
     pub(super) is_anonymous: bool,
-    /// The imported region that `dc` names. Only in a [`Listing`] of the catalog.
-    pub(super) region: Option<String>,
+    /// That of the region which `dc` names. The agent's routes are always about this region.
+    pub(super) origin: Option<String>,
     parameters: Vec<(String, String)>,
 }
 
@@ -53,7 +54,7 @@ impl Query {
             caller: Caller::default(),
             namespace: String::new(),
             is_anonymous: false,
-            region: None,
+            origin: None,
             parameters: pairs.into_owned().collect(),
         };
         let header = |name: &str| {
@@ -96,8 +97,11 @@ impl Query {
         let is_of_catalog = ["/v1/catalog/", "/v1/health/"]
             .iter()
             .any(|it| parts.uri.path().starts_with(it));
-        query.region =
-            query.other_region(api, is_of_catalog && parts.method == http::Method::GET)?;
+        query.origin =
+            query.named_origin(api, is_of_catalog && parts.method == http::Method::GET)?;
+        if !is_of_catalog {
+            query.origin = Some(LOCAL.to_owned());
+        }
         Ok(query)
     }
 
@@ -114,7 +118,7 @@ impl Query {
         Ok(())
     }
 
-    fn other_region(&self, api: &Api, may_be_other: bool) -> Result<Option<String>, Error> {
+    fn named_origin(&self, api: &Api, may_be_other: bool) -> Result<Option<String>, Error> {
         let datacenter = &*api.datacenter;
         let Some(other) = self
             .get("dc")
@@ -124,13 +128,13 @@ impl Query {
         };
         let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
         match imported.contains(&name) {
-            true if may_be_other => Ok(Some(name)),
+            true if may_be_other => Ok(Some(format!("{REGION}{name}"))),
             true => Err(invalid(format!(
                 "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
             ))),
-            false if own == Some(name) => Ok(None),
+            false if own == Some(name) => Ok(Some(LOCAL.to_owned())),
             false => Err(invalid(format!(
-                "unknown datacenter {other:?}; use {datacenter:?}, or set the server's --consul-datacenter"
+                "unknown datacenter {other:?}; use {datacenter:?} or another of /v1/catalog/datacenters, or set the server's --consul-datacenter"
             ))),
         }
     }

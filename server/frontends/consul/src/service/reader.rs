@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_auth::ServiceRight::Discover;
 use quorate_server_base::service_error::{server_stopped, to_error};
 use quorate_server_service::{Caller, Permitted, RegistryWatch};
+use quorate_types::origin::LOCAL;
 use quorate_types::{Error, ServiceKey};
 
 use super::overview::Views;
@@ -76,17 +77,29 @@ impl Reader<'_> {
         }
     }
 
-    /// As [`read`](Self::read), with the instances of another region if there is one.
-    pub(crate) async fn read_in(&mut self, region: Option<&str>) -> Result<Views, Error> {
+    /// As [`read`](Self::read), with the instances of one origin if there is one.
+    pub(crate) async fn read_from(&mut self, origin: Option<&str>) -> Result<Views, Error> {
         let views = self.read().await?;
-        let Some(region) = region else {
-            return Ok(views);
+        // Only a view with copies has failed over.
+        let is_wanted = |view: &Arc<ServiceView>| {
+            origin == Some(LOCAL) && view.entries.iter().all(|one| one.region().is_none())
         };
-        let mut theirs = Vec::new();
-        for view in views.iter() {
-            theirs.push(Arc::new(view.in_region(&self.user, region).await?));
+        if origin.is_none() || views.iter().all(is_wanted) {
+            return Ok(views);
         }
-        Ok(theirs.into())
+        let mut selected = Vec::new();
+        for view in views.iter() {
+            selected.push(match is_wanted(view) {
+                true => Arc::clone(view),
+                false => {
+                    let stamp = view.stamp.clone();
+                    ServiceView::of_origin(&self.user, &view.key, stamp, origin)
+                        .await?
+                        .into()
+                }
+            });
+        }
+        Ok(selected.into())
     }
 
     /// Returns when the next read may differ from the last.

@@ -6,7 +6,7 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{self, InstanceStatus};
 use quorate_server_base::address;
 use quorate_server_service::Permitted;
-use quorate_types::origin::{ORIGIN_METADATA, REGION};
+use quorate_types::origin::{self, ORIGIN_METADATA, REGION};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use super::State;
@@ -68,13 +68,28 @@ impl ServiceView {
         key: &ServiceKey,
         stamp: Stamp,
     ) -> Result<Self, Error> {
-        let snapshot = user.discover(key).await?;
+        Self::of_origin(user, key, stamp, None).await
+    }
+
+    /// The same with the instances of one origin, as they are without failover.
+    pub(super) async fn of_origin(
+        user: &Permitted,
+        key: &ServiceKey,
+        stamp: Stamp,
+        from: Option<&str>,
+    ) -> Result<Self, Error> {
+        let selector = from.map(origin::selector).unwrap_or_default();
+        let snapshot = user.select(key, selector).await?;
         let snapshot = snapshot.filter(|snapshot| snapshot.complete);
         let mut instances = snapshot.ok_or_else(incomplete)?.instances;
         instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         // An instance whose TTL has lapsed, or that awaits its first probe, stays listed.
         let mut absent: Vec<v1::Instance> = Vec::new();
-        for (id, one) in stamp.registrations.iter().flat_map(|all| all.iter()) {
+        let registrations = stamp
+            .registrations
+            .iter()
+            .filter(|_| from.is_none_or(|it| it == origin::LOCAL));
+        for (id, one) in registrations.flat_map(|all| all.iter()) {
             if instances.binary_search_by(|live| live.id.cmp(id)).is_err() {
                 absent.push((&one.instance).into());
             }
@@ -93,29 +108,6 @@ impl ServiceView {
             key: key.clone(),
             entries: instances.into_iter().map(Entry::of).collect(),
             stamp,
-        })
-    }
-}
-
-impl ServiceView {
-    /// The same service as another region has it.
-    pub(super) async fn in_region(&self, user: &Permitted, region: &str) -> Result<Self, Error> {
-        let selector = format!("metadata.{ORIGIN_METADATA}={REGION}{region}");
-        let snapshot = user.select(&self.key, selector).await?;
-        let mut instances = snapshot
-            .filter(|it| it.complete)
-            .ok_or_else(incomplete)?
-            .instances;
-        instances.retain(|one| {
-            one.metadata
-                .get(STATUS)
-                .is_none_or(|status| status != DEREGISTERED)
-        });
-        instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
-        Ok(Self {
-            key: self.key.clone(),
-            entries: instances.into_iter().map(Entry::of).collect(),
-            stamp: self.stamp.clone(),
         })
     }
 }

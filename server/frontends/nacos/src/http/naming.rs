@@ -52,7 +52,7 @@ pub(super) async fn route(
         }
         ("GET", ["instance"]) => {
             let (key, id) = (name.key()?, host(request)?.id()?);
-            let all = Box::pin(api.service.permit(caller)?.weighted_instances(&key)).await?;
+            let all = Box::pin(api.service.permit(caller)?.weighted_local_instances(&key)).await?;
             let found = all
                 .into_iter()
                 .find(|(one, _)| one.id == id || one.address == id);

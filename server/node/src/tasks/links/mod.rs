@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::stream::Event;
+pub use self::stream::check_token;
 
 const TICK: Duration = Duration::from_millis(250);
 const AUDIT_INTERVAL: Duration = Duration::from_secs(2);

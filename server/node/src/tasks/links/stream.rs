@@ -4,12 +4,17 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use quorate_proto::v1;
 use quorate_proto::v1::links_client::LinksClient;
 use quorate_registry::SourceId;
+use quorate_server_base::address;
 use quorate_server_base::authority::pinned::{self, Successors};
-use quorate_server_base::dial::{dial, readable};
+use quorate_server_base::dial::{Outgoing, Policy, dial_with, is_tls_failure, readable};
 use quorate_server_base::links::token;
+use quorate_server_base::printable::printable;
+use quorate_types::{Error, ErrorCode};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,6 +22,7 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Status, Streaming};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member responds to a ping every second.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const MIN_PAUSE: Duration = Duration::from_millis(100);
@@ -46,8 +52,10 @@ pub(super) async fn keep_open(
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let read = async {
             let opening = timeout(CONNECT_TIMEOUT, Box::pin(open(&address, &import)));
-            let (requests, mut responses) =
-                opening.await.map_err(|_| "timed out while connecting")??;
+            let (requests, mut responses) = opening
+                .await
+                .map_err(|_| "timed out while connecting")?
+                .map_err(reason)?;
             drop(
                 events
                     .send(Event::Opened(id, address.clone(), requests))
@@ -74,6 +82,35 @@ pub(super) async fn keep_open(
     }
 }
 
+/// Fails if the home cluster rejects a token, so that an outdated one does not replace a link that works. A home that
+/// cannot be reached is no reason to fail.
+///
+/// # Errors
+/// `FailedPrecondition`.
+pub async fn check_token(import: &v1::LinkImport) -> Result<(), Error> {
+    let addresses = import.token.iter().flat_map(|token| &token.addresses);
+    let mut attempts = FuturesUnordered::from_iter(addresses.map(|address| open(address, import)));
+    let mut rejection = None;
+    let is_accepted = async {
+        while let Some(attempt) = attempts.next().await {
+            match attempt {
+                Ok(_) => return true,
+                Err(status) if status.code() == Code::Unauthenticated => rejection = Some(status),
+                Err(_) => {}
+            }
+        }
+        false
+    };
+    let is_accepted = timeout(CHECK_TIMEOUT, is_accepted).await == Ok(true);
+    match rejection.filter(|_| !is_accepted) {
+        Some(status) => Err(Error::new(
+            ErrorCode::FailedPrecondition,
+            printable(status.message(), 400).to_string(),
+        )),
+        None => Ok(()),
+    }
+}
+
 async fn open(
     address: &str,
     import: &v1::LinkImport,
@@ -82,18 +119,32 @@ async fn open(
         mpsc::Sender<v1::ExportRequest>,
         Streaming<v1::ExportResponse>,
     ),
-    String,
+    Status,
 > {
-    let token = import.token.clone().unwrap_or_default();
-    let mut tls = token::connector(import).map_err(|error| error.message().to_owned())?;
-    if !token.ca_pin.is_empty() {
-        let pinned = pinned::connector(tls, address, &token.ca_pin, Successors::Trusted).await?;
-        tls =
-            pinned.ok_or("the server does not have the token's CA, so it is of another cluster")?;
+    // The address is another cluster's text, which must not reach this machine's sockets.
+    if address::is_unix(address) {
+        return Err(Status::unavailable("invalid address"));
     }
-    let tls = token::uses_tls(&token).then_some(&tls);
+    let token = import.token.clone().unwrap_or_default();
+    let mut connector =
+        token::connector(import).map_err(|error| Status::unavailable(error.message()))?;
+    if !token.ca_pin.is_empty() {
+        let pinned =
+            pinned::connector(connector, address, &token.ca_pin, Successors::Trusted).await;
+        let foreign = || {
+            Status::unavailable(
+                "the server does not have the token's CA, so it is of another cluster",
+            )
+        };
+        connector = pinned.map_err(Status::unavailable)?.ok_or_else(foreign)?;
+    }
+    let tls = token::uses_tls(&token).then(|| Outgoing {
+        connector,
+        policy: Policy::Always,
+        ..Outgoing::default()
+    });
     let configure = |endpoint: Endpoint| endpoint.initial_stream_window_size(STREAM_WINDOW);
-    let channel = dial(address, tls, configure).await?;
+    let channel = dial_with(address, tls.as_ref(), configure).await?;
     let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
     let first = v1::ExportRequest {
         region: token.region,
@@ -102,13 +153,18 @@ async fn open(
     };
     drop(sender.try_send(first));
     let mut client = LinksClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
-    let responses = client.export(ReceiverStream::new(requests)).await;
-    Ok((sender, responses.map_err(reason)?.into_inner()))
+    let responses = client.export(ReceiverStream::new(requests)).await?;
+    Ok((sender, responses.into_inner()))
 }
 
 fn reason(status: Status) -> String {
+    let status = readable(status);
     match status.code() {
         Code::Unimplemented => "the server's release has no links; upgrade it".to_owned(),
-        _ => readable(status).message().to_owned(),
+        _ if is_tls_failure(&status) => format!(
+            "{} (a link gets its CA from 'link export --server-ca', and its certificate from 'link import --client-identity')",
+            status.message()
+        ),
+        _ => status.message().to_owned(),
     }
 }

@@ -103,11 +103,8 @@ pub(super) fn groups<'a>(
             None => base.push(member),
         }
     }
-    // A subset or lane that only other regions have is empty, as long as anything is up here.
-    let has_up = instances
-        .iter()
-        .any(|one| one.status == InstanceStatus::Up && one.weight > 0);
-    let counts = |member: &Member<'_>| !(has_up && member.is_standby());
+    let local_percent = regions::local_share(instances.iter().copied(), 100);
+    let counts = |member: &Member<'_>| regions::fills_subset(member.instance, local_percent);
     lanes.retain(|_, members| members.iter().any(|one| one.is_up() && counts(one)));
     let max_lanes = rules.max_lanes(lanes.keys().copied());
     if let Some(first) = lanes.keys().nth(max_lanes) {
@@ -175,9 +172,10 @@ fn members<'a>(
     let (mut members, mut unusable) = (Vec::new(), Vec::new());
     for &instance in instances {
         let counts = regions::is_endpoint(instance) || instance.status == InstanceStatus::Down;
-        let priority = priority(context, &instance.zone).filter(|_| counts && instance.weight > 0);
+        let priority = regions::priority(instance, priority(context, &instance.zone));
+        let priority = priority.filter(|_| counts && instance.weight > 0);
         let Some(priority) = priority else { continue };
-        match Member::new(instance, regions::priority(instance, priority), dialect) {
+        match Member::new(instance, priority, dialect) {
             Some(member) => members.push(member),
             None => unusable.push(instance.address.as_str()),
         }
