@@ -107,6 +107,8 @@ unary! {
         role_revoke_permission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse;
     }
     v1::registry_client::RegistryClient {
+        register(v1::RegisterRequest) -> v1::RegisterResponse;
+        heartbeat(v1::HeartbeatRequest) -> v1::HeartbeatResponse;
         deregister(v1::DeregisterRequest) -> v1::DeregisterResponse;
         discover(v1::DiscoverRequest) -> v1::DiscoverResponse;
         explain(v1::ExplainRequest) -> v1::ExplainResponse;

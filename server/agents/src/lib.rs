@@ -1,9 +1,10 @@
-//! The commands that keep running beside a cluster: `mirror`, the Kubernetes `sync`, and `envoy` with its sidecar.
+//! The commands that keep running beside a cluster: `mirror`, `bridge`, the Kubernetes `sync`, and `envoy` with its sidecar.
 //!
 //! They share the connection flags and the output of the command line. `metrics_server` serves their `/metrics`.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
+mod bridge;
 mod envoy;
 mod metrics_server;
 mod mirror;
@@ -19,6 +20,9 @@ pub enum AgentCommand {
     /// Register the endpoints of a Kubernetes cluster as instances, or follow its replica counts
     #[command(after_help = sync::EXAMPLES)]
     Sync(Box<With<sync::SyncArguments>>),
+    /// Copy instances to and from a running Consul, Nacos or Eureka, while programs move
+    #[command(after_help = bridge::EXAMPLES)]
+    Bridge(Box<With<bridge::BridgeArguments>>),
     /// Configure Envoy as a gateway, or run it as a program's sidecar
     #[command(after_help = envoy::EXAMPLES)]
     Envoy(Box<envoy::EnvoyArguments>),
@@ -32,6 +36,7 @@ pub fn run(command: AgentCommand) -> ExitCode {
     quorate_server_cli::block_on(async {
         match command {
             AgentCommand::Sync(with) => Box::pin(sync::run(*with)).await,
+            AgentCommand::Bridge(with) => Box::pin(bridge::run(*with)).await,
             AgentCommand::Envoy(arguments) => Box::pin(envoy::run(*arguments)).await,
             AgentCommand::Mirror(arguments) => Box::pin(mirror::run(*arguments)).await,
         }

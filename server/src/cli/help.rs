@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Server", "serve edge etcd"),
     (
         "Service discovery",
-        "services instances why register deregister persistent sync override audit",
+        "services instances why register deregister persistent sync bridge override audit",
     ),
     (
         "Traffic",

@@ -1,0 +1,238 @@
+//! The flags of `quorate bridge`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_cli::input_file::read_text;
+use quorate_server_cli::{failure, seconds, seconds_or_zero};
+use quorate_tls::{ClientOptions, Connector};
+use quorate_types::{Ttl, input, origin};
+
+use super::Bridge;
+use super::consul::Consul;
+use super::eureka::Eureka;
+use super::http::Http;
+use super::nacos::Nacos;
+use super::registry::Registry;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  quorate bridge run consul http://consul:8500
+      Copy the instances of each registry into the other
+  quorate bridge run nacos http://n1:8848,http://n2:8848 --namespace prod --registry-credentials nacos.txt
+      The same for one namespace of Nacos, and copy its configurations into documents
+  quorate bridge status
+      Show what differs and who still uses the old registry; exits with 10 while it is needed
+  quorate bridge remove consul http://consul:8500
+      Remove the copies from both registries, after the bridge's processes have stopped
+
+Of the processes with one name and namespace, an elected one works. The copies stay while they restart. The user needs \
+the rights 'discover' and 'register' on the services, 'write-config' for Nacos's configurations, and 'readwrite' on the \
+key prefix /_quorate/bridge/.";
+
+const MAX_CREDENTIALS_BYTES: usize = 16 << 10;
+const MIN_KEEP: Duration = Duration::from_secs(3);
+const MAX_DURATION: Duration = Duration::from_secs(3_600);
+
+#[derive(Args, Debug)]
+pub struct BridgeArguments {
+    #[command(subcommand)]
+    pub(super) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Copy instances in both directions, and configurations from Nacos, until interrupted
+    #[command(after_help = EXAMPLES)]
+    Run(Box<RunArguments>),
+    /// Show what differs and who still uses the old registry; exits with 10 unless it is safe to turn off
+    Status {
+        /// The bridge [default: all of the namespace]
+        #[arg(value_parser = name)]
+        name: Option<String>,
+    },
+    /// Remove a stopped bridge's copies of instances from both registries
+    Remove(Box<RemoveArguments>),
+}
+
+#[derive(Args, Debug)]
+pub(super) struct RunArguments {
+    #[command(flatten)]
+    pub(super) old: OldArguments,
+    /// Comma-separated URLs of the old registry's servers
+    #[arg(value_name = "URL")]
+    pub(super) urls: String,
+    /// Comma-separated services that are neither copied nor reported; a final '*' matches any end
+    #[arg(long, value_name = "SERVICE", value_delimiter = ',')]
+    exclude: Vec<String>,
+    /// Do not copy Nacos's configurations
+    #[arg(long)]
+    pub(super) no_config: bool,
+    /// Pause between two comparisons. Nacos's configurations and subscribers take five times as long
+    #[arg(long, value_name = "DURATION", default_value = "2", value_parser = |text: &str| bounded(seconds(text)?))]
+    pub(super) interval: Duration,
+    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul do not expire
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
+    pub(super) keep: Ttl,
+    /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, else 20s]
+    #[arg(long, value_name = "DURATION", value_parser = warm_up)]
+    warm_up: Option<Duration>,
+    /// TTL of the leader's lease: how long a standby waits if the leader dies
+    #[arg(long, value_name = "DURATION", default_value = "5", value_parser = |text: &str| bounded(seconds(text)?))]
+    pub(super) ttl: Duration,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct RemoveArguments {
+    #[command(flatten)]
+    pub(super) old: OldArguments,
+    /// Comma-separated URLs of the old registry's servers. Without them, only Quorate's copies are removed
+    #[arg(value_name = "URL")]
+    pub(super) urls: Option<String>,
+    /// How long to wait for the bridge's processes to stop
+    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = |text: &str| bounded(seconds(text)?))]
+    pub(super) wait: Duration,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct OldArguments {
+    /// Kind of the old registry
+    pub(super) kind: Kind,
+    /// Name of the bridge, which marks its copies. No two bridges of a namespace or of an old registry may share one
+    /// [default: the kind]
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    name: Option<String>,
+    /// Comma-separated groups of Nacos [default: all]
+    #[arg(long, value_name = "GROUP", value_delimiter = ',')]
+    group: Vec<String>,
+    /// File with USER:PASSWORD for Nacos or Eureka, or with an ACL token for Consul
+    #[arg(long, value_name = "FILE")]
+    registry_credentials: Option<PathBuf>,
+    /// PEM file of the CAs for the old registry's https URLs [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    registry_ca: Option<PathBuf>,
+    /// PEM file of a client certificate for the old registry
+    #[arg(long, value_name = "FILE", requires = "registry_key")]
+    registry_cert: Option<PathBuf>,
+    /// PEM file of that certificate's key
+    #[arg(long, value_name = "FILE", requires = "registry_cert")]
+    registry_key: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+pub(super) enum Kind {
+    Consul,
+    Eureka,
+    Nacos,
+}
+
+/// The old registry.
+pub(super) enum Old {
+    Consul(Consul),
+    Eureka(Eureka),
+    Nacos(Nacos),
+}
+
+impl Kind {
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Consul => "Consul",
+            Self::Eureka => "Eureka",
+            Self::Nacos => "Nacos",
+        }
+    }
+}
+
+impl Old {
+    pub(super) fn registry(&self) -> &dyn Registry {
+        match self {
+            Self::Consul(consul) => consul,
+            Self::Eureka(eureka) => eureka,
+            Self::Nacos(nacos) => nacos,
+        }
+    }
+}
+
+impl RunArguments {
+    pub(super) fn excludes(&self, service: &str) -> bool {
+        let mut patterns = self.exclude.iter().map(|pattern| input::trim(pattern));
+        patterns.any(|pattern| match pattern.strip_suffix('*') {
+            Some(start) => service.starts_with(start),
+            None => service == pattern,
+        })
+    }
+
+    pub(super) fn warm_up(&self) -> Duration {
+        // Eureka's clients return with their next heartbeat, within 30 s, and its cache adds as much.
+        let is_slow = self.old.kind == Kind::Eureka;
+        let default = Duration::from_secs(if is_slow { 90 } else { 20 });
+        self.warm_up.unwrap_or(default)
+    }
+}
+
+impl OldArguments {
+    pub(super) fn name(&self) -> String {
+        let kind = || self.kind.title().to_ascii_lowercase();
+        self.name.clone().unwrap_or_else(kind)
+    }
+
+    /// Checks the flags and reads the files. It sends no request.
+    pub(super) fn open(&self, bridge: &Bridge<'_>, urls: &str) -> Result<Old, Failure> {
+        let usage = |why: &str| Failure::new(Exit::Usage, why);
+        if self.kind != Kind::Nacos && !self.group.is_empty() {
+            return Err(usage("only Nacos has groups; leave out --group"));
+        }
+        let tls = Connector::new(&ClientOptions {
+            ca: self.registry_ca.clone(),
+            cert: self.registry_cert.clone(),
+            key: self.registry_key.clone(),
+            ..ClientOptions::default()
+        });
+        let tls = tls.map_err(|error| failure(&error))?.for_http1();
+        let http = Http::new(self.kind.title(), urls, tls, bridge.context.timeout)?;
+        let file = self.registry_credentials.as_deref();
+        let secret = file.map(|path| read_text(path, "credentials", MAX_CREDENTIALS_BYTES));
+        let secret = secret.transpose()?;
+        let secret = secret.as_deref().map(input::trim);
+        if secret.is_some_and(|text| text.is_empty() || text.contains(char::is_control)) {
+            return Err(usage(
+                "the file of --registry-credentials must have one line",
+            ));
+        }
+        let login = || {
+            let expected = || usage("the file of --registry-credentials must have USER:PASSWORD");
+            let pair = secret.map(|text| text.split_once(':').ok_or_else(expected));
+            let pair = pair.transpose()?;
+            Ok::<_, Failure>(pair.map(|(user, password)| (user.to_owned(), password.to_owned())))
+        };
+        Ok(match self.kind {
+            Kind::Consul => Old::Consul(Consul::new(http, secret, &bridge.name)),
+            Kind::Eureka => Old::Eureka(Eureka::new(http, login()?)),
+            Kind::Nacos => {
+                let groups = self.group.iter().map(|one| input::trim(one).to_owned());
+                Old::Nacos(Nacos::new(http, login()?, bridge, groups.collect()))
+            }
+        })
+    }
+}
+
+fn name(text: &str) -> Result<String, quorate::Error> {
+    origin::name("bridge", text)
+}
+
+fn bounded(duration: Duration) -> Result<Duration, String> {
+    let bounded = (duration <= MAX_DURATION).then_some(duration);
+    bounded.ok_or_else(|| "expected at most 1h".to_owned())
+}
+
+fn warm_up(text: &str) -> Result<Duration, String> {
+    bounded(seconds_or_zero(text).map_err(|error| error.to_string())?)
+}
+
+fn keep(text: &str) -> Result<Ttl, String> {
+    let ttl = Ttl::from_duration(seconds(text)?).ok();
+    let ttl = ttl.filter(|ttl| ttl.as_duration() >= MIN_KEEP);
+    ttl.ok_or_else(|| "expected from 3s to 1h".to_owned())
+}

@@ -1,0 +1,194 @@
+//! Copies Nacos's configurations into documents, without overwriting a change that was made in Quorate.
+//!
+//! For each, a key has the document's version and a hash of Nacos's content from when the two were last equal.
+
+use std::collections::BTreeMap;
+
+use quorate::kv::RangeOptions;
+use quorate_documents::state::number;
+use quorate_documents::{MAX_CONTENT_BYTES, format_named, format_of_file, parse};
+use quorate_proto::v1::{self, ConfigFormat, ConfigVersionState};
+use quorate_server_cli::failure;
+
+use super::Bridge;
+use super::cluster::Cluster;
+use super::nacos::{Config, Nacos};
+use super::plan::digest;
+use super::registry::Trouble;
+use super::report::{Finding, Kind};
+
+/// A version, which is 0 without a document, and a hash.
+type State = (u64, String);
+
+struct Configs<'a> {
+    bridge: &'a Bridge<'a>,
+    cluster: &'a Cluster<'a>,
+}
+
+fn unavailable(error: quorate::Error) -> Trouble {
+    Trouble::Unavailable(format!("Quorate: {}", failure(&error)))
+}
+
+/// Returns the differences that remain.
+pub(super) async fn copy(
+    bridge: &Bridge<'_>,
+    cluster: &Cluster<'_>,
+    nacos: &Nacos,
+) -> Result<Vec<Finding>, Trouble> {
+    let (configs, prefix) = (nacos.configs().await?, bridge.configs_prefix());
+    let stored = Box::pin(
+        bridge
+            .context
+            .client
+            .range(RangeOptions::prefix(prefix.clone())),
+    )
+    .await;
+    let stored = stored.map_err(unavailable)?.kvs;
+    let mut last_equal = BTreeMap::<String, State>::from_iter(stored.iter().filter_map(|one| {
+        let name = str::from_utf8(&one.key).ok()?.strip_prefix(&prefix)?;
+        Some((name.to_owned(), serde_json::from_slice(&one.value).ok()?))
+    }));
+    let namespace = bridge.namespace().to_owned();
+    let listed = cluster.call(|server| server.list_configs(v1::ListConfigsRequest { namespace }));
+    let documents = listed.await?.unwrap_or_default().documents.into_iter();
+    let versions = documents.filter_map(|one| Some((one.key?.name, number(one.current.as_ref()))));
+    let versions = BTreeMap::from_iter(versions);
+
+    let (this, mut findings) = (Configs { bridge, cluster }, Vec::new());
+    for config in &configs {
+        let name = config.name();
+        let (version, last) = (
+            versions.get(&name).copied().unwrap_or(0),
+            last_equal.remove(&name),
+        );
+        let (kind, detail) = match Box::pin(this.copy(config, version, last)).await {
+            Ok(None) => continue,
+            Ok(Some(Kind::ConfigEdited)) => (
+                Kind::ConfigEdited,
+                "changed or deleted in Quorate only".to_owned(),
+            ),
+            Ok(Some(kind)) => (
+                kind,
+                format!("{name} has changed on both sides; publish the same content on both"),
+            ),
+            Err(Trouble::Rejected(_, why)) => (Kind::ConfigNotCopied, why),
+            Err(trouble) => return Err(trouble),
+        };
+        findings.push(Finding::new(kind, &name, "", &detail));
+    }
+    for name in last_equal.keys() {
+        // Programs that have moved may still read the document, so it stays.
+        if versions.get(name).is_some_and(|version| *version > 0) {
+            let detail = "deleted in Nacos; delete the document if it is not needed";
+            findings.push(Finding::new(Kind::ConfigDeleted, name, "", detail));
+        } else {
+            let deleted = Box::pin(bridge.context.client.delete(format!("{prefix}{name}"))).await;
+            deleted.map_err(unavailable)?;
+        }
+    }
+    Ok(findings)
+}
+
+impl Configs<'_> {
+    /// Returns how the two sides still differ.
+    async fn copy(
+        &self,
+        config: &Config,
+        version: u64,
+        last: Option<State>,
+    ) -> Result<Option<Kind>, Trouble> {
+        let (name, absent) = (config.name(), "Nacos lists it without its content");
+        let content = config.content.as_ref();
+        let content = content.ok_or_else(|| Trouble::Rejected(0, absent.to_owned()))?;
+        let (hash, (last_version, last_hash)) =
+            (digest(content.as_bytes()), last.unwrap_or_default());
+        let version = match (version != last_version, hash != last_hash) {
+            (false, false) => return Ok(None),
+            (false, true) => self.publish(config, content, version).await?,
+            (true, _) if self.content(&name, version).await?.as_ref() == Some(content) => version,
+            (true, false) => return Ok(Some(Kind::ConfigEdited)),
+            (true, true) => return Ok(Some(Kind::ConfigConflict)),
+        };
+        let state = serde_json::to_vec(&(version, hash)).unwrap_or_default();
+        let (client, key) = (
+            &self.bridge.context.client,
+            self.bridge.configs_prefix() + &name,
+        );
+        Box::pin(client.put(key, state))
+            .await
+            .map_err(unavailable)?;
+        Ok(None)
+    }
+
+    async fn content(&self, name: &str, version: u64) -> Result<Option<String>, Trouble> {
+        if version == 0 {
+            return Ok(None);
+        }
+        let document = self.cluster.key(name);
+        let request = v1::GetConfigRequest { document, version };
+        let response = self
+            .cluster
+            .call(|server| server.get_config(request))
+            .await?;
+        Ok(response.and_then(|one| Some(one.version?.body?.content)))
+    }
+
+    /// Returns the new version.
+    async fn publish(&self, config: &Config, content: &str, version: u64) -> Result<u64, Trouble> {
+        let name = config.name();
+        let request = v1::PublishConfigRequest {
+            documents: vec![v1::ConfigPublication {
+                document: self.cluster.key(&name),
+                content: Some(content.to_owned()),
+                format: format_of(config, content, version > 0).into(),
+                if_version: Some(version),
+                ..Default::default()
+            }],
+            signature: Some(v1::Signature {
+                by: self.bridge.origin.clone(),
+                why: "copied from Nacos".to_owned(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let response = self
+            .cluster
+            .call(|server| server.publish_config(request))
+            .await?;
+        match response.and_then(|mut one| one.changes.pop()) {
+            Some(change) if change.state() == ConfigVersionState::Current => Ok(change.version),
+            _ => Err(Trouble::Rejected(
+                0,
+                format!("the new version of {name} awaits its approval or release"),
+            )),
+        }
+    }
+}
+
+/// As in an import: Nacos checks no content, so a new one that is invalid in its format is a text. A document keeps its
+/// format, unless it gets Spring's profiles, which are several YAML documents.
+fn format_of(config: &Config, content: &str, exists: bool) -> ConfigFormat {
+    let is_valid =
+        |format, text: &str| text.len() <= MAX_CONTENT_BYTES && parse(format, text, 0).is_ok();
+    let (suffix, yaml) = (format_of_file(&config.name()), ConfigFormat::Yaml);
+    if exists {
+        let has_profiles = suffix == Some(yaml)
+            && !is_valid(yaml, content)
+            && content.split("\n---").all(|part| is_valid(yaml, part));
+        return if has_profiles {
+            ConfigFormat::Text
+        } else {
+            ConfigFormat::Unspecified
+        };
+    }
+    let stated = config
+        .kind
+        .as_deref()
+        .and_then(|kind| format_named(kind).ok());
+    let format = stated
+        .filter(|format| *format != ConfigFormat::Text)
+        .or(suffix);
+    format
+        .filter(|format| is_valid(*format, content))
+        .unwrap_or(ConfigFormat::Text)
+}

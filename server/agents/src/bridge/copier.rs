@@ -1,0 +1,362 @@
+//! The work of a bridge's active process: comparing both registries, and renewing the copies.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{join, ok, pending, select_all};
+use quorate_server_base::failure::warn;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::arguments::{Old, RunArguments};
+use super::cluster::Cluster;
+use super::nacos::Nacos;
+use super::plan::{Entry, Listing, Plan, has_forgotten, plan};
+use super::registry::{Registry, Trouble, each};
+use super::report::{Finding, Kind, Report, registered};
+use super::{Bridge, configs};
+
+/// The pause before a write that was rejected, or that a cached list does not show yet, is repeated.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// Nacos's configurations and subscribers are read this many times less often than its instances.
+const SLOWER: u32 = 5;
+
+pub(super) struct Copier<'a> {
+    bridge: &'a Bridge<'a>,
+    old: &'a Old,
+    arguments: &'a RunArguments,
+    cluster: Cluster<'a>,
+    /// `None` until a comparison has ended.
+    pub(super) report: watch::Sender<Option<Report>>,
+    /// Since when the old registry cannot be read.
+    pub(super) failing_since: Cell<Option<Instant>>,
+}
+
+type Key = (String, String);
+
+/// The copies in one registry.
+struct Side<'a> {
+    registry: &'a dyn Registry,
+    /// Of a copy that is not as it should be.
+    difference: Kind,
+    /// To renew.
+    kept: RefCell<BTreeMap<Key, Entry>>,
+    attempts: RefCell<BTreeMap<Key, Attempt>>,
+    renewal_problem: RefCell<Option<Finding>>,
+}
+
+/// The latest write of a copy that still differs.
+struct Attempt {
+    /// `None` for a removal.
+    digest: Option<String>,
+    at: Instant,
+    rejection: Option<String>,
+}
+
+/// What one comparison remembers of the previous one.
+#[derive(Default)]
+struct Memory {
+    originals_in_old: Option<usize>,
+    /// Until then, the old registry's lists may lack instances.
+    warm_at: Option<Instant>,
+}
+
+impl<'a> Copier<'a> {
+    pub(super) fn new(bridge: &'a Bridge<'a>, old: &'a Old, arguments: &'a RunArguments) -> Self {
+        Self {
+            bridge,
+            old,
+            arguments,
+            cluster: Cluster::new(bridge),
+            report: watch::Sender::new(None),
+            failing_since: Cell::new(None),
+        }
+    }
+
+    /// Renewals have loops of their own, so that a side which does not respond delays none on the other.
+    pub(super) async fn run(&self) -> Infallible {
+        self.failing_since.set(None);
+        let here = Side::new(&self.cluster, Kind::DiffersInQuorate);
+        let there = Side::new(self.old.registry(), Kind::DiffersInOld);
+        let services = watch::Sender::new(None);
+        let others = RefCell::new(vec![match self.old {
+            Old::Nacos(_) => Finding::problem("Nacos's subscribers have not been read yet"),
+            _ => self.unchecked("does not report which programs read it; check its access log"),
+        }]);
+        let compare = async {
+            let mut memory = Memory::default();
+            loop {
+                let round = self.compare([&here, &there], &mut memory, &services);
+                let mut findings = Box::pin(round).await;
+                findings.extend(others.borrow().iter().cloned());
+                self.publish([&here, &there], findings);
+                sleep(self.arguments.interval).await;
+            }
+        };
+        let inspect = async {
+            let Old::Nacos(nacos) = self.old else {
+                return pending().await;
+            };
+            let mut known = services.subscribe();
+            drop(known.wait_for(Option::is_some).await);
+            loop {
+                let services = known.borrow().clone().unwrap_or_default();
+                others.replace(Box::pin(self.inspect(nacos, &services)).await);
+                sleep(self.arguments.interval * SLOWER).await;
+            }
+        };
+        let loops = [
+            compare.boxed_local(),
+            inspect.boxed_local(),
+            here.renew(self.arguments).boxed_local(),
+            there.renew(self.arguments).boxed_local(),
+        ];
+        select_all(loops).await.0
+    }
+
+    fn unchecked(&self, what: &str) -> Finding {
+        let detail = format!("{} {what}", self.arguments.old.kind.title());
+        Finding::new(Kind::Unchecked, "", "", &detail)
+    }
+
+    async fn read(
+        &self,
+        side: &Side<'_>,
+        expected: BTreeSet<String>,
+        findings: &mut Vec<Finding>,
+    ) -> Option<Listing> {
+        let listing = side.registry.read(&expected).await;
+        let listing = listing.map_err(|trouble| findings.push(Finding::problem(trouble)));
+        let (mut listing, arguments) = (listing.ok()?, self.arguments);
+        (listing.entries)
+            .retain(|one| one.instance.origin().is_some() || !arguments.excludes(&one.service));
+        (listing.partial).retain(|service, _| !arguments.excludes(service));
+        let gaps = listing.partial.iter();
+        findings.extend(gaps.map(|(service, why)| Finding::new(Kind::Problem, service, "", why)));
+        Some(listing)
+    }
+
+    async fn compare(
+        &self,
+        [here, there]: [&Side<'_>; 2],
+        memory: &mut Memory,
+        services: &watch::Sender<Option<BTreeSet<String>>>,
+    ) -> Vec<Finding> {
+        let (origin, ttl, mut findings) = (&self.bridge.origin, self.arguments.keep, Vec::new());
+        let expected = BTreeSet::from_iter(here.kept.borrow().keys().map(|key| key.0.clone()));
+        let mut old = self.read(there, expected, &mut findings).await;
+        // A server in its warm-up lists no service that it has not heard of again.
+        let copies = old.iter().flat_map(|old| old.copies(origin));
+        let expected = copies.map(|one| one.service.clone()).collect();
+        let quorate = self.read(here, expected, &mut findings).await;
+
+        let now = Instant::now();
+        let since = self.failing_since.get().unwrap_or(now);
+        self.failing_since.set(old.is_none().then_some(since));
+        let may_have_restarted = old.as_ref().is_none_or(|old| {
+            let copied = quorate.iter().flat_map(|one| one.copies(origin)).count();
+            let before = memory.originals_in_old.replace(old.originals().count());
+            let kept = Vec::from_iter(there.kept.borrow().values().cloned());
+            has_forgotten(old, before.unwrap_or(copied), &kept)
+        });
+        if may_have_restarted {
+            memory.warm_at = Some(now + self.arguments.warm_up());
+        }
+        if let Some(old) = &old {
+            let names = old.entries.iter().map(|one| one.service.clone());
+            services.send_replace(Some(names.collect()));
+            findings.extend(quorate.iter().flat_map(|quorate| registered(old, quorate)));
+        }
+
+        let outward = old.as_ref();
+        let outward = outward.map(|old| plan(origin, ttl, quorate.as_ref(), old, there.registry));
+        if let Some(old) = &mut old
+            && memory.warm_at.is_some_and(|warm_at| now < warm_at)
+        {
+            let why = "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
+            findings.push(Finding::problem(why));
+            let copies = quorate.iter().flat_map(|one| one.copies(origin));
+            (old.partial).extend(copies.map(|one| (one.service.clone(), String::new())));
+        }
+        let inward =
+            quorate.map(|quorate| plan(origin, ttl, old.as_ref(), &quorate, here.registry));
+        let (inward, outward) = join(here.apply(inward), there.apply(outward)).await;
+        [findings, inward, outward].concat()
+    }
+
+    /// Finds Nacos's subscribers, and copies its configurations.
+    async fn inspect(&self, nacos: &Nacos, services: &BTreeSet<String>) -> Vec<Finding> {
+        let blind = "lists no disabled instance, no client that polls over HTTP, and here no reader of configurations";
+        let mut findings = vec![self.unchecked(blind)];
+        let services = Vec::from_iter(services.iter().filter(|one| !self.arguments.excludes(one)));
+        let lists = each(&services, |one| nacos.subscribers(one).boxed_local()).await;
+        let lists = lists.map_err(|trouble| findings.push(Finding::problem(trouble)));
+        for (service, list) in services.iter().zip(lists.unwrap_or_default()) {
+            match list {
+                Ok(list) => findings.extend(
+                    list.iter()
+                        .map(|one| Finding::new(Kind::Subscriber, service, one, "")),
+                ),
+                Err(Trouble::Rejected(403 | 404 | 410 | 501, _)) => {
+                    findings.push(self.unchecked(
+                        "does not list its subscribers to this user, or has no such route",
+                    ));
+                }
+                Err(trouble) => findings.push(Finding::problem(trouble)),
+            }
+        }
+        if self.arguments.no_config {
+            findings.push(self.unchecked("may have configurations, which --no-config leaves out"));
+        } else {
+            let copied = Box::pin(configs::copy(self.bridge, &self.cluster, nacos)).await;
+            findings.extend(copied.unwrap_or_else(|trouble| vec![Finding::problem(trouble)]));
+        }
+        findings
+    }
+
+    /// Also logs the problems that are new.
+    fn publish(&self, sides: [&Side<'_>; 2], mut findings: Vec<Finding>) {
+        findings.extend(
+            sides
+                .iter()
+                .filter_map(|side| side.renewal_problem.borrow().clone()),
+        );
+        let copies = sides.map(|side| side.kept.borrow().len());
+        let report = Report::new(self.arguments.old.kind.title(), copies, findings);
+        let problems = |report: &Report| {
+            let kinds = [Kind::Problem, Kind::ConfigConflict, Kind::ConfigNotCopied];
+            let all = report
+                .findings
+                .iter()
+                .filter(|one| kinds.contains(&one.kind));
+            BTreeSet::from_iter(all.map(|one| one.detail.clone()))
+        };
+        self.report.send_if_modified(|last| {
+            let (before, now) = (
+                last.as_ref().map(problems).unwrap_or_default(),
+                problems(&report),
+            );
+            now.difference(&before).for_each(warn);
+            if now.is_empty() && !before.is_empty() {
+                warn("no problem remains");
+            }
+            last.replace(report.clone()).as_ref() != Some(&report)
+        });
+    }
+}
+
+impl<'a> Side<'a> {
+    fn new(registry: &'a dyn Registry, difference: Kind) -> Self {
+        Self {
+            registry,
+            difference,
+            kept: RefCell::default(),
+            attempts: RefCell::default(),
+            renewal_problem: RefCell::default(),
+        }
+    }
+
+    /// Returns the differences that the plan has found.
+    async fn apply(&self, plan: Option<Plan>) -> Vec<Finding> {
+        let Some(plan) = plan else { return Vec::new() };
+        (self.kept).replace(plan.kept.into_iter().map(|one| (one.key(), one)).collect());
+        let puts = plan.puts.iter().map(|put| (&put.copy, Some(put)));
+        // An instance whose id has changed gets its new copy before it loses the old one.
+        let steps = [
+            Vec::from_iter(puts),
+            plan.removals.iter().map(|copy| (copy, None)).collect(),
+        ];
+        let (mut earlier, mut attempts, mut findings) =
+            (self.attempts.take(), BTreeMap::new(), Vec::new());
+        for step in &steps {
+            let mut due = Vec::new();
+            for &(copy, put) in step {
+                let digest = put.and(copy.digest()).cloned();
+                match earlier.remove(&copy.key()) {
+                    Some(last) if last.digest == digest && last.at.elapsed() < REPEAT_INTERVAL => {
+                        attempts.insert(copy.key(), last);
+                    }
+                    last => due.push((copy, put, digest, last.and_then(|last| last.rejection))),
+                }
+            }
+            let results = each(&due, |&(copy, put, ..)| match put {
+                Some(put) => self.registry.put(put),
+                None => self.registry.remove(copy),
+            });
+            let results = results
+                .await
+                .map_err(|trouble| findings.push(Finding::problem(trouble)));
+            for ((copy, _, digest, before), result) in
+                due.into_iter().zip(results.unwrap_or_default())
+            {
+                let (at, rejection) = (Instant::now(), result.err().map(|why| why.to_string()));
+                if let (None, Some(why)) = (before, &rejection) {
+                    warn(format_args!(
+                        "cannot change the copy of {} in {}: {why}",
+                        copy.instance.address, copy.service
+                    ));
+                }
+                attempts.insert(
+                    copy.key(),
+                    Attempt {
+                        digest,
+                        at,
+                        rejection,
+                    },
+                );
+            }
+        }
+        for &(copy, put) in steps.iter().flatten() {
+            let state = match put.map(|put| &put.replaces) {
+                Some(None) => "the copy is missing",
+                Some(Some(_)) => "the copy is outdated",
+                None => "the copy is left over",
+            };
+            let detail = match attempts
+                .get(&copy.key())
+                .and_then(|one| one.rejection.as_ref())
+            {
+                Some(why) => format!("{state}: {why}"),
+                None => state.to_owned(),
+            };
+            findings.push(Finding::about(self.difference, copy, &detail));
+        }
+        for (original, why) in &plan.impossible {
+            findings.push(Finding::about(
+                self.difference,
+                original,
+                &format!("cannot be copied: {why}"),
+            ));
+        }
+        self.attempts.replace(attempts);
+        findings
+    }
+
+    async fn renew(&self, arguments: &RunArguments) -> Infallible {
+        let interval = (arguments.keep.as_duration() / 3).min(self.registry.renewal_interval());
+        loop {
+            let copies = Vec::from_iter(self.kept.borrow().values().cloned());
+            // A beat for a copy that has been removed meanwhile would bring it back.
+            let results = each(&copies, |copy| {
+                match self.kept.borrow().contains_key(&copy.key()) {
+                    true => self.registry.renew(copy),
+                    false => ok(()).boxed_local(),
+                }
+            });
+            let result: Result<(), _> = results.await.and_then(|all| all.into_iter().collect());
+            // The copies that a process finds at its start may be about to expire.
+            let is_done = result.is_ok() && !copies.is_empty();
+            self.renewal_problem
+                .replace(result.err().map(Finding::problem));
+            sleep(if is_done {
+                interval
+            } else {
+                interval.min(arguments.interval)
+            })
+            .await;
+        }
+    }
+}

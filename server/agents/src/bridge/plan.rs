@@ -1,0 +1,177 @@
+//! Decides which copies one registry needs of the other's instances.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_types::{Instance, InstanceStatus, Ttl};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The metadata key of a hash of what was written. Registries return a copy changed in their own ways, so its other
+/// fields cannot show whether it is up to date.
+pub(super) const DIGEST: &str = "quorate.digest";
+
+/// An instance, in Quorate's terms whichever registry has it.
+#[derive(Clone)]
+pub(super) struct Entry {
+    pub(super) service: String,
+    pub(super) instance: Instance,
+}
+
+/// The contents of a registry.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub(super) entries: Vec<Entry>,
+    /// The services whose entries may be incomplete, each with the reason.
+    pub(super) partial: BTreeMap<String, String>,
+}
+
+/// The rules of the registry that takes the copies.
+pub(super) trait Target {
+    /// A copy with the service, the id and the status that this registry will list. `None` if it needs none.
+    fn shape(&self, copy: Entry) -> Result<Option<Entry>, String>;
+
+    /// Whether a write replaces any instance at the same address.
+    fn is_keyed_by_address(&self) -> bool {
+        false
+    }
+}
+
+pub(super) struct Put {
+    pub(super) copy: Entry,
+    pub(super) replaces: Option<Instance>,
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) puts: Vec<Put>,
+    pub(super) removals: Vec<Entry>,
+    /// The listed copies that stay.
+    pub(super) kept: Vec<Entry>,
+    /// The instances that cannot be copied, each with the reason.
+    pub(super) impossible: Vec<(Entry, String)>,
+}
+
+impl Entry {
+    /// A program is known by this on both sides, where its ids may differ.
+    pub(super) fn place(&self) -> (&str, &str) {
+        (&self.service, &self.instance.address)
+    }
+
+    pub(super) fn key(&self) -> (String, String) {
+        (self.service.clone(), self.instance.id.clone())
+    }
+
+    pub(super) fn digest(&self) -> Option<&String> {
+        self.instance.metadata.get(DIGEST)
+    }
+
+    fn is_up(&self) -> bool {
+        self.instance.status == InstanceStatus::Up
+    }
+}
+
+impl Listing {
+    /// The instances that programs have registered here.
+    pub(super) fn originals(&self) -> impl Iterator<Item = &Entry> {
+        let entries = self.entries.iter();
+        entries.filter(|one| one.instance.origin().is_none())
+    }
+
+    pub(super) fn copies(&self, origin: &str) -> impl Iterator<Item = &Entry> {
+        let entries = self.entries.iter();
+        entries.filter(move |one| one.instance.origin() == Some(origin))
+    }
+}
+
+pub(super) fn digest(bytes: &[u8]) -> String {
+    format!("{:016x}", xxh3_64(bytes))
+}
+
+/// The changes in `target`. Without a `source`, only the copies whose programs have moved are removed.
+pub(super) fn plan(
+    origin: &str,
+    ttl: Ttl,
+    source: Option<&Listing>,
+    target: &Listing,
+    rules: &(impl Target + ?Sized),
+) -> Plan {
+    // Whether any instance at a place is anything but down.
+    let mut registered = BTreeMap::<_, bool>::new();
+    for one in target.originals() {
+        *registered.entry(one.place()).or_default() |= one.instance.status != InstanceStatus::Down;
+    }
+    // The registered instance wins, unless it is the failed remainder of a program that is up on the other side.
+    let is_superseded = |copy: &Entry| {
+        let is_alive = registered.get(&copy.place());
+        is_alive.is_some_and(|is_alive| *is_alive || !copy.is_up() || rules.is_keyed_by_address())
+    };
+
+    let mut originals = Vec::from_iter(source.into_iter().flat_map(Listing::originals));
+    originals.sort_by_key(|one| (!one.is_up(), &one.service, &one.instance.id));
+    let (mut plan, mut wanted, mut places) = (Plan::default(), BTreeMap::new(), BTreeSet::new());
+    for original in originals {
+        match copy_of(original, origin, ttl, rules) {
+            Ok(Some(copy)) if !is_superseded(&copy) => {
+                if places.insert((copy.service.clone(), copy.instance.address.clone())) {
+                    wanted.entry(copy.key()).or_insert(copy);
+                }
+            }
+            Ok(_) => {}
+            Err(why) => plan.impossible.push((original.clone(), why)),
+        }
+    }
+
+    // Eureka changes the case of names.
+    let partial = source.iter().flat_map(|source| source.partial.keys());
+    let partial = BTreeSet::from_iter(partial.map(|service| service.to_ascii_lowercase()));
+    for listed in target.copies(origin) {
+        let is_unknown = source.is_none() || partial.contains(&listed.service.to_ascii_lowercase());
+        let copy = wanted.remove(&listed.key());
+        if copy.is_none() && (!is_unknown || is_superseded(listed)) {
+            plan.removals.push(listed.clone());
+            continue;
+        }
+        plan.kept.push(listed.clone());
+        let is_outdated = |copy: &Entry| {
+            copy.digest() != listed.digest() || copy.instance.status != listed.instance.status
+        };
+        plan.puts.extend(copy.filter(is_outdated).map(|copy| Put {
+            copy,
+            replaces: Some(listed.instance.clone()),
+        }));
+    }
+    plan.puts.extend(wanted.into_values().map(|copy| Put {
+        copy,
+        replaces: None,
+    }));
+    if rules.is_keyed_by_address() {
+        // They could replace a registration that the listing lacks.
+        (plan.puts).retain(|put| !target.partial.contains_key(&put.copy.service));
+    }
+    plan
+}
+
+fn copy_of(
+    original: &Entry,
+    origin: &str,
+    ttl: Ttl,
+    rules: &(impl Target + ?Sized),
+) -> Result<Option<Entry>, String> {
+    let mut copy = original.clone();
+    (copy.instance.ttl, copy.instance.revision) = (ttl, 0);
+    let digest = digest(&serde_json::to_vec(&copy.instance).unwrap_or_default());
+    copy.instance.metadata.insert(DIGEST.to_owned(), digest);
+    let marked = copy.instance.into_copy(origin);
+    copy.instance = marked.map_err(|error| error.message().to_owned())?;
+    rules.shape(copy)
+}
+
+/// Whether a registry seems to have lost its instances, as after a restart. It had `originals` of its own before, and
+/// the copies `kept`.
+pub(super) fn has_forgotten(listing: &Listing, originals: usize, kept: &[Entry]) -> bool {
+    let places = BTreeSet::from_iter(listing.entries.iter().map(Entry::place));
+    let is_gone = |copy: &Entry| {
+        !places.contains(&copy.place()) && !listing.partial.contains_key(&copy.service)
+    };
+    (originals > 1 && listing.originals().next().is_none())
+        || (!kept.is_empty() && kept.iter().all(is_gone))
+}

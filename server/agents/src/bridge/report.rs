@@ -1,0 +1,113 @@
+//! What the leader of a bridge publishes, and whether the old registry is still needed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_server_base::printable::printable;
+use serde::{Deserialize, Serialize};
+
+use super::plan::{Entry, Listing};
+
+/// The report is one value in the store.
+const MAX_FINDINGS_OF_A_KIND: usize = 100;
+const MAX_BYTES: usize = 256 << 10;
+const MAX_TEXT: usize = 400;
+
+/// In the order of the output.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Kind {
+    /// The bridge's picture of a side is incomplete.
+    Problem,
+    OnlyInOld,
+    Subscriber,
+    ConfigConflict,
+    ConfigNotCopied,
+    /// The kinds from here on do not keep the old registry in use.
+    Unchecked,
+    InBoth,
+    DiffersInQuorate,
+    DiffersInOld,
+    ConfigEdited,
+    ConfigDeleted,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Finding {
+    pub(super) kind: Kind,
+    /// A service or a configuration, or empty.
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) detail: String,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Report {
+    pub(super) registry: String,
+    /// Whether the old registry can be turned off, as far as it shows.
+    pub(super) safe: bool,
+    pub(super) copies_in_quorate: usize,
+    pub(super) copies_in_old: usize,
+    /// Also of the findings that are left out.
+    pub(super) counts: BTreeMap<Kind, usize>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl Finding {
+    pub(super) fn new(kind: Kind, name: &str, address: &str, detail: &str) -> Self {
+        let [name, address, detail] = [name, address, detail].map(|text| printable(text, MAX_TEXT));
+        Self {
+            kind,
+            name,
+            address,
+            detail,
+        }
+    }
+
+    pub(super) fn about(kind: Kind, entry: &Entry, detail: &str) -> Self {
+        Self::new(kind, &entry.service, &entry.instance.address, detail)
+    }
+
+    pub(super) fn problem(detail: impl ToString) -> Self {
+        Self::new(Kind::Problem, "", "", &detail.to_string())
+    }
+}
+
+impl Report {
+    pub(super) fn new(registry: &str, copies: [usize; 2], mut findings: Vec<Finding>) -> Self {
+        findings.sort_unstable();
+        findings.dedup();
+        let (mut counts, mut bytes) = (BTreeMap::new(), 0);
+        findings.retain(|one| {
+            let count = counts.entry(one.kind).or_insert(0);
+            *count += 1;
+            if *count > MAX_FINDINGS_OF_A_KIND {
+                return false;
+            }
+            bytes += one.name.len() + one.address.len() + one.detail.len();
+            bytes <= MAX_BYTES
+        });
+        Self {
+            registry: registry.to_owned(),
+            safe: counts.keys().all(|kind| *kind >= Kind::Unchecked),
+            copies_in_quorate: copies[0],
+            copies_in_old: copies[1],
+            counts,
+            findings,
+        }
+    }
+}
+
+/// A finding for each program that is registered in the old registry.
+pub(super) fn registered(old: &Listing, quorate: &Listing) -> Vec<Finding> {
+    let moved = BTreeSet::from_iter(quorate.originals().map(Entry::place));
+    let finding = |one: &Entry| {
+        let kind = match moved.contains(&one.place()) {
+            true => Kind::InBoth,
+            false => Kind::OnlyInOld,
+        };
+        let detail = format!("{}, {}", one.instance.id, one.instance.status);
+        Finding::about(kind, one, &detail)
+    };
+    old.originals().map(finding).collect()
+}
