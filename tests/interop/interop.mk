@@ -196,7 +196,7 @@ $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
 	mkdir -p $(@D)/recipes && cp $< $(@D)/recipes
 	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
 
-include $(addprefix tests/interop/,consul.mk consul_keys.mk dns.mk envoy.mk kubernetes_sync.mk nacos_eureka.mk regions.mk sso.mk xds.mk xds_streams.mk)
+include $(addprefix tests/interop/,consul.mk consul_keys.mk dns.mk envoy.mk kubernetes_sync.mk nacos_eureka.mk bridge.mk regions.mk sso.mk xds.mk xds_streams.mk)
 
 .PHONY: interop
 interop: $(INTEROP_PARTS)

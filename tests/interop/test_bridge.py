@@ -1,0 +1,316 @@
+"""A fleet moves from each of Consul, r-nacos and Eureka to Quorate through `quorate bridge`, while it calls itself."""
+
+import collections
+import json
+import threading
+import types
+
+import pytest
+from bridge_support import Bridge, instances
+from consul_support import Agent, Backend
+from jvms import eureka_server, java, spring
+from migration_support import Eureka, Nacos, cluster, nacos_address
+from servers import TIMEOUT, TOOLS, fetch, run, until
+from test_consul_differential import start_consul
+
+SERVICES = ("orders", "stock", "billing")
+ROOT_TOKEN = "root-of-consul"
+
+
+class ConsulClient:
+    def __init__(self, address):
+        self.agent = Agent(address)
+
+    def register(self, service, port):
+        check = {"TTL": "10m", "Status": "passing"}
+        self.agent.register({"Name": service, "ID": f"i{port}", "Address": "127.0.0.1", "Port": port, "Check": check})
+
+    def deregister(self, service, port):
+        self.agent.put(f"service/deregister/i{port}")
+
+    def beat(self, service, port):
+        pass
+
+    def ports(self, service):
+        return [one["Service"]["Port"] for one in self.agent.get(f"health/service/{service}?passing")]
+
+
+class NacosClient:
+    def __init__(self, address):
+        self.api = Nacos(address)
+
+    def register(self, service, port):
+        self.api.instance("POST", service, port)
+
+    def deregister(self, service, port):
+        self.api.instance("DELETE", service, port)
+
+    def beat(self, service, port):
+        self.api.text("PUT", "v1/ns/instance/beat", serviceName=service, ip="127.0.0.1", port=port)
+
+    def ports(self, service):
+        hosts = self.api.json("GET", "v1/ns/instance/list", serviceName=service)["hosts"]
+        return [one["port"] for one in hosts if one["healthy"]]
+
+
+class EurekaClient:
+    def __init__(self, address):
+        self.api = Eureka(address)
+
+    def register(self, service, port):
+        assert self.api.register(service, port, leaseInfo={"durationInSecs": 600}) == 204
+
+    def deregister(self, service, port):
+        assert self.api.http("DELETE", f"apps/{service.upper()}/host:{service}:{port}")[0] == 200
+
+    def beat(self, service, port):
+        pass
+
+    def ports(self, service):
+        listed = [one for app in self.api.applications()["application"] for one in app["instance"]]
+        return [one["port"]["$"] for one in listed if (one["vipAddress"], one["status"]) == (service, "UP")]
+
+
+def consul(servers):
+    agent = start_consul(servers)
+    agent.until("consul", {"consul": "passing"})
+    return agent.address
+
+
+def rnacos(servers):
+    address = nacos_address(servers)
+    port = int(address.split(":")[1])
+    env = {"RNACOS_HTTP_PORT": port, "RNACOS_GRPC_PORT": port + 1000, "RNACOS_HTTP_CONSOLE_PORT": 0}
+    env |= {"RNACOS_SDK_HOST": "127.0.0.1", "RNACOS_CONSOLE_HOST": "127.0.0.1"}
+    env |= {"RNACOS_DATA_DIR": servers.directory / "rnacos"}
+    program = servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env={key: str(one) for key, one in env.items()})
+    api = Nacos(address)
+
+    def publishes():
+        return api.http("POST", "v1/cs/configs", dataId="a", group="G", content="a")[0] == 200
+
+    # At its first start, r-nacos can lose the writes that it acknowledges.
+    program.until("it has a leader", publishes)
+    program.kill()
+    program.start().until("it stores a write", lambda: publishes() and api.content("a", "G") == "a")
+    return address
+
+
+def eureka(servers):
+    address = servers.address()
+    eureka_server(servers, address, f"http://localhost:{address.split(':')[1]}/eureka/")
+    return address
+
+
+class Fleet:
+    """In each round, every program looks up every other service in its own registry, and calls all of its instances."""
+
+    def __init__(self, servers):
+        self.servers, self.programs, self.lock = servers, [], threading.Lock()
+        self.rounds, self.calls, self.failures = 0, collections.Counter(), []
+        self.stopping, self.thread = threading.Event(), threading.Thread(target=self.run)
+        servers.callback(self.stop)
+
+    def add(self, service, registry):
+        program = types.SimpleNamespace(service=service, registry=registry, backend=Backend(self.servers, service))
+        program.is_listed = True
+        with self.lock:
+            self.programs.append(program)
+            registry.register(service, program.backend.port)
+        return program
+
+    def run(self):
+        while not self.stopping.wait(0.05):
+            with self.lock:
+                for program in self.programs:
+                    try:
+                        self.call_from(program)
+                    except Exception as error:
+                        self.failures.append(repr(error))
+                self.rounds += 1
+
+    def call_from(self, program):
+        homes = {one.backend.port: one.registry for one in self.programs}
+        if program.is_listed:
+            program.registry.beat(program.service, program.backend.port)
+        for service in set(SERVICES) - {program.service}:
+            ports = program.registry.ports(service)
+            assert ports, f"{program.registry.name} has no instance of {service}"
+            for port in ports:
+                assert fetch(f"http://127.0.0.1:{port}/") == (200, service), (service, port)
+                self.calls[program.registry.name, homes[port].name] += 1
+
+    def next_round(self):
+        goal = self.rounds + 2
+        until("the fleet has made a round of calls", lambda: self.rounds >= goal)
+        assert not self.failures
+
+    def stop(self):
+        self.stopping.set()
+        if self.thread.is_alive():
+            self.thread.join()
+
+
+def spring_settings(kind, address):
+    if kind == "nacos":
+        return {
+            "spring.cloud.nacos.server-addr": address,
+            "spring.cloud.nacos.discovery.ip": "127.0.0.1",
+            "spring.config.import": "nacos:front.yaml",
+        }
+    return {
+        "eureka.client.service-url.defaultZone": f"http://{address}/eureka",
+        "eureka.client.registry-fetch-interval-seconds": 1,
+        "eureka.instance.prefer-ip-address": "true",
+        "eureka.instance.ip-address": "127.0.0.1",
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "start", "client"),
+    [("consul", consul, ConsulClient), ("nacos", rnacos, NacosClient), ("eureka", eureka, EurekaClient)],
+    ids=["consul", "nacos", "eureka"],
+)
+def test_a_fleet_moves(servers, kind, start, client):
+    address, consul_api = start(servers), servers.address()
+    [member] = cluster(servers, 1, "--listen-consul", consul_api)
+    # A program changes only its registry's address.
+    old, new = client(address), client(consul_api if kind == "consul" else getattr(member, kind))
+    old.name, new.name = "old", "new"
+    bridge, fleet = Bridge(servers, member, kind, f"http://{address}"), Fleet(servers)
+    programs = [fleet.add(service, old) for service in SERVICES * 2]
+    fleet.thread.start()
+
+    def settle():
+        """Both registries list each program once."""
+        for service in SERVICES:
+            ports = sorted(one.backend.port for one in fleet.programs if one.service == service and one.is_listed)
+            for side in old, new:
+                until(f"{side.name} has {ports}", lambda s=side, n=service, p=ports: sorted(s.ports(n)) == p)
+        fleet.next_round()
+
+    leader = bridge.start()
+    bridge.expect(only_in_old=6)
+    standby = bridge.start()
+    for number, program in enumerate(programs):
+        service, port = program.service, program.backend.port
+        if number < len(SERVICES):
+            # A rolling deployment.
+            fleet.add(service, new)
+            settle()
+            with fleet.lock:
+                program.is_listed = False
+                old.deregister(service, port)
+            settle()
+            with fleet.lock:
+                fleet.programs.remove(program)
+                program.backend.shutdown()
+                program.backend.server_close()
+        else:
+            # It keeps its address, and is on both sides for a while.
+            new.register(service, port)
+            left = len(programs) - number - 1
+            assert bridge.expect(in_both=1, **({"only_in_old": left} if left else {}))["safe"] == (not left)
+            settle()
+            with fleet.lock:
+                program.registry = new
+                old.deregister(service, port)
+        settle()
+        if number == 1:
+            leader.kill()
+            standby.until("the standby leads", lambda: "leading" in standby.output())
+        if number == 3:
+            # Here the old callers of one service have only copies.
+            assert standby.stop() == 0
+            settle()
+            bridge.start()
+
+    if kind != "consul":
+        # A real client that was forgotten on the old side.
+        if kind == "nacos":
+            old.api.publish("front.yaml", "limit: 7")
+            until("the configuration is copied", lambda: new.api.content("front.yaml") == "limit: 7")
+        own = servers.address()
+        settings = spring_settings(kind, address) | {"spring.application.name": "front"}
+        settings["spring.cloud.loadbalancer.cache.enabled"] = "false"
+        front = spring(servers, "front", java(f"{kind}-spring", "shop.Shop"), own, settings)
+        front.until("it calls a copy", lambda: fetch(f"http://{own}/call/stock") == (200, "stock"), 4 * TIMEOUT)
+        until("Quorate has it", lambda: new.ports("front") == [int(own.split(":")[1])])
+        wanted = {("only_in_old", "front")} | ({("subscriber", "stock")} if kind == "nacos" else set())
+        until("the status names it", lambda: wanted <= {(f["kind"], f["name"]) for f in bridge.status()["findings"]})
+        front.stop()
+
+    assert bridge.expect()["safe"]
+    bridge.stop()
+    assert bridge.remove().returncode == 0
+    fleet.next_round()
+    fleet.stop()
+    assert not fleet.failures and fleet.calls["old", "new"] and fleet.calls["new", "old"]
+    print(dict(fleet.calls))
+    for service in SERVICES:
+        until("no copy remains", lambda service=service: not old.ports(service))
+        assert not any("bridge" in name for name in instances(member, service))
+    if kind == "consul":
+        assert len(old.agent.get("catalog/nodes")) == 1
+
+
+def test_consul_with_acls_and_tls_gets_tags_weights_and_health(servers):
+    def pem(name):
+        return servers.directory / f"{name}.pem"
+
+    for arguments in ("ca", "create"), ("cert", "create", "-server"), ("cert", "create", "-client"):
+        run(TOOLS / "consul/bin/consul", "tls", *arguments, cwd=servers.directory)
+    https, token = servers.address(), {"X_Consul_Token": ROOT_TOKEN}
+    more = servers.directory / "https.json"
+    settings = {"ca_file": pem("consul-agent-ca"), "cert_file": pem("dc1-server-consul-0")}
+    settings = {key: str(one) for key, one in (settings | {"key_file": pem("dc1-server-consul-0-key")}).items()}
+    settings["acl"] = {"enabled": True, "default_policy": "deny", "tokens": {"master": ROOT_TOKEN, "agent": ROOT_TOKEN}}
+    theirs = start_consul(servers, verify_incoming_https=True, **settings)
+    theirs.server.kill()
+    more.write_text(json.dumps({"ports": {"https": int(https.split(":")[1])}}))
+    theirs.server.command.append(f"-config-file={more}")
+    theirs.server.start()
+    theirs.until("consul", {"consul": "passing"}, **token)
+    # The rights that the guide names.
+    rules = 'service_prefix "" { policy = "write" }\nnode_prefix "" { policy = "read" }\n'
+    rules += 'node "quorate-bridge-consul" { policy = "write" }'
+    assert theirs.http("acl/policy", {"Name": "bridge", "Rules": rules}, "PUT", **token)[0] == 200
+    secret = json.loads(theirs.http("acl/token", {"Policies": [{"Name": "bridge"}]}, "PUT", **token)[1])["SecretID"]
+    (servers.directory / "token").write_text(secret)
+
+    api = servers.address()
+    [member] = cluster(servers, 1, "--listen-consul", api)
+    ours = Agent(api)
+    flags = ["--registry-ca", pem("consul-agent-ca"), "--registry-credentials", servers.directory / "token"]
+    flags += ["--registry-cert", pem("dc1-client-consul-0"), "--registry-key", pem("dc1-client-consul-0-key")]
+    bridge = Bridge(servers, member, "consul", f"https://{https}", *flags)
+    web = {"Name": "web", "Address": "127.0.0.1", "Tags": ["b", "a=1,2"], "Meta": {"zone": "z", "version": "2"}}
+    web |= {"Weights": {"Passing": 3, "Warning": 1}, "Check": {"TTL": "10m", "Status": "passing"}}
+    theirs.register(web | {"ID": "one", "Port": 1}, **token)
+    ours.register(web | {"ID": "two", "Port": 2})
+    process = bridge.start()
+    bridge.expect(only_in_old=1)
+
+    def view(agent, **headers):
+        return sorted(
+            (it["Port"], it["Tags"], it["Meta"]["zone"], it["Meta"]["version"], it["Weights"]["Passing"])
+            for it in (one["Service"] for one in agent.get("health/service/web?passing", **headers))
+        )
+
+    assert view(ours) == view(theirs, **token) == [(port, ["b", "a=1,2"], "z", "2", 3) for port in (1, 2)]
+    ours.put("check/fail/service:two")
+    theirs.put("service/maintenance/one?enable=true", **token)
+    until("neither is passing", lambda: view(ours) == view(theirs, **token) == [])
+    assert {one["status"] for one in instances(member, "web").values()} == {"down", "draining"}
+
+    # A program moves and leaves its failed registration behind. Consul's clients still get it.
+    theirs.put("service/maintenance/one?enable=false", **token)
+    theirs.put("check/fail/service:one", **token)
+    ours.register(web | {"ID": "one", "Port": 1})
+    until("its copy is passing", lambda: [one[0] for one in view(theirs, **token)] == [1])
+
+    # A copy that Consul does not have must not make the removal fail.
+    bridge.stop()
+    ours.register(web | {"ID": "three", "Port": 3})
+    assert bridge.remove().stdout == "removed 0 copies from Quorate, and 2 from Consul\n"
+    assert list(theirs.statuses("web", **token)) == ["one"] and secret not in process.output()

@@ -1,0 +1,148 @@
+"""`quorate bridge`, with another server's APIs as the old registry. tests/interop has the real ones."""
+
+import json
+
+import pytest
+from bridge_support import Bridge, instances, unmarked
+from migration_support import PASSWORD, Eureka, Nacos, cluster, secure
+from servers import until
+
+
+@pytest.fixture(scope="module")
+def new(module_servers):
+    return cluster(module_servers, 1)[0]
+
+
+def test_nacos(servers, new):
+    [old] = cluster(servers, 1)
+    secure(old, app=("discover,register,write-config", "*"))
+    theirs, ours = Nacos(old.nacos, "app"), Nacos(new.nacos)
+    credentials = servers.directory / "credentials"
+    credentials.write_text(f"app:{PASSWORD}\n")
+    flags = ["--group", "DEFAULT_GROUP,G1", "--registry-credentials", credentials]
+    bridge = Bridge(servers, new, "nacos", f"http://{servers.address()},http://{old.nacos}", *flags)
+    fields = {"groupName": "G1", "clusterName": "east", "weight": 2.5}
+    fields["metadata"] = "version=2,preserved.heart.beat.timeout=3600000"
+    theirs.instance("POST", "web", 1, **fields)
+    theirs.instance("POST", "tool-1", 9)
+    ours.instance("POST", "web", 2, **fields)
+    ours.instance("POST", "web", 3, groupName="G2")
+    theirs.publish("web.yaml", "limit: 1", "G1")
+    theirs.publish("broken.json", "{")
+    ours.publish("imported", "same")
+    theirs.publish("imported", "same")
+    first = bridge.start("--exclude", "tool-*")
+    status = bridge.expect(only_in_old=1)
+    assert (status["safe"], status["copies_in_quorate"], status["copies_in_old"]) == (False, 1, 1)
+    assert "Registered only in Nacos (1):\n  G1@@web  127.0.0.1:1" in bridge.command("status").stdout
+
+    # A client gets the same from both sides, and a copy is what the API itself makes of that registration.
+    def view(api):
+        hosts = api.hosts("G1@@web").items()
+        return {port: host | {"metadata": unmarked(host["metadata"])} for port, host in hosts}
+
+    assert view(theirs) == view(ours) and set(view(ours)) == {1, 2}
+    listed = instances(new, "G1@@web")
+    copy, own = listed["127.0.0.1:1#east@bridge:nacos"], listed["127.0.0.1:2#east"]
+    assert all(copy[field] == own[field] for field in ("weight", "zone", "version", "status"))
+    assert not theirs.hosts("G2@@web") and not ours.hosts("tool-1")
+
+    # Configurations follow Nacos until they are edited in Quorate.
+    assert (ours.content("web.yaml", "G1"), ours.content("broken.json")) == ("limit: 1", "{")
+    ours.publish("web.yaml", "limit: 2", "G1")
+    theirs.publish("imported", "changed")
+    theirs.text("DELETE", "v1/cs/configs", dataId="broken.json", group="DEFAULT_GROUP")
+    bridge.expect(only_in_old=1, config_edited=1, config_deleted=1)
+    until("the change is copied", lambda: ours.content("imported") == "changed")
+    theirs.publish("web.yaml", "limit: 3", "G1")
+    bridge.expect(only_in_old=1, config_conflict=1, config_deleted=1)
+    assert (ours.content("web.yaml", "G1"), ours.content("broken.json")) == ("limit: 2", "{")
+    theirs.publish("web.yaml", "limit: 2", "G1")
+
+    # Another process takes over, and writes nothing.
+    bridge.start("--exclude", "tool-*")
+    until("two processes run", lambda: bridge.status()["processes"] == 2)
+    assert bridge.remove("--wait", "0.2").returncode == 8
+    assert first.stop() == 0
+    assert bridge.expect(only_in_old=1, config_deleted=1)["processes"] == 1
+    assert instances(new, "G1@@web") == listed
+
+    # The program moves, and keeps its address. Neither registration is touched while it has both.
+    ours.instance("POST", "web", 1, **fields)
+    assert bridge.expect(in_both=1, config_deleted=1)["copies_in_quorate"] == 0
+    assert set(instances(new, "G1@@web")) == {"127.0.0.1:1#east", "127.0.0.1:2#east"}
+    assert "quorate.origin" not in theirs.hosts("G1@@web")[1]["metadata"]
+    theirs.instance("DELETE", "web", 1, groupName="G1", clusterName="east")
+    until("it is copied back", lambda: bridge.status()["copies_in_old"] == 2)
+    assert bridge.expect(config_deleted=1)["safe"]
+
+    bridge.stop()
+    assert set(theirs.hosts("G1@@web")) == {1, 2}
+    assert bridge.remove().stdout == "removed 0 copies from Quorate, and 2 from Nacos\n"
+    assert not theirs.hosts("G1@@web") and set(ours.hosts("G1@@web")) == {1, 2}
+    assert "bridge" not in new.quorate("get", "/_quorate/", "--prefix", check=False).stdout
+    assert all(PASSWORD not in process.output() for process in bridge.processes)
+
+
+def test_eureka_and_outages(servers, new):
+    [old] = cluster(servers, 1)
+    theirs, ours = Eureka(old.eureka), Eureka(new.eureka, prefix="e/eureka")
+    bridge = Bridge(servers, new, "eureka", f"http://{old.eureka}", namespace="e")
+    fields = {"metadata": {"zone": "a", "weight": "3"}, "homePageUrl": "http://home/", "vipAddress": "Web"}
+    assert theirs.register("web", 1, **fields) == ours.register("web", 2, **fields) == 204
+    assert theirs.register("web", 3, status="STARTING", metadata={"zone": "a"}) == 204
+    assert theirs.register("web", 4, metadata={"quorate.origin": "bridge:other"}) == 204
+    process = bridge.start()
+    bridge.expect(only_in_old=2)
+
+    def described(api, port):
+        one = api.instances()["WEB", port]
+        kept = ("hostName", "ipAddr", "securePort", "vipAddress", "homePageUrl", "status", "dataCenterInfo")
+        return {field: one[field] for field in kept} | {"zone": one["metadata"]["zone"]}
+
+    assert described(ours, 1) == described(ours, 2) == described(theirs, 1) == described(theirs, 2)
+    assert ours.statuses("web") == {1: "UP", 2: "UP", 3: "STARTING"}
+    assert instances(new, "web", "e")["host:web:1@bridge:eureka"]["weight"] == 300
+    for status in ("OUT_OF_SERVICE", "UP"):
+        assert ours.http("PUT", f"apps/WEB/host:web:2/status?value={status}")[0] == 200
+        until(f"the copy is {status}", lambda status=status: theirs.statuses("web")[2] == status)
+
+    # The old registry stops, and comes back empty.
+    before = instances(new, "web", "e")
+    old.kill()
+    bridge.await_problem("cannot reach Eureka")
+    assert bridge.remove("--wait", "0.1").returncode == 8
+    old.env = {"QUORATE_REGISTRY_WARM_UP": "0s"}
+    old.start().wait()
+    until("the copy is back", lambda: theirs.statuses("web") == {2: "UP"}, ignoring=AssertionError)
+    bridge.await_problem("may have restarted")
+    assert instances(new, "web", "e") == before
+
+    # A process that starts meanwhile removes nothing either.
+    assert process.stop() == 0
+    bridge.start()
+    bridge.await_problem("may have restarted")
+    assert set(instances(new, "web", "e")) == set(before)
+
+    # The old registry is gone for good.
+    bridge.stop()
+    old.kill()
+    assert (bridge.remove().returncode, len(instances(new, "web", "e"))) == (7, 3)
+    assert json.loads(bridge.command("remove", "eureka", "--output", "json").stdout)["removed_from_quorate"] == 2
+    assert list(instances(new, "web", "e")) == ["host:web:2"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        (["eureka", "http://me:hunter2@127.0.0.1:1"], "use --registry-credentials"),
+        (["consul", "127.0.0.1:1"], "invalid URL of Consul"),
+        (["consul", "http://127.0.0.1:1", "--group", "G"], "only Nacos has groups"),
+        (["consul", "http://127.0.0.1:1", "--name", "a/b"], "invalid bridge name"),
+        (["consul", "http://127.0.0.1:1", "--keep", "2h"], "from 3s to 1h"),
+        (["nacos", "http://127.0.0.1:1", "--registry-credentials", "-"], "must have USER:PASSWORD"),
+    ],
+)
+def test_bad_input(new, arguments, error):
+    done = new.quorate("bridge", "run", *arguments, stdin="hunter2", check=False)
+    assert done.returncode == 2 and error in done.stderr and "hunter2" not in done.stderr
