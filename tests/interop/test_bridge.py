@@ -3,14 +3,15 @@
 import collections
 import json
 import threading
+import time
 import types
 
 import pytest
 from bridge_support import Bridge, instances
 from consul_support import Agent, Backend
 from jvms import eureka_server, java, spring
-from migration_support import Eureka, Nacos, cluster, nacos_address
-from servers import TIMEOUT, TOOLS, fetch, run, until
+from migration_support import PASSWORD, Eureka, Nacos, as_root, cluster, nacos_address, secure
+from servers import QUORATE, TIMEOUT, TOOLS, fetch, run, until
 from test_consul_differential import start_consul
 
 SERVICES = ("orders", "stock", "billing")
@@ -77,12 +78,13 @@ def consul(servers):
     return agent.address
 
 
-def rnacos(servers):
+def rnacos(servers, has_users=False):
     address = nacos_address(servers)
     port = int(address.split(":")[1])
     env = {"RNACOS_HTTP_PORT": port, "RNACOS_GRPC_PORT": port + 1000, "RNACOS_HTTP_CONSOLE_PORT": 0}
     env |= {"RNACOS_SDK_HOST": "127.0.0.1", "RNACOS_CONSOLE_HOST": "127.0.0.1"}
     env |= {"RNACOS_DATA_DIR": servers.directory / "rnacos"}
+    env |= {"RNACOS_INIT_ADMIN_USERNAME": "app", "RNACOS_INIT_ADMIN_PASSWORD": PASSWORD}
     program = servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env={key: str(one) for key, one in env.items()})
     api = Nacos(address)
 
@@ -93,6 +95,11 @@ def rnacos(servers):
     program.until("it has a leader", publishes)
     program.kill()
     program.start().until("it stores a write", lambda: publishes() and api.content("a", "G") == "a")
+    if has_users:
+        login = {"username": "app", "password": PASSWORD}
+        program.kill()
+        program.env["RNACOS_ENABLE_OPEN_API_AUTH"] = "true"
+        program.start().until("it has its user", lambda: api.http("POST", "v1/auth/login", **login)[0] == 200)
     return address
 
 
@@ -241,8 +248,14 @@ def test_a_fleet_moves(servers, kind, start, client):
         front.stop()
 
     assert bridge.expect()["safe"]
+    if kind == "eureka":
+        port = new.ports("stock")[0]
+        for status in "OUT_OF_SERVICE", "UP":
+            assert new.api.http("PUT", f"apps/STOCK/host:stock:{port}/status?value={status}")[0] == 200
+            until(f"the copy is {status}", lambda status=status: old.api.statuses("stock")[port] == status)
     bridge.stop()
-    assert bridge.remove().returncode == 0
+    with fleet.lock:
+        assert bridge.remove().returncode == 0
     fleet.next_round()
     fleet.stop()
     assert not fleet.failures and fleet.calls["old", "new"] and fleet.calls["new", "old"]
@@ -284,6 +297,10 @@ def test_consul_with_acls_and_tls_gets_tags_weights_and_health(servers):
     flags = ["--registry-ca", pem("consul-agent-ca"), "--registry-credentials", servers.directory / "token"]
     flags += ["--registry-cert", pem("dc1-client-consul-0"), "--registry-key", pem("dc1-client-consul-0-key")]
     bridge = Bridge(servers, member, "consul", f"https://{https}", *flags)
+    # Without a token, Consul looks empty.
+    anonymous = Bridge(servers, member, "consul", f"http://{theirs.address}", namespace="other")
+    anonymous.start()
+    anonymous.await_problem("Consul hides services")
     web = {"Name": "web", "Address": "127.0.0.1", "Tags": ["b", "a=1,2"], "Meta": {"zone": "z", "version": "2"}}
     web |= {"Weights": {"Passing": 3, "Warning": 1}, "Check": {"TTL": "10m", "Status": "passing"}}
     theirs.register(web | {"ID": "one", "Port": 1}, **token)
@@ -314,3 +331,81 @@ def test_consul_with_acls_and_tls_gets_tags_weights_and_health(servers):
     ours.register(web | {"ID": "three", "Port": 3})
     assert bridge.remove().stdout == "removed 0 copies from Quorate, and 2 from Consul\n"
     assert list(theirs.statuses("web", **token)) == ["one"] and secret not in process.output()
+
+
+def test_r_nacos_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(servers):
+    theirs, [member] = Nacos(rnacos(servers, has_users=True)), cluster(servers, 1)
+    theirs.token = theirs.json("POST", "v1/auth/login", username="app", password=PASSWORD)["accessToken"]
+    ours, scope = Nacos(member.nacos), {"namespaceId": "prod", "groupName": "G1"}
+    (servers.directory / "login").write_text(f"app:{PASSWORD}")
+    flags = ["--registry-credentials", servers.directory / "login"]
+    bridge = Bridge(servers, member, "nacos", f"http://{theirs.address}", *flags, namespace="prod")
+
+    def copy():
+        return theirs.hosts("web", **scope).get(1, {"metadata": {}})
+
+    theirs.instance("POST", "web", 1, metadata='{"was": "here"}', **scope)
+    theirs.instance("DELETE", "web", 1, **scope)
+    ours.instance("POST", "web", 1, weight=2, **scope)
+    bridge.start("--warm-up", "0")
+    until("the copy has its mark", lambda: copy()["metadata"].get("quorate.origin") == "bridge:nacos")
+    ours.instance("POST", "web", 1, weight=1, **scope)
+    until("it has the new weight", lambda: round(copy()["weight"], 2) == 1)
+
+    # The program moves back.
+    ours.instance("DELETE", "web", 1, **scope)
+    until("the copy is gone", lambda: not theirs.hosts("web", **scope))
+    theirs.instance("POST", "web", 1, **scope)
+    bridge.expect(only_in_old=1)
+    theirs.instance("DELETE", "web", 1, **scope)
+
+    for number in range(120):
+        theirs.publish(f"c{number}.properties", f"a={number}", "G1", tenant="prod")
+    for number in range(1100):
+        ours.instance("POST", f"s{number}", 2, **scope)
+    until("all are copied", lambda: bridge.status()["copies_in_old"] == 1100, 4 * TIMEOUT)
+    assert bridge.expect()["safe"]
+    assert [ours.content(f"c{n}.properties", "G1", tenant="prod") for n in range(120)] == [f"a={n}" for n in range(120)]
+    bridge.stop()
+    assert bridge.remove("--group", "G1").stdout == "removed 0 copies from Quorate, and 1100 from Nacos\n"
+
+
+def test_copies_outlast_a_lost_quorum_and_a_restart_of_quorate(servers):
+    members, [old] = cluster(servers, 3), cluster(servers, 1)
+    # The rights that the guide names.
+    secure(members[0], app=("discover,register", "*"))
+    as_root(members[0], "role", "grant-permission", "app", "readwrite", "/_quorate/bridge/", "--prefix")
+    theirs, ours = EurekaClient(old.eureka), EurekaClient(members[2].eureka)
+    ours.api = Eureka(members[2].eureka, "app")
+    theirs.register("web", 1)
+    ours.register("web", 2)
+    command = [QUORATE, "bridge", "run", "eureka", f"http://{old.eureka}", "--keep", "9s", "--interval", "0.2"]
+    command += ["--user", "app", "--endpoints", ",".join(one.client for one in members)]
+    processes = [servers.spawn(name, *command, env={"QUORATE_PASSWORD": PASSWORD}) for name in ("a", "b")]
+
+    def has(side, *ports):
+        until(f"it has {ports}", lambda: sorted(side.ports("web")) == list(ports), ignoring=AssertionError)
+
+    def keeps(*ports):
+        """For longer than a copy lasts without renewals."""
+        end = time.monotonic() + 15
+        while time.monotonic() < end:
+            assert sorted(theirs.ports("web")) == list(ports)
+            time.sleep(0.05)
+
+    has(theirs, 1, 2)
+    has(ours, 1, 2)
+    for member in members[:2]:
+        member.kill()
+    keeps(1, 2)
+    theirs.register("web", 3)
+    has(ours, 1, 2, 3)
+
+    # The restarted cluster lacks the instance 2 until its program returns.
+    members[2].kill()
+    for member in members:
+        member.start()
+    keeps(1, 2, 3)
+    ours.register("web", 2)
+    has(ours, 1, 2, 3)
+    until("a process stands by again", lambda: any("standing by" in one.output() for one in processes))

@@ -7,6 +7,9 @@ from bridge_support import Bridge, instances, unmarked
 from migration_support import PASSWORD, Eureka, Nacos, cluster, secure
 from servers import until
 
+#: A stalled machine must not change the leader.
+FLAGS = ("--ttl", "60")
+
 
 @pytest.fixture(scope="module")
 def new(module_servers):
@@ -31,7 +34,7 @@ def test_nacos(servers, new):
     theirs.publish("broken.json", "{")
     ours.publish("imported", "same")
     theirs.publish("imported", "same")
-    first = bridge.start("--exclude", "tool-*")
+    first = bridge.start(*FLAGS, "--exclude", "tool-*")
     status = bridge.expect(only_in_old=1)
     assert (status["safe"], status["copies_in_quorate"], status["copies_in_old"]) == (False, 1, 1)
     assert "Registered only in Nacos (1):\n  G1@@web  127.0.0.1:1" in bridge.command("status").stdout
@@ -60,7 +63,7 @@ def test_nacos(servers, new):
     theirs.publish("web.yaml", "limit: 2", "G1")
 
     # Another process takes over, and writes nothing.
-    bridge.start("--exclude", "tool-*")
+    bridge.start(*FLAGS, "--exclude", "tool-*")
     until("two processes run", lambda: bridge.status()["processes"] == 2)
     assert bridge.remove("--wait", "0.2").returncode == 8
     assert first.stop() == 0
@@ -92,7 +95,7 @@ def test_eureka_and_outages(servers, new):
     assert theirs.register("web", 1, **fields) == ours.register("web", 2, **fields) == 204
     assert theirs.register("web", 3, status="STARTING", metadata={"zone": "a"}) == 204
     assert theirs.register("web", 4, metadata={"quorate.origin": "bridge:other"}) == 204
-    process = bridge.start()
+    process = bridge.start(*FLAGS)
     bridge.expect(only_in_old=2)
 
     def described(api, port):
@@ -120,7 +123,7 @@ def test_eureka_and_outages(servers, new):
 
     # A process that starts meanwhile removes nothing either.
     assert process.stop() == 0
-    bridge.start()
+    bridge.start(*FLAGS)
     bridge.await_problem("may have restarted")
     assert set(instances(new, "web", "e")) == set(before)
 

@@ -164,6 +164,38 @@ impl RunArguments {
         })
     }
 
+    /// The uses of the old registry that the bridge cannot see.
+    pub(super) fn blind_spots(&self) -> Vec<&'static str> {
+        let mut all = match self.old.kind {
+            Kind::Consul => vec![
+                "readers: Consul does not list them; check its agents' request metrics and DNS queries",
+                "keys, sessions and other data centres",
+            ],
+            Kind::Eureka => vec!["readers: Eureka does not list them; check its access log"],
+            Kind::Nacos => vec![
+                "readers that poll over HTTP or only read configurations; check Nacos's access log",
+                "disabled instances and other namespaces",
+            ],
+        };
+        let optional = [
+            (!self.exclude.is_empty(), "the services in --exclude"),
+            (
+                !self.old.group.is_empty(),
+                "the groups that are not in --group",
+            ),
+            (
+                self.no_config && self.old.kind == Kind::Nacos,
+                "configurations, because of --no-config",
+            ),
+        ];
+        all.extend(
+            optional
+                .into_iter()
+                .filter_map(|(is_set, text)| is_set.then_some(text)),
+        );
+        all
+    }
+
     pub(super) fn warm_up(&self) -> Duration {
         // Eureka's clients return with their next heartbeat, within 30 s, and its cache adds as much.
         let is_slow = self.old.kind == Kind::Eureka;

@@ -84,7 +84,10 @@ impl Consul {
         // Consul ignores the case of the name, and lists each spelling as a service.
         let entries = entries.into_iter();
         let entries = entries.filter(|one| one.service.service == service);
-        Ok((entries.map(instance).collect(), None))
+        let instances = Vec::from_iter(entries.map(instance));
+        let gap = "Consul lists the service without instances; the token may lack 'node:read'";
+        let gap = instances.is_empty().then(|| gap.to_owned());
+        Ok((instances, gap))
     }
 
     fn write(&self, action: &str, mut body: Value) -> Call<'_, ()> {
@@ -153,6 +156,11 @@ impl Registry for Consul {
             let request = Request::new(Method::GET, &["v1", "catalog", "services"]);
             let all: BTreeMap<String, IgnoredAny> =
                 self.http.parse(&self.http.send(&request).await?)?;
+            // Consul leaves out what a token may not read, without an error.
+            if !all.contains_key(OWN_SERVICE) {
+                let why = "Consul hides services; pass a token that may read all in --registry-credentials";
+                return Err(Trouble::Rejected(0, why.to_owned()));
+            }
             let services = BTreeSet::from_iter(all.into_keys().filter(|one| one != OWN_SERVICE));
             registry::read_services(&services, |one| self.instances(one).boxed_local()).await
         })

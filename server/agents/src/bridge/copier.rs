@@ -23,6 +23,9 @@ use super::{Bridge, configs};
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Nacos's configurations and subscribers are read this many times less often than its instances.
 const SLOWER: u32 = 5;
+const NOT_READ_YET: &str = "Nacos's subscribers and configurations have not been read yet";
+const WARMING_UP: &str =
+    "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
 
 pub(super) struct Copier<'a> {
     bridge: &'a Bridge<'a>,
@@ -33,6 +36,8 @@ pub(super) struct Copier<'a> {
     pub(super) report: watch::Sender<Option<Report>>,
     /// Since when the old registry cannot be read.
     pub(super) failing_since: Cell<Option<Instant>>,
+    /// Until then, the old registry's lists may lack instances.
+    warm_at: Cell<Instant>,
 }
 
 type Key = (String, String);
@@ -56,14 +61,6 @@ struct Attempt {
     rejection: Option<String>,
 }
 
-/// What one comparison remembers of the previous one.
-#[derive(Default)]
-struct Memory {
-    originals_in_old: Option<usize>,
-    /// Until then, the old registry's lists may lack instances.
-    warm_at: Option<Instant>,
-}
-
 impl<'a> Copier<'a> {
     pub(super) fn new(bridge: &'a Bridge<'a>, old: &'a Old, arguments: &'a RunArguments) -> Self {
         Self {
@@ -73,6 +70,7 @@ impl<'a> Copier<'a> {
             cluster: Cluster::new(bridge),
             report: watch::Sender::new(None),
             failing_since: Cell::new(None),
+            warm_at: Cell::new(Instant::now()),
         }
     }
 
@@ -82,16 +80,21 @@ impl<'a> Copier<'a> {
         let here = Side::new(&self.cluster, Kind::DiffersInQuorate);
         let there = Side::new(self.old.registry(), Kind::DiffersInOld);
         let services = watch::Sender::new(None);
-        let others = RefCell::new(vec![match self.old {
-            Old::Nacos(_) => Finding::problem("Nacos's subscribers have not been read yet"),
-            _ => self.unchecked("does not report which programs read it; check its access log"),
-        }]);
+        let others = RefCell::new(Vec::from_iter(
+            matches!(self.old, Old::Nacos(_)).then(|| Finding::problem(NOT_READ_YET)),
+        ));
         let compare = async {
-            let mut memory = Memory::default();
+            let mut originals_in_old = None;
             loop {
-                let round = self.compare([&here, &there], &mut memory, &services);
+                let round = self.compare([&here, &there], &mut originals_in_old, &services);
                 let mut findings = Box::pin(round).await;
                 findings.extend(others.borrow().iter().cloned());
+                findings.extend(
+                    self.arguments
+                        .blind_spots()
+                        .into_iter()
+                        .map(Finding::unchecked),
+                );
                 self.publish([&here, &there], findings);
                 sleep(self.arguments.interval).await;
             }
@@ -117,9 +120,15 @@ impl<'a> Copier<'a> {
         select_all(loops).await.0
     }
 
-    fn unchecked(&self, what: &str) -> Finding {
-        let detail = format!("{} {what}", self.arguments.old.kind.title());
-        Finding::new(Kind::Unchecked, "", "", &detail)
+    /// Carries another leader's warm-up over into this process's own term.
+    pub(super) fn note(&self, report: &Report) {
+        if report.findings.iter().any(|one| one.detail == WARMING_UP) {
+            self.begin_warm_up();
+        }
+    }
+
+    fn begin_warm_up(&self) {
+        self.warm_at.set(Instant::now() + self.arguments.warm_up());
     }
 
     async fn read(
@@ -142,7 +151,7 @@ impl<'a> Copier<'a> {
     async fn compare(
         &self,
         [here, there]: [&Side<'_>; 2],
-        memory: &mut Memory,
+        originals_in_old: &mut Option<usize>,
         services: &watch::Sender<Option<BTreeSet<String>>>,
     ) -> Vec<Finding> {
         let (origin, ttl, mut findings) = (&self.bridge.origin, self.arguments.keep, Vec::new());
@@ -158,12 +167,12 @@ impl<'a> Copier<'a> {
         self.failing_since.set(old.is_none().then_some(since));
         let may_have_restarted = old.as_ref().is_none_or(|old| {
             let copied = quorate.iter().flat_map(|one| one.copies(origin)).count();
-            let before = memory.originals_in_old.replace(old.originals().count());
+            let before = originals_in_old.replace(old.originals().count());
             let kept = Vec::from_iter(there.kept.borrow().values().cloned());
             has_forgotten(old, before.unwrap_or(copied), &kept)
         });
         if may_have_restarted {
-            memory.warm_at = Some(now + self.arguments.warm_up());
+            self.begin_warm_up();
         }
         if let Some(old) = &old {
             let names = old.entries.iter().map(|one| one.service.clone());
@@ -174,10 +183,9 @@ impl<'a> Copier<'a> {
         let outward = old.as_ref();
         let outward = outward.map(|old| plan(origin, ttl, quorate.as_ref(), old, there.registry));
         if let Some(old) = &mut old
-            && memory.warm_at.is_some_and(|warm_at| now < warm_at)
+            && Instant::now() < self.warm_at.get()
         {
-            let why = "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
-            findings.push(Finding::problem(why));
+            findings.push(Finding::problem(WARMING_UP));
             let copies = quorate.iter().flat_map(|one| one.copies(origin));
             (old.partial).extend(copies.map(|one| (one.service.clone(), String::new())));
         }
@@ -189,8 +197,7 @@ impl<'a> Copier<'a> {
 
     /// Finds Nacos's subscribers, and copies its configurations.
     async fn inspect(&self, nacos: &Nacos, services: &BTreeSet<String>) -> Vec<Finding> {
-        let blind = "lists no disabled instance, no client that polls over HTTP, and here no reader of configurations";
-        let mut findings = vec![self.unchecked(blind)];
+        let mut findings = Vec::new();
         let services = Vec::from_iter(services.iter().filter(|one| !self.arguments.excludes(one)));
         let lists = each(&services, |one| nacos.subscribers(one).boxed_local()).await;
         let lists = lists.map_err(|trouble| findings.push(Finding::problem(trouble)));
@@ -201,16 +208,14 @@ impl<'a> Copier<'a> {
                         .map(|one| Finding::new(Kind::Subscriber, service, one, "")),
                 ),
                 Err(Trouble::Rejected(403 | 404 | 410 | 501, _)) => {
-                    findings.push(self.unchecked(
-                        "does not list its subscribers to this user, or has no such route",
+                    findings.push(Finding::unchecked(
+                        "subscribers: Nacos does not list them to this user",
                     ));
                 }
                 Err(trouble) => findings.push(Finding::problem(trouble)),
             }
         }
-        if self.arguments.no_config {
-            findings.push(self.unchecked("may have configurations, which --no-config leaves out"));
-        } else {
+        if !self.arguments.no_config {
             let copied = Box::pin(configs::copy(self.bridge, &self.cluster, nacos)).await;
             findings.extend(copied.unwrap_or_else(|trouble| vec![Finding::problem(trouble)]));
         }
@@ -232,7 +237,10 @@ impl<'a> Copier<'a> {
                 .findings
                 .iter()
                 .filter(|one| kinds.contains(&one.kind));
-            BTreeSet::from_iter(all.map(|one| one.detail.clone()))
+            BTreeSet::from_iter(
+                all.map(|one| one.detail.clone())
+                    .filter(|text| text != NOT_READ_YET),
+            )
         };
         self.report.send_if_modified(|last| {
             let (before, now) = (

@@ -11,10 +11,8 @@ use serde_json::{Value, json};
 
 use super::http::{Http, Request, unless_absent};
 use super::plan::{Entry, Listing, Put, Target};
-use super::registry::{self, Call, MAX_INSTANCES, Metadata, Registry};
+use super::registry::{self, Call, EUREKA_RECORD, MAX_INSTANCES, Metadata, Registry};
 
-/// The metadata key of a [`Record`].
-const RECORD: &str = "eureka.instance";
 const VIPS: [&str; 2] = ["vipAddress", "secureVipAddress"];
 const TEXTS: [&str; 8] = [
     VIPS[0],
@@ -134,7 +132,7 @@ fn instance(given: &Value) -> Instance {
 impl Record {
     /// It is made up for an instance of another protocol.
     fn of(Entry { service, instance }: &Entry) -> Self {
-        let stored = instance.metadata.get(RECORD);
+        let stored = instance.metadata.get(EUREKA_RECORD);
         let stored = stored.and_then(|text| serde_json::from_str(text).ok());
         let (host, port) = registry::host_and_port(instance);
         stored.unwrap_or_else(|| Self {
@@ -148,7 +146,7 @@ impl Record {
 
     fn store(&self, instance: &mut Instance) {
         let text = serde_json::to_string(self).unwrap_or_default();
-        instance.metadata.insert(RECORD.to_owned(), text);
+        instance.metadata.insert(EUREKA_RECORD.to_owned(), text);
     }
 }
 
@@ -199,6 +197,8 @@ impl Target for Eureka {
         // The VIP keeps the case of the name.
         Record::of(&copy).store(&mut copy.instance);
         copy.service.make_ascii_lowercase();
+        // The id becomes a part of a path, where Tomcat rejects even an encoded slash.
+        copy.instance.id = copy.instance.id.replace(['/', '\\', ';', '%'], "_");
         if copy.instance.status == InstanceStatus::Up && copy.instance.weight == 0 {
             copy.instance.status = InstanceStatus::Draining;
         }

@@ -110,6 +110,9 @@ impl Candidate<'_> {
         loop {
             match timeout(self.ttl, Box::pin(self.election.leader())).await {
                 Ok(Ok(Some(leader))) if leader.value != self.value => {
+                    if let Ok(report) = serde_json::from_slice(&leader.value) {
+                        self.copier.note(&report);
+                    }
                     if self.is_active.send_replace(false) {
                         warn("another process leads; standing by");
                     }

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -29,6 +29,8 @@ const TIMEOUTS: [&str; 2] = [
 ];
 /// Nacos requires that the timeouts exceed this entry, or else its default of 5 s.
 const BEAT_INTERVAL: (&str, &str) = ("preserved.heart.beat.interval", "1000");
+/// A missing right gets the same status as an expired token, and a login is expensive.
+const MIN_LOGIN_INTERVAL: Duration = Duration::from_secs(5);
 const SERVICES_PER_PAGE: usize = 500;
 const CONFIGS_PER_PAGE: usize = 50;
 const MAX_CONFIGS: usize = 10_000;
@@ -37,7 +39,8 @@ const MAX_CONFIG_BYTES: usize = 64 << 20;
 pub(super) struct Nacos {
     http: Http,
     login: Option<(String, String)>,
-    token: RefCell<Option<String>>,
+    /// With the time of the login.
+    token: RefCell<Option<(String, Instant)>>,
     namespace: String,
     origin: String,
     /// Empty for all.
@@ -201,9 +204,9 @@ impl Nacos {
                 .hiding(token)
         };
         let token = self.token.borrow().clone();
-        if let Some(token) = token {
+        if let Some((token, since)) = token {
             match self.http.send(&with(&token)).await {
-                Err(Trouble::Rejected(401 | 403, _)) => {}
+                Err(Trouble::Rejected(401 | 403, _)) if since.elapsed() > MIN_LOGIN_INTERVAL => {}
                 response => return response,
             }
         }
@@ -212,7 +215,7 @@ impl Nacos {
         let response = self.http.send(&login.hiding(password)).await;
         let response = response.map_err(|trouble| Trouble::Unavailable(trouble.to_string()))?;
         let token = self.http.parse::<Login>(&response)?.access_token;
-        self.token.replace(Some(token.clone()));
+        self.token.replace(Some((token.clone(), Instant::now())));
         self.http.send(&with(&token)).await
     }
 

@@ -8,6 +8,14 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The metadata key of a hash of what was written. Registries return a copy changed in their own ways, so its other
 /// fields cannot show whether it is up to date.
 pub(super) const DIGEST: &str = "quorate.digest";
+/// The metadata in which Quorate's front ends keep the state of a registration. Some changes with each heartbeat.
+const NOT_COPIED: [&str; 5] = [
+    "consul.checks",
+    "consul.registration",
+    "consul.replaces",
+    "consul.status",
+    "nacos.instance",
+];
 
 /// An instance, in Quorate's terms whichever registry has it.
 #[derive(Clone)]
@@ -157,6 +165,7 @@ fn copy_of(
     rules: &(impl Target + ?Sized),
 ) -> Result<Option<Entry>, String> {
     let mut copy = original.clone();
+    (copy.instance.metadata).retain(|key, _| !NOT_COPIED.contains(&&**key));
     (copy.instance.ttl, copy.instance.revision) = (ttl, 0);
     let digest = digest(&serde_json::to_vec(&copy.instance).unwrap_or_default());
     copy.instance.metadata.insert(DIGEST.to_owned(), digest);
@@ -172,6 +181,6 @@ pub(super) fn has_forgotten(listing: &Listing, originals: usize, kept: &[Entry])
     let is_gone = |copy: &Entry| {
         !places.contains(&copy.place()) && !listing.partial.contains_key(&copy.service)
     };
-    (originals > 1 && listing.originals().next().is_none())
+    originals > 2 * listing.originals().count() + 1
         || (!kept.is_empty() && kept.iter().all(is_gone))
 }

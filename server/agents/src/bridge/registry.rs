@@ -16,15 +16,8 @@ pub(super) const MAX_SERVICES: usize = 10_000;
 pub(super) const MAX_INSTANCES: usize = 100_000;
 /// For one registry and one kind of work.
 const MAX_IN_FLIGHT: usize = 16;
-/// The metadata in which Quorate's front ends keep their own state.
-const RECORDS: [&str; 6] = [
-    "consul.checks",
-    "consul.registration",
-    "consul.replaces",
-    "consul.status",
-    "eureka.instance",
-    "nacos.instance",
-];
+/// The metadata key of the fields that only Eureka has.
+pub(super) const EUREKA_RECORD: &str = "eureka.instance";
 
 pub(super) type Metadata = BTreeMap<String, String>;
 pub(super) type Call<'a, T> = LocalBoxFuture<'a, Result<T, Trouble>>;
@@ -115,7 +108,7 @@ pub(super) fn check_size(size: usize, limit: usize, what: &str) -> Result<(), Tr
 
 /// An instance of an old registry, with the version that its metadata states.
 pub(super) fn instance(host: &str, port: u16, mut metadata: Metadata) -> Instance {
-    metadata.retain(|key, _| !key.is_empty() && !RECORDS.contains(&&**key));
+    metadata.retain(|key, _| !key.is_empty());
     let address = match host.trim_matches(['[', ']']) {
         host if host.contains(':') => format!("[{host}]:{port}"),
         host => format!("{host}:{port}"),
@@ -140,7 +133,7 @@ pub(super) fn host_and_port(instance: &Instance) -> (&str, u16) {
 /// The metadata for an old registry, with the version and, if it has no field for that, the zone.
 pub(super) fn exported(instance: &Instance, with_zone: bool) -> Metadata {
     let mut metadata = instance.metadata.clone();
-    metadata.retain(|key, _| !RECORDS.contains(&&**key));
+    metadata.remove(EUREKA_RECORD);
     let zone = if with_zone { &*instance.zone } else { "" };
     for (key, value) in [("zone", zone), ("version", &instance.version)] {
         if !value.is_empty() {

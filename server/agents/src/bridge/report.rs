@@ -68,6 +68,10 @@ impl Finding {
         Self::new(kind, &entry.service, &entry.instance.address, detail)
     }
 
+    pub(super) fn unchecked(what: &str) -> Self {
+        Self::new(Kind::Unchecked, "", "", what)
+    }
+
     pub(super) fn problem(detail: impl ToString) -> Self {
         Self::new(Kind::Problem, "", "", &detail.to_string())
     }
