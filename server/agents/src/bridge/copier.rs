@@ -269,6 +269,8 @@ impl<'a> Side<'a> {
 
     /// Returns the differences that the plan has found.
     async fn apply(&self, plan: Option<Plan>) -> Vec<Finding> {
+        // A registry that was unreachable may have lost the earlier writes.
+        let mut earlier = self.attempts.take();
         let Some(plan) = plan else { return Vec::new() };
         (self.kept).replace(plan.kept.into_iter().map(|one| (one.key(), one)).collect());
         let puts = plan.puts.iter().map(|put| (&put.copy, Some(put)));
@@ -277,8 +279,7 @@ impl<'a> Side<'a> {
             Vec::from_iter(puts),
             plan.removals.iter().map(|copy| (copy, None)).collect(),
         ];
-        let (mut earlier, mut attempts, mut findings) =
-            (self.attempts.take(), BTreeMap::new(), Vec::new());
+        let (mut attempts, mut findings) = (BTreeMap::new(), Vec::new());
         for step in &steps {
             let mut due = Vec::new();
             for &(copy, put) in step {
