@@ -348,7 +348,7 @@ def test_r_nacos_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(
     theirs.instance("DELETE", "web", 1, **scope)
     ours.instance("POST", "web", 1, weight=2, **scope)
     bridge.start("--warm-up", "0")
-    until("the copy has its mark", lambda: copy()["metadata"].get("quorate.origin") == "bridge:nacos")
+    until("the copy has its mark", lambda: copy()["metadata"].get("quorate.origin") == "bridge:nacos-prod")
     ours.instance("POST", "web", 1, weight=1, **scope)
     until("it has the new weight", lambda: round(copy()["weight"], 2) == 1)
 

@@ -66,6 +66,10 @@ def test_nacos(servers, new):
     bridge.start(*FLAGS, "--exclude", "tool-*")
     until("two processes run", lambda: bridge.status()["processes"] == 2)
     assert bridge.remove("--wait", "0.2").returncode == 8
+    for kind, namespace in ("eureka", "default"), ("nacos", "other"):
+        for command in "run", "remove":
+            other = "bridge", command, kind, f"http://{old.nacos}", "--name", "nacos", "--namespace", namespace
+            assert "belongs to another bridge" in new.quorate(*other, check=False).stderr
     assert first.stop() == 0
     assert bridge.expect(only_in_old=1, config_deleted=1)["processes"] == 1
     assert instances(new, "G1@@web") == listed
@@ -105,7 +109,7 @@ def test_eureka_and_outages(servers, new):
 
     assert described(ours, 1) == described(ours, 2) == described(theirs, 1) == described(theirs, 2)
     assert ours.statuses("web") == {1: "UP", 2: "UP", 3: "STARTING"}
-    assert instances(new, "web", "e")["host:web:1@bridge:eureka"]["weight"] == 300
+    assert instances(new, "web", "e")["host:web:1@bridge:eureka-e"]["weight"] == 300
     for status in ("OUT_OF_SERVICE", "UP"):
         assert ours.http("PUT", f"apps/WEB/host:web:2/status?value={status}")[0] == 200
         until(f"the copy is {status}", lambda status=status: theirs.statuses("web")[2] == status)

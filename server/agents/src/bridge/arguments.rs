@@ -8,6 +8,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_cli::input_file::read_text;
 use quorate_server_cli::{failure, seconds, seconds_or_zero};
 use quorate_tls::{ClientOptions, Connector};
+use quorate_types::DEFAULT_NAMESPACE;
 use quorate_types::{Ttl, input, origin};
 
 use super::Bridge;
@@ -100,8 +101,8 @@ pub(super) struct RemoveArguments {
 pub(super) struct OldArguments {
     /// Kind of the old registry
     pub(super) kind: Kind,
-    /// Name of the bridge, which marks its copies. No two bridges of a namespace or of an old registry may share one
-    /// [default: the kind]
+    /// Name of the bridge, which marks its copies. No two bridges of a cluster or of an old registry may share one
+    /// [default: the kind, and any namespace but 'default', as in consul-prod]
     #[arg(long, value_name = "NAME", value_parser = name)]
     name: Option<String>,
     /// Comma-separated groups of Nacos [default: all]
@@ -205,9 +206,14 @@ impl RunArguments {
 }
 
 impl OldArguments {
-    pub(super) fn name(&self) -> String {
-        let kind = || self.kind.title().to_ascii_lowercase();
-        self.name.clone().unwrap_or_else(kind)
+    pub(super) fn name(&self, namespace: &str) -> String {
+        let kind = self.kind.title().to_ascii_lowercase();
+        let readable = format!("{kind}-{namespace}");
+        self.name.clone().unwrap_or_else(|| match namespace {
+            DEFAULT_NAMESPACE => kind,
+            _ if name(&readable).is_ok_and(|name| name == readable) => readable,
+            _ => format!("{kind}-{}", super::plan::digest(namespace.as_bytes())),
+        })
     }
 
     /// Checks the flags and reads the files. It sends no request.

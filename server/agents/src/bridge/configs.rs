@@ -81,7 +81,7 @@ pub(super) async fn copy(
         if versions.get(name).is_some_and(|version| *version > 0) {
             let detail = "deleted in Nacos; delete the document if it is not needed";
             findings.push(Finding::new(Kind::ConfigDeleted, name, "", detail));
-        } else {
+        } else if this.confirm_absence(name).await.is_ok() {
             let deleted = Box::pin(bridge.context.client.delete(format!("{prefix}{name}"))).await;
             deleted.map_err(unavailable)?;
         }
@@ -102,6 +102,9 @@ impl Configs<'_> {
         let content = content.ok_or_else(|| Trouble::Rejected(0, absent.to_owned()))?;
         let (hash, (last_version, last_hash)) =
             (digest(content.as_bytes()), last.unwrap_or_default());
+        if version == 0 && last_version > 0 {
+            self.confirm_absence(&name).await?;
+        }
         let version = match (version != last_version, hash != last_hash) {
             (false, false) => return Ok(None),
             (false, true) => self.publish(config, content, version).await?,
@@ -118,6 +121,18 @@ impl Configs<'_> {
             .await
             .map_err(unavailable)?;
         Ok(None)
+    }
+
+    /// A listing also lacks the documents that the bridge's user may not read.
+    async fn confirm_absence(&self, name: &str) -> Result<(), Trouble> {
+        let request = v1::GetConfigRequest {
+            document: self.cluster.key(name),
+            version: 0,
+        };
+        self.cluster
+            .call(|server| server.get_config(request))
+            .await
+            .map(drop)
     }
 
     async fn content(&self, name: &str, version: u64) -> Result<Option<String>, Trouble> {

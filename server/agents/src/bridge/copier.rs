@@ -24,6 +24,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Nacos's configurations and subscribers are read this many times less often than its instances.
 const SLOWER: u32 = 5;
 const NOT_READ_YET: &str = "Nacos's subscribers and configurations have not been read yet";
+const NOTHING_SEEN: &str = "whether the URL, --namespace and --group are right: this process has seen no program in the old registry";
 const WARMING_UP: &str =
     "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
 
@@ -84,10 +85,12 @@ impl<'a> Copier<'a> {
             matches!(self.old, Old::Nacos(_)).then(|| Finding::problem(NOT_READ_YET)),
         ));
         let compare = async {
-            let mut originals_in_old = None;
+            let (mut originals_in_old, mut has_seen_any) = (None, false);
             loop {
                 let round = self.compare([&here, &there], &mut originals_in_old, &services);
                 let mut findings = Box::pin(round).await;
+                has_seen_any |= originals_in_old > Some(0);
+                findings.extend((!has_seen_any).then(|| Finding::unchecked(NOTHING_SEEN)));
                 findings.extend(others.borrow().iter().cloned());
                 findings.extend(
                     self.arguments

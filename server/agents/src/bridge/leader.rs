@@ -89,7 +89,11 @@ impl Candidate<'_> {
 
     async fn campaign(&self) -> Result<Leadership, Failure> {
         loop {
-            let error = match Box::pin(self.election.campaign(self.value.clone())).await {
+            let campaign = async {
+                self.bridge.reserve_name().await?;
+                self.election.campaign(self.value.clone()).await
+            };
+            let error = match Box::pin(campaign).await {
                 Ok(leadership) => return Ok(leadership),
                 Err(error) => error,
             };

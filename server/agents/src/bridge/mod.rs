@@ -6,7 +6,7 @@
 //! - `plan`, `report`: which copies change, and what the status shows. They do no I/O;
 //! - `registry`: what a side must offer; `cluster` is Quorate's, and `consul`, `eureka` and `nacos` use `http`;
 //! - `copier`: the rounds and the renewals; `configs`: Nacos's configurations; `leader`: which process works;
-//! - `arguments`: the flags; `status`: the command of that name.
+//! - `arguments`: the flags; `name`: reserving the bridge's name; `status`: the command of that name.
 
 mod arguments;
 mod cluster;
@@ -17,6 +17,7 @@ mod eureka;
 mod http;
 mod leader;
 mod nacos;
+mod name;
 mod plan;
 mod registry;
 mod report;
@@ -24,7 +25,7 @@ mod status;
 
 use std::collections::BTreeSet;
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::elect::default_value;
 use quorate_server_cli::job::Signals;
 use quorate_server_cli::{Context, Ending, With, failure, held};
@@ -33,7 +34,7 @@ use quorate_types::origin::BRIDGE;
 use serde_json::json;
 
 pub(super) use self::arguments::{BridgeArguments, EXAMPLES};
-use self::arguments::{Command, RemoveArguments, RunArguments};
+use self::arguments::{Command, Kind, OldArguments, RemoveArguments, RunArguments};
 use self::cluster::Cluster;
 use self::copier::Copier;
 use self::plan::{Listing, plan};
@@ -42,15 +43,18 @@ use self::registry::{Registry, Trouble, each};
 /// One bridge, of any number of processes.
 struct Bridge<'a> {
     context: &'a Context,
+    kind: Kind,
     name: String,
     /// The mark on its copies.
     origin: String,
 }
 
 impl<'a> Bridge<'a> {
-    fn new(context: &'a Context, name: String) -> Self {
+    fn new(context: &'a Context, old: &OldArguments) -> Self {
+        let name = old.name(&context.connection.namespace);
         Self {
             context,
+            kind: old.kind,
             origin: format!("{BRIDGE}{name}"),
             name,
         }
@@ -87,7 +91,7 @@ pub(super) async fn run(mut with: With<BridgeArguments>) -> Ending {
 }
 
 async fn copy(context: &Context, arguments: &RunArguments) -> Ending {
-    let bridge = Bridge::new(context, arguments.old.name());
+    let bridge = Bridge::new(context, &arguments.old);
     let old = arguments.old.open(&bridge, &arguments.urls)?;
     let copier = Copier::new(&bridge, &old, arguments);
     let mut signals = Signals::catch()?;
@@ -100,10 +104,19 @@ async fn copy(context: &Context, arguments: &RunArguments) -> Ending {
 
 /// Removes a bridge's copies, as the leader: a running process would write them again.
 async fn remove(context: &Context, arguments: &RemoveArguments) -> Ending {
-    let bridge = Bridge::new(context, arguments.old.name());
+    let bridge = Bridge::new(context, &arguments.old);
     let urls = arguments.urls.as_ref();
     let old = urls.map(|urls| arguments.old.open(&bridge, urls));
     let old = old.transpose()?;
+    let is_known = Box::pin(bridge.check_name())
+        .await
+        .map_err(|error| failure(&error))?;
+    if !is_known {
+        warn(format_args!(
+            "no bridge named {} has run here since its last removal; check --name and --namespace",
+            bridge.name
+        ));
+    }
     let election = context.client.election(bridge.election_name());
     let (election, mut signals) = (election.timeout(arguments.wait), Signals::catch()?);
     let campaign = election.campaign(default_value());
@@ -122,6 +135,9 @@ async fn remove(context: &Context, arguments: &RemoveArguments) -> Ending {
     };
     let deleted = Box::pin(context.client.delete_prefix(bridge.configs_prefix())).await;
     deleted.map_err(|error| failure(&error))?;
+    Box::pin(bridge.release_name())
+        .await
+        .map_err(|error| failure(&error))?;
     let mut text = format!("removed {here} copies from Quorate");
     if old.is_some() {
         text += &format!(", and {there} from {}", arguments.old.kind.title());

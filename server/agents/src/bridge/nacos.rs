@@ -287,9 +287,10 @@ impl Nacos {
             let check = |all: &[Service]| check_size(all.len(), MAX_SERVICES, "services");
             let all = self.pages(request, SERVICES_PER_PAGE, check).await;
             let all = all.map_err(|trouble| match trouble {
-                Trouble::Rejected(status, why) => {
-                    Trouble::Rejected(status, format!("{why}; without that route, pass --group"))
-                }
+                Trouble::Rejected(status @ (404 | 410 | 501), why) => Trouble::Rejected(
+                    status,
+                    format!("{why}; check the URL, or pass --group if this Nacos lacks that route"),
+                ),
                 other => other,
             })?;
             names.extend(all.iter().map(|one| joined(&one.group_name, &one.name)));
