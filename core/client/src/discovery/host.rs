@@ -150,7 +150,9 @@ impl Search<'_> {
             tracing::warn!(host = self.host.key.name(), %error, "cannot list services to match a URL host");
             Vec::new()
         });
-        let populated = services.iter().filter(|summary| summary.instances > 0);
+        let populated = services
+            .iter()
+            .filter(|summary| summary.instances + summary.copies > 0);
         self.subscribe(populated.map(|summary| summary.service.name()))
     }
 

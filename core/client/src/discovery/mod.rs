@@ -50,6 +50,8 @@ pub struct ServiceSummary {
     pub subscribers: u32,
     /// The slot it belongs to.
     pub slot: u32,
+    /// Its instances in other regions, which the other counts leave out.
+    pub(crate) copies: u32,
 }
 
 impl Client {
@@ -188,6 +190,7 @@ impl Client {
                     out_of_service: summary.out_of_service,
                     subscribers: summary.subscribers,
                     slot: summary.slot,
+                    copies: summary.copies,
                 });
             }
             if !page.more || after.is_none() {
