@@ -67,6 +67,7 @@ enum Action {
     Import(ImportArguments),
     /// Remove a link. The copies of an import go at once; those of an export stay as long as the other region keeps stale ones
     Remove {
+        /// Which of the two links with that region
         direction: Direction,
         /// Name of the other region
         region: String,
