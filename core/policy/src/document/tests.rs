@@ -309,7 +309,7 @@ fn unreadable_text_is_rejected() {
     ];
     expect![[r#"
         line 1: the document is empty; start with "service: NAME"
-        line 1: expected a mapping; write {FIELD: VALUE} with: $schema, service, balance, breaker, outlier, retry_budget, subsets, lanes, zones, call, routes, callers, limits, propagate_headers, rollout, alerts
+        line 1: expected a mapping; write {FIELD: VALUE} with: $schema, service, balance, breaker, outlier, retry_budget, subsets, lanes, zones, regions, call, routes, callers, limits, propagate_headers, rollout, alerts
         line 1: service: is missing; add it
         line 3: invalid YAML or JSON: tabs disallowed within this context (block indentation); indent with spaces, not tabs
         line 2: invalid YAML or JSON: while scanning an anchor or alias, did not find expected alphabetic or numeric character; put quotes around a value that starts with *
