@@ -235,6 +235,7 @@ const RULES: &[(&str, Rule)] = &[
     ("getSlots", Rule::User),
     ("getLease", Rule::User),
     ("listConfigs", Rule::User),
+    ("listLinks", Rule::User),
     ("listQuotas", Rule::User),
     ("setQuota", Rule::Root),
     ("deleteQuota", Rule::Root),
