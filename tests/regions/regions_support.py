@@ -20,11 +20,12 @@ def region(servers, name, *flags, size=1):
     return members
 
 
-def connect(home, other, *services, keep="10m"):
-    """Has `other` import services of `home`, and waits until it has them."""
+def connect(home, other, *services):
+    """Has `other` import services of `home`, and waits until it has them. Returns the token."""
     token = link(home, "export", other.region, *(services or ["*/*"]), "--new-token").stdout
-    link(other, "import", "-", "--keep", keep, "--no-wait", stdin=token)
+    link(other, "import", "-", "--no-wait", stdin=token)
     await_state(other, home.region, "up")
+    return token
 
 
 def imports(server):

@@ -119,7 +119,7 @@ def test_an_sdk_turns_to_standby_instances_before_the_server_knows(regions, serv
     with quorate.Client(us.client) as client:
         await_shares(client, service, {LOCAL: 1})
         assert [one.address for one in client.discover(service).instances if one.status == "up"] == [LOCAL]
-        assert client.pick(service, exclude=[LOCAL]).address == FAR
+        until("a retry goes to ap", lambda: {client.pick(service, exclude=[LOCAL]).address for _ in range(20)} == {FAR})
 
         def fails_over():
             pick = client.pick(service)

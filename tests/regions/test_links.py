@@ -56,7 +56,7 @@ def test_copies_are_stale_while_the_link_is_broken_and_then_leave_with_their_own
     eu, us = region(servers, "eu")[0], region(servers, "us", "--traffic-interval", "200ms")[0]
     register(eu, "shop", A)
     register(us, "cart", B)
-    connect(eu, us, keep="6s")
+    exported = connect(eu, us)
     with quorate.Client(us.client) as client, client.watch_service("shop") as events:
         assert [one.address for one in next(events).view.instances] == [A]
         eu.pause()
@@ -65,10 +65,11 @@ def test_copies_are_stale_while_the_link_is_broken_and_then_leave_with_their_own
         assert "the link from eu has been down" in us.quorate("doctor", check=False).stdout
         assert "link from eu: down" in us.quorate("status").stdout
         assert 'quorate_registry_link_up{home_region="eu"} 0' in us.http("/metrics")[1]
+        until("the alert fires", lambda: "LinkDown" in us.quorate("alerts", check=False).stdout)
+        link(us, "import", "-", "--keep", "5s", "--no-wait", stdin=exported)
         until("the copy has left", lambda: not next(events).view.instances)
     assert "link_lost" in us.quorate("why", A, "--output", "json").stdout
     expect(us, "cart", B)
-    until("the alert fires", lambda: "LinkDown" in us.quorate("alerts", check=False).stdout)
 
     eu.process.send_signal(signal.SIGCONT)
     expect(us, "shop", A)
@@ -97,6 +98,8 @@ def test_a_link_outlasts_a_member_on_each_side(servers):
     for service in services:
         register(eu[2], service, A)
     connect(eu[0], us[0])
+    for service in services:
+        expect(us[2], service, A)
     with quorate.Client(us[2].client) as client:
         watches = [client.watch_service(service) for service in services]
         eu[0].kill()

@@ -123,12 +123,12 @@ fn explain(
     if *policy == Policy::default() {
         steps.insert(0, step("route", "the service has no policy".to_owned()));
     }
-    let local = regions::local_share(instances.iter(), 100);
-    if let Some(local) = local.filter(|local| *local < 100) {
+    let local = regions::local_share(instances.iter(), 1_000);
+    if let Some(local) = local.filter(|local| *local < 1_000) {
         let used = BTreeSet::from_iter(instances.iter().filter_map(Instance::region));
         let text = format!(
             "{}% of all calls go to {}, because this region is drained or has too few instances; see 'quorate link list'",
-            100 - local,
+            (1_005 - local) / 10,
             Vec::from_iter(used).join(" and ")
         );
         steps.push(step("region", text));
