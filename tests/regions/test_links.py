@@ -62,6 +62,7 @@ def test_copies_are_stale_while_the_link_is_broken_and_then_leave_with_their_own
         eu.pause()
         until("the copy is stale", lambda: any("quorate.stale" in one.metadata for one in next(events).view.instances))
         await_state(us, "eu", "down")
+        assert eu.client not in imports(us)["eu"]["error"] and eu.client in us.output()
         assert "the link from eu has been down" in us.quorate("doctor", check=False).stdout
         assert "link from eu: down" in us.quorate("status").stdout
         assert 'quorate_registry_link_up{home_region="eu"} 0' in us.http("/metrics")[1]

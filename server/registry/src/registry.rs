@@ -219,9 +219,7 @@ impl Registry {
         request: &v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
-        self.plane.check_deregistration(&key, &request.id)?;
         self.plane.learn_of(&key, &request.id, &Anonymous).await?;
-        // Only now does a mirror know a copy.
         self.plane.check_deregistration(&key, &request.id)?;
         let routes = self.plane.nodes.routes();
         let route = routes.of(key.slot().number());

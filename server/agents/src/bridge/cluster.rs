@@ -74,11 +74,11 @@ impl<'a> Cluster<'a> {
         let mut connection = self.bridge.context.connection_for_keys().await;
         let turn = self.turn.replace(self.turn.get() + 1) % connection.endpoints.len().max(1);
         connection.endpoints.rotate_left(turn);
-        let ask = |server: Admin| async move {
+        let request = |server: Admin| async move {
             let response = server.cluster_version(v1::ClusterVersionRequest {}).await?;
             Ok((server, response.cluster_version))
         };
-        let response = Box::pin(query(&connection, ask)).await;
+        let response = Box::pin(query(&connection, request)).await;
         let (server, found) =
             response.map_err(|why| Trouble::Unavailable(format!("Quorate: {why}")))?;
         // An earlier server matches no instance with the selector for local ones.

@@ -37,7 +37,7 @@ struct Source {
     heard_at: u64,
     /// The time of the last ping, and of the oldest one that has had no heartbeat.
     pinged_at: Option<u64>,
-    unanswered: Option<u64>,
+    pending_ping: Option<u64>,
     round_trip: u64,
 }
 
@@ -146,7 +146,7 @@ impl Import {
             match body {
                 Body::Heartbeat(heartbeat) => {
                     source.round_trip = now.saturating_sub(heartbeat.ping);
-                    source.unanswered = source.pinged_at.filter(|at| *at > heartbeat.ping);
+                    source.pending_ping = source.pinged_at.filter(|at| *at > heartbeat.ping);
                     source.heartbeat = heartbeat;
                 }
                 Body::Ended(number) => {
@@ -234,7 +234,7 @@ impl Import {
         for (id, source) in &mut self.sources {
             if source.pinged_at.is_none_or(|at| at + PING_INTERVAL <= now) {
                 source.pinged_at = Some(now);
-                source.unanswered.get_or_insert(now);
+                source.pending_ping.get_or_insert(now);
                 requests.entry(*id).or_default().ping = Some(now);
             }
         }
@@ -356,7 +356,7 @@ impl Import {
                     let source = &self.sources[id];
                     state.current_slots += 1;
                     state.is_drained |= source.heartbeat.is_drained;
-                    let waited = source.unanswered.map_or(0, |at| now.saturating_sub(at));
+                    let waited = source.pending_ping.map_or(0, |at| now.saturating_sub(at));
                     source.round_trip.max(waited)
                 }
                 _ => now.saturating_sub(slot.current_at),

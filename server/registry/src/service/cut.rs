@@ -336,21 +336,23 @@ impl Service {
         crate::tests::CUTS_MADE.with(|made| made.update(|made| made + 1));
         let selector = reading.selector.as_deref();
         let policy = reading.policy.as_deref();
-        let shown = self.by_order.values();
-        let mut records = Vec::from_iter(shown.filter_map(|record| conditions.rules.show(record)));
+        let show = |record| conditions.rules.show(record);
         // A reader that names an origin gets the instances as they are.
         let names_origin = selector.is_some_and(|it| it.metadata.contains_key(ORIGIN_METADATA));
         let copies = self
             .copies
             .as_ref()
             .filter(|it| it.count > 0 && !names_origin);
-        let shares = copies.map(|it| it.failover.decide(&records, conditions.freshness.complete));
-        records.retain(|record| {
-            selector.is_none_or(|selector| record.passes(selector))
-                && shares
-                    .as_ref()
-                    .is_none_or(|shares| shares.includes(record, kind.1))
+        let shares = copies.map(|it| {
+            let all = Vec::from_iter(self.by_order.values().filter_map(show));
+            it.failover.decide(&all, conditions.freshness.complete)
         });
+        let passed = (self.by_order.values())
+            .filter(|record| selector.is_none_or(|selector| record.passes(selector)));
+        let mut records = Vec::from_iter(passed.filter_map(show));
+        if let Some(shares) = &shares {
+            records.retain(|record| shares.includes(record, kind.1));
+        }
         if let Some(Selector {
             subset: Some(size),
             consumer: Some(consumer),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use quorate_auth::is_in_scope;
 use quorate_proto::v1;
 use quorate_proto::v1::export_update::Body;
 use quorate_registry::Export;
@@ -17,7 +18,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::{ALL_NAMESPACES, Caller, Requests, Responses, Service};
+use crate::{Caller, Requests, Responses, Service};
 
 /// The other member sends a request every second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,11 +38,6 @@ pub(super) fn addresses(member: &Member) -> Vec<String> {
     }
     urls.truncate(MAX_ADDRESSES);
     urls
-}
-
-fn covers(scope: &v1::ServiceScope, key: &ServiceKey) -> bool {
-    (scope.namespace == ALL_NAMESPACES || scope.namespace == key.namespace())
-        && (key.name() == scope.name || (scope.prefix && key.name().starts_with(&scope.name)))
 }
 
 fn unavailable(why: &str) -> ServiceError {
@@ -97,7 +93,8 @@ impl Service {
             return Err(Error::new(ErrorCode::ResourceExhausted, why).into());
         }
         let scopes = document.services.clone();
-        let is_exported = move |key: &ServiceKey| scopes.iter().any(|scope| covers(scope, key));
+        let is_exported =
+            move |key: &ServiceKey| scopes.iter().any(|scope| is_in_scope(key, scope));
         let mut catalog = member.store().catalog();
         catalog.mark_changed();
         let stream = Stream {

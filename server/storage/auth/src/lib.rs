@@ -32,7 +32,7 @@ pub use external::{
 pub use key_set::{Access, key_ranges};
 pub use quorate_proto::log::auth_change::Change;
 pub use rights::{Actor, Rights};
-pub use services::{ServiceRight, all_services, service_role, service_user};
+pub use services::{ServiceRight, all_services, is_in_scope, service_role, service_user};
 pub use state::{AuthState, DIRECTORY, Role, User};
 pub use validate::{MAX_KEY_BYTES, MAX_NAME_BYTES, describe, validate};
 

@@ -146,6 +146,12 @@ pub fn all_services(namespace: &str) -> ServiceScope {
     Scope::new(namespace, "", true).into()
 }
 
+/// Whether a service is in a scope.
+#[must_use]
+pub fn is_in_scope(service: &ServiceKey, scope: &ServiceScope) -> bool {
+    Scope::from(scope).includes(Scope::new(service.namespace(), service.name(), false))
+}
+
 /// The user of a service identity.
 #[must_use]
 pub fn service_user(service: &ServiceKey) -> String {

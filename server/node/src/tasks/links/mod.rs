@@ -188,7 +188,7 @@ impl Link {
             let stays = wanted.contains(&&*address);
             if !stays {
                 self.import
-                    .failed(*id, format!("{address} is no longer a member"));
+                    .failed(*id, "a member has left the home cluster".to_owned());
             }
             stays
         });

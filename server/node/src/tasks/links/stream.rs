@@ -47,7 +47,7 @@ pub(super) async fn keep_open(
     events: mpsc::Sender<Event>,
 ) {
     static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-    let mut pause = MIN_PAUSE;
+    let (mut pause, mut logged) = (MIN_PAUSE, String::new());
     loop {
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let read = async {
@@ -69,14 +69,20 @@ pub(super) async fn keep_open(
                 let response = response.ok_or("the stream has ended")?;
                 drop(events.send(Event::Response(id, response)).await);
                 pause = MIN_PAUSE;
+                logged.clear();
             }
         };
         let Err::<Infallible, String>(error) = read.await;
-        drop(
-            events
-                .send(Event::Failed(id, format!("{address}: {error}")))
-                .await,
-        );
+        // Every user can read a link's error, and only root its addresses.
+        if logged != error {
+            tracing::info!(
+                ?address,
+                ?error,
+                "a link has no stream to a member; will retry"
+            );
+            logged.clone_from(&error);
+        }
+        drop(events.send(Event::Failed(id, error)).await);
         sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
         pause = (pause * 2).min(MAX_PAUSE);
     }
