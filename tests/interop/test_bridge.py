@@ -78,12 +78,12 @@ def consul(servers):
     return agent.address
 
 
-def rnacos(servers, has_users=False):
+def rnacos(servers, has_users=False, **settings):
     address = nacos_address(servers)
     port = int(address.split(":")[1])
     env = {"RNACOS_HTTP_PORT": port, "RNACOS_GRPC_PORT": port + 1000, "RNACOS_HTTP_CONSOLE_PORT": 0}
     env |= {"RNACOS_SDK_HOST": "127.0.0.1", "RNACOS_CONSOLE_HOST": "127.0.0.1"}
-    env |= {"RNACOS_DATA_DIR": servers.directory / "rnacos"}
+    env |= {"RNACOS_DATA_DIR": servers.directory / "rnacos"} | settings
     env |= {"RNACOS_INIT_ADMIN_USERNAME": "app", "RNACOS_INIT_ADMIN_PASSWORD": PASSWORD}
     program = servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env={key: str(one) for key, one in env.items()})
     api = Nacos(address)
@@ -368,6 +368,32 @@ def test_r_nacos_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(
     assert [ours.content(f"c{n}.properties", "G1", tenant="prod") for n in range(120)] == [f"a={n}" for n in range(120)]
     bridge.stop()
     assert bridge.remove("--group", "G1").stdout == "removed 0 copies from Quorate, and 1100 from Nacos\n"
+
+
+def test_r_nacos_keeps_copies_without_a_process_and_programs_that_inherit_a_mark(servers):
+    timeouts = {"RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 5, "RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND": 6}
+    theirs, [member] = NacosClient(rnacos(servers, **timeouts)), cluster(servers, 1)
+    ours, port = NacosClient(member.nacos), Backend(servers, "web").port
+    bridge = Bridge(servers, member, "nacos", f"http://{theirs.api.address}")
+    ours.register("web", port)
+    bridge.start("--warm-up", "0")
+    until("the copy is there", lambda: bridge.status().get("copies_in_old"))
+    bridge.stop()
+    theirs.register("clock", 1)
+    until("an instance without beats has expired", lambda: not theirs.api.hosts("clock"))
+    assert theirs.ports("web") == [port]
+
+    # The program moves back while its copy is listed, and r-nacos gives it the copy's metadata.
+    ours.deregister("web", port)
+    theirs.api.instance("POST", "web", port, ephemeral="true", metadata="")
+    until("r-nacos has dropped the copy", lambda: not theirs.ports("web"))
+    theirs.beat("web", port)
+    assert "quorate.origin" in theirs.api.hosts("web")[port]["metadata"]
+    bridge.start("--warm-up", "0")
+    until("Quorate has a copy of it", lambda: theirs.beat("web", port) or ours.ports("web") == [port])
+    bridge.stop()
+    assert bridge.remove().stdout == "removed 1 copies from Quorate, and 0 from Nacos\n"
+    assert theirs.ports("web") == [port]
 
 
 def test_copies_outlast_a_lost_quorum_and_a_restart_of_quorate(servers):

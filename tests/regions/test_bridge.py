@@ -5,7 +5,7 @@ import json
 import pytest
 from bridge_support import Bridge, instances, unmarked
 from migration_support import PASSWORD, Eureka, Nacos, cluster, secure
-from servers import until
+from servers import fetch, until
 
 #: A stalled machine must not change the leader.
 FLAGS = ("--ttl", "60")
@@ -99,8 +99,12 @@ def test_eureka_and_outages(servers, new):
     assert theirs.register("web", 1, **fields) == ours.register("web", 2, **fields) == 204
     assert theirs.register("web", 3, status="STARTING", metadata={"zone": "a"}) == 204
     assert theirs.register("web", 4, metadata={"quorate.origin": "bridge:other"}) == 204
-    process = bridge.start(*FLAGS)
+    metrics = servers.address()
+    process = bridge.start(*FLAGS, "--metrics-listen", metrics)
     bridge.expect(only_in_old=2)
+    samples = {"active 1", "safe 0", 'copies{side="quorate"} 2', 'copies{side="old"} 1'}
+    samples |= {'findings{kind="only_in_old"} 2', 'findings{kind="problem"} 0'}
+    assert samples <= set(fetch(f"http://{metrics}/metrics")[1].replace("quorate_bridge_", "").splitlines())
 
     def described(api, port):
         one = api.instances()["WEB", port]

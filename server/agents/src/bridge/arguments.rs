@@ -74,7 +74,7 @@ pub(super) struct RunArguments {
     /// Pause between two comparisons. Nacos's configurations and subscribers take five times as long
     #[arg(long, value_name = "DURATION", default_value = "2", value_parser = |text: &str| bounded(seconds(text)?))]
     pub(super) interval: Duration,
-    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul do not expire
+    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul and r-nacos do not expire
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
     pub(super) keep: Ttl,
     /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, else 20s]
@@ -83,6 +83,9 @@ pub(super) struct RunArguments {
     /// TTL of the leader's lease: how long a standby waits if the leader dies
     #[arg(long, value_name = "DURATION", default_value = "5", value_parser = |text: &str| bounded(seconds(text)?))]
     pub(super) ttl: Duration,
+    /// Serve /metrics and /livez on this address
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) metrics_listen: Option<String>,
 }
 
 #[derive(Args, Debug)]

@@ -6,7 +6,7 @@
 //! - `plan`, `report`: which copies change, and what the status shows. They do no I/O;
 //! - `registry`: what a side must offer; `cluster` is Quorate's, and `consul`, `eureka` and `nacos` use `http`;
 //! - `copier`: the rounds and the renewals; `configs`: Nacos's configurations; `leader`: which process works;
-//! - `arguments`: the flags; `name`: reserving the bridge's name; `status`: the command of that name.
+//! - `arguments`: the flags; `name`: reserving the bridge's name; `status`, `metrics`: the report's outputs.
 
 mod arguments;
 mod cluster;
@@ -16,6 +16,7 @@ mod copier;
 mod eureka;
 mod http;
 mod leader;
+mod metrics;
 mod nacos;
 mod name;
 mod plan;
@@ -94,6 +95,9 @@ async fn copy(context: &Context, arguments: &RunArguments) -> Ending {
     let bridge = Bridge::new(context, &arguments.old);
     let old = arguments.old.open(&bridge, &arguments.urls)?;
     let copier = Copier::new(&bridge, &old, arguments);
+    if let Some(address) = &arguments.metrics_listen {
+        metrics::serve(address, copier.report.subscribe()).await?;
+    }
     let mut signals = Signals::catch()?;
     tokio::select! {
         Err(failure) = Box::pin(leader::run(&bridge, &copier, arguments.ttl)) => Err(failure),
