@@ -1,6 +1,7 @@
 //! Counts the effect that an operator's change would have on each service, without making it.
 
 use crate::holders::Anonymous;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use quorate_policy::router::{Availability, Capacity};
@@ -87,8 +88,12 @@ impl Plane {
         let after = before.changed(change);
         let changed = Overrides::new([&change.add[..], &change.remove[..]].concat());
         let effect_on = |service: &Service| {
-            let key = &**service.key();
-            let matching = service.touched_by(&Rules::of(&changed, key)).count() as u32;
+            let (key, is_counted) = (&**service.key(), counted_in(service));
+            let rules = Rules::of(&changed, key);
+            let matching = service
+                .touched_by(&rules)
+                .filter(|one| is_counted(one))
+                .count() as u32;
             let under = |overrides| {
                 self.routing(key)
                     .capacity(&Rules::of(overrides, key), records(service))
@@ -106,9 +111,18 @@ impl Plane {
     }
 }
 
+/// The counts are of the local instances, or of the copies from other regions if a service has only those.
+fn counted_in(service: &Service) -> impl Fn(&Record) -> bool {
+    let has_local = LazyCell::new(|| service.entries().any(|(one, _)| one.region().is_none()));
+    move |record| record.region().is_none() || !*has_local
+}
+
 fn records(service: &Service) -> impl Iterator<Item = &Record> {
-    let all = service.entries().map(|(record, _)| &**record);
-    all.filter(|record| record.region().is_none())
+    let (all, is_counted) = (
+        service.entries().map(|(record, _)| &**record),
+        counted_in(service),
+    );
+    all.filter(move |record| is_counted(record))
 }
 
 fn effect(key: &ServiceKey, matching: u32, before: &Capacity, after: &Capacity) -> RegistryEffect {
