@@ -143,6 +143,19 @@ def test_eureka_and_outages(servers, new):
     assert list(instances(new, "web", "e")) == ["host:web:2"]
 
 
+def test_a_first_reading_that_lacks_the_only_program_may_follow_a_restart(servers, new):
+    theirs = Eureka(new.eureka, prefix="old/eureka")
+    bridge = Bridge(servers, new, "eureka", f"http://{new.eureka}/old/eureka", namespace="first")
+    assert theirs.register("web", 1) == 204
+    bridge.start(*FLAGS)
+    bridge.expect(only_in_old=1)
+    bridge.stop()
+    assert theirs.http("DELETE", "apps/WEB/host:web:1")[0] == 200
+    bridge.start(*FLAGS)
+    bridge.await_problem("may have restarted")
+    assert instances(new, "web", "first")
+
+
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [

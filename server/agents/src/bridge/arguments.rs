@@ -77,7 +77,7 @@ pub(super) struct RunArguments {
     /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul and r-nacos do not expire
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
     pub(super) keep: Ttl,
-    /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, else 20s]
+    /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, 60s for Nacos, 20s for Consul]
     #[arg(long, value_name = "DURATION", value_parser = warm_up)]
     warm_up: Option<Duration>,
     /// TTL of the leader's lease: how long a standby waits if the leader dies
@@ -201,10 +201,14 @@ impl RunArguments {
     }
 
     pub(super) fn warm_up(&self) -> Duration {
-        // Eureka's clients return with their next heartbeat, within 30 s, and its cache adds as much.
-        let is_slow = self.old.kind == Kind::Eureka;
-        let default = Duration::from_secs(if is_slow { 90 } else { 20 });
-        self.warm_up.unwrap_or(default)
+        self.warm_up
+            .unwrap_or(Duration::from_secs(match self.old.kind {
+                // Its clients return with their next heartbeat, within 30 s, and its cache adds as much.
+                Kind::Eureka => 90,
+                // Its clients reconnect with a backoff, which can take half a minute after a short outage.
+                Kind::Nacos => 60,
+                Kind::Consul => 20,
+            }))
     }
 }
 

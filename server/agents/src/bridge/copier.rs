@@ -172,7 +172,8 @@ impl<'a> Copier<'a> {
             let copied = quorate.iter().flat_map(|one| one.copies(origin)).count();
             let before = originals_in_old.replace(old.originals().count());
             let kept = Vec::from_iter(there.kept.borrow().values().cloned());
-            has_forgotten(old, before.unwrap_or(copied), &kept)
+            // A first reading cannot have noticed an outage, so it takes the loss of even one of one instance for a restart.
+            has_forgotten(old, before.unwrap_or(copied + 1), &kept)
         });
         if may_have_restarted {
             self.begin_warm_up();
