@@ -10,6 +10,14 @@ fn main() {
         "cargo::rustc-env=QUORATE_BUILT_FROM={}",
         commit.unwrap_or_default()
     );
+    // An unoptimized binary has over half a million relocations, and the tests start it thousands of times.
+    let is = |name: &str, value: &str| std::env::var(name).is_ok_and(|found| found == value);
+    if is("OPT_LEVEL", "0")
+        && is("CARGO_CFG_TARGET_OS", "linux")
+        && is("CARGO_CFG_TARGET_ENV", "gnu")
+    {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 fn checked_out() -> Option<String> {
