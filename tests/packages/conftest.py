@@ -60,6 +60,6 @@ def user_environment():
         for directory in os.environ["PATH"].split(os.pathsep)
         if not any(Path(directory, name).exists() for name in ("cargo", "quorate"))
     ]
-    hidden = ("QUORATE_", "CARGO", "RUST", "PYTHONPATH", "VIRTUAL_ENV", "MAKE")
+    hidden = ("QUORATE_", "CARGO", "RUST", "PYTHONPATH", "VIRTUAL_ENV", "MAKE", "PREFIX")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(hidden)}
     return kept | {"PATH": os.pathsep.join(path)}
