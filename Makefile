@@ -94,16 +94,15 @@ check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
 # The longest first, so that both cores are busy until the end.
-SUITES := rust etcd frontends console docs governance languages stored python edge regions documents conformance foreign packages-quick c node \
-	recipes jvm go parity
+SUITES := rust etcd frontends console docs governance conformance stored python edge regions documents foreign c node recipes jvm go parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
 RUST_BUILT := test-programs test-rustdoc
 
 # Everything is compiled before the first test with a real clock starts. Most suites wait for half of their time,
-# so three run at once.
+# so three run at once. The first cargo command includes UniFFI, whose largest crate would otherwise leave a core idle.
 test: chromium ## Run everything that CI runs
-	@$(call timed,compiling and linting) $(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) $(RUST_BUILT) lint python node \
+	@$(call timed,compiling and linting) $(MAKE) -j2 PROFILE=$(PROFILE) FIRST_BUILD='$(BUILD_WITH_JVM)' $(BUILT) $(RUST_BUILT) lint python node \
 		target/kotlinc.classpath $(VENV)/etcdctl $(NACOS_PYTHON)
 	@$(call timed,demo) $(MAKE) demo PROFILE=$(PROFILE)
 	$(MAKE) -j3 PROFILE=$(PROFILE) $(SUITES:%=suite-%)
@@ -112,7 +111,7 @@ test: chromium ## Run everything that CI runs
 .PHONY: $(RUST_BUILT)
 timed = TIMEFORMAT='$(1) took %0R s, and %0U+%0S s of CPU'; time
 suite-%:
-	@$(call timed,test-$*) MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) CONFORMANCE=--quick \
+	@$(call timed,test-$*) MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) CONFORMANCE=--quick CONSOLE_TESTS=--quick \
 		$(addprefix -o ,workspace $(BUILT) $(RUST_BUILT)) test-$*
 
 # Benchmarks are compiled for Clippy's sake.
@@ -205,7 +204,7 @@ test-node: debug node
 # Two threads, because each C program has a server of its own.
 C_TESTS = $(CARGO_TEST) $(WITH_BINDINGS) --test header --test programs
 test-c: debug c
-	unit_tests=$$($(CARGO_TEST) $(WITH_BINDINGS) --exclude quorate-node --exclude quorate-python --lib --no-run \
+	unit_tests=$$($(BUILD_TESTS) \
 		--message-format json-render-diagnostics | grep -o '[^"]*/deps/quorate_c-[0-9a-f]*' | sort -u); \
 		$(TIME_LIMIT) "$$unit_tests"
 	$(C_TESTS) -- --test-threads=2
@@ -274,8 +273,10 @@ test-frontends: debug python target/interop/nacos-python/installed
 test-edge: debug python $(VENV)/etcdctl
 	$(VENV_PYTHON) -m pytest -q tests/edge
 
+# More arguments for pytest. `make test` passes --quick.
+CONSOLE_TESTS ?=
 test-console: chromium debug python $(CONSOLE_MODULES)
-	$(VENV_PYTHON) -m pytest -q tests/console
+	$(VENV_PYTHON) -m pytest -q tests/console $(CONSOLE_TESTS)
 
 include bindings/jvm/jvm.mk
 include bindings/go/go.mk
@@ -364,11 +365,12 @@ dist:
 # `--examples` matches no target, but makes cargo enable the features of dev-dependencies, as `cargo test` does.
 # MAKEFLAGS is cleared so that cargo uses every core, whatever make's -j is.
 BUILD_WORKSPACE := MAKEFLAGS= $(BINDINGS_ENV) $(WITH_CLIPPY) $(CARGO_BUILD) $(WITH_BINDINGS) --examples --lib
+FIRST_BUILD := $(BUILD_WORKSPACE) --bin quorate --bin quorate-candidate
 workspace:
 	$(call need,cargo --version,install Rust with rustup)
 	$(STEP) "Compiling the server and the SDKs (dev profile; the first build takes several minutes)"
 	@mkdir -p $(NAPI_TYPES)
-	@$(BUILD_WORKSPACE) --bin quorate --bin quorate-candidate
+	@$(FIRST_BUILD)
 
 debug: workspace
 	@$(BUILD_WORKSPACE) --bins

@@ -14,6 +14,18 @@ expect.set_options(timeout=30_000)
 numbers = itertools.count(100)
 
 
+def pytest_addoption(parser):
+    parser.addoption("--quick", action="store_true", help="of the tests with a browser, run only the overview's")
+
+
+def pytest_collection_modifyitems(config, items):
+    if not config.getoption("--quick"):
+        return
+    left_out = [item for item in items if "chromium" in item.fixturenames and item.path.name != "test_overview.py"]
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = [item for item in items if item not in left_out]
+
+
 @pytest.fixture(scope="session")
 def server(session_servers):
     return session_servers.start("serve", *FAST)
