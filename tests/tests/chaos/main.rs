@@ -68,7 +68,6 @@ fn this_test() -> Result<[OsString; 5]> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it takes a minute: make chaos"]
 async fn promises_are_kept_under_fire() -> Result<()> {
     let _alone = MACHINE.lock().await;
     if hosts::has_run_inside()? {

@@ -34,7 +34,6 @@ const SERVICES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 type Live = Arc<Mutex<BTreeMap<String, bool>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it takes a minute: make chaos"]
 async fn the_registry_is_whole_under_fire() -> Result<()> {
     let _alone = crate::MACHINE.lock().await;
     if hosts::has_run_inside()? {
