@@ -7,10 +7,11 @@ import time
 import types
 
 import pytest
-from bridge_support import Bridge, instances
+from bridge_support import Bridge, instances, unmarked
 from consul_support import Agent, Backend
 from jvms import eureka_server, java, spring
 from migration_support import PASSWORD, Eureka, Nacos, as_root, cluster, nacos_address, secure
+from nacos_grpc import Connection
 from servers import QUORATE, TIMEOUT, TOOLS, fetch, run, until
 from test_consul_differential import start_consul
 
@@ -370,30 +371,66 @@ def test_r_nacos_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(
     assert bridge.remove("--group", "G1").stdout == "removed 0 copies from Quorate, and 1100 from Nacos\n"
 
 
-def test_r_nacos_keeps_copies_without_a_process_and_programs_that_inherit_a_mark(servers):
+def test_r_nacos_keeps_copies_without_a_process_and_changes_their_cluster_names(servers):
     timeouts = {"RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 5, "RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND": 6}
     theirs, [member] = NacosClient(rnacos(servers, **timeouts)), cluster(servers, 1)
-    ours, port = NacosClient(member.nacos), Backend(servers, "web").port
+    ours, port = Nacos(member.nacos), Backend(servers, "web").port
     bridge = Bridge(servers, member, "nacos", f"http://{theirs.api.address}")
-    ours.register("web", port)
-    bridge.start("--warm-up", "0")
-    until("the copy is there", lambda: bridge.status().get("copies_in_old"))
-    bridge.stop()
+    ours.instance("POST", "web", port, clusterName="east")
+
+    def copy():
+        return theirs.api.hosts("web").get(port, {})
+
+    for flags, name in ((), "east-quorate"), (["--keep-cluster-names"], "east"), ((), "east-quorate"):
+        bridge.start("--warm-up", "0", *flags)
+        until(f"the copy is in {name}", lambda name=name: copy().get("clusterName") == name)
+        assert any("--keep-cluster-names" in one["detail"] for one in bridge.expect()["findings"])
+        bridge.stop()
+    assert copy()["metadata"]["nacos.cluster"] == "east"
     theirs.register("clock", 1)
     until("an instance without beats has expired", lambda: not theirs.api.hosts("clock"))
     assert theirs.ports("web") == [port]
+    assert bridge.remove().stdout == "removed 0 copies from Quorate, and 1 from Nacos\n"
 
-    # The program moves back while its copy is listed, and r-nacos gives it the copy's metadata.
-    ours.deregister("web", port)
-    theirs.api.instance("POST", "web", port, ephemeral="true", metadata="")
-    until("r-nacos has dropped the copy", lambda: not theirs.ports("web"))
-    theirs.beat("web", port)
-    assert "quorate.origin" in theirs.api.hosts("web")[port]["metadata"]
+
+@pytest.mark.parametrize(
+    ("protocol", "flags"),
+    [("grpc", []), ("persistent", []), ("beats", []), ("beats", ["--keep-cluster-names"])],
+    ids=["grpc", "persistent", "beats", "beats-in-the-same-cluster"],
+)
+def test_a_program_that_registers_in_r_nacos_over_its_copy_stays(servers, protocol, flags):
+    theirs, [member] = NacosClient(rnacos(servers)), cluster(servers, 1)
+    ours, port = NacosClient(member.nacos), Backend(servers, "web").port
+    bridge = Bridge(servers, member, "nacos", f"http://{theirs.api.address}", *flags)
+    ours.register("web", port)
     bridge.start("--warm-up", "0")
-    until("Quorate has a copy of it", lambda: theirs.beat("web", port) or ours.ports("web") == [port])
+    until("the copy is there", lambda: bridge.status().get("copies_in_old"))
+
+    if protocol == "grpc":
+        program = Connection(servers, types.SimpleNamespace(nacos=theirs.api.address))
+        instance = {"ip": "127.0.0.1", "port": port, "weight": 1, "healthy": True, "enabled": True, "ephemeral": True}
+        program.ok("InstanceRequest", serviceName="web", groupName="DEFAULT_GROUP", instance=instance)
+    elif protocol == "persistent":
+        theirs.api.instance("POST", "web", port, ephemeral="false", metadata="")
+    else:
+        # r-nacos drops the address. A new copy before the program's first beat would make the program persistent.
+        theirs.api.instance("POST", "web", port, ephemeral="true", metadata="")
+        until("the bridge has seen that", lambda: bridge.status().get("copies_in_old") == 0)
+        theirs.beat("web", port)
+        assert theirs.api.hosts("web")[port]["ephemeral"]
+    assert "quorate.origin" in theirs.api.hosts("web")[port]["metadata"]
+    bridge.expect(in_both=1)
+
+    ours.deregister("web", port)
+    bridge.expect(only_in_old=1)
+    [copy] = instances(member, "web").values()
+    assert (copy["id"], unmarked(copy["metadata"])) == (f"127.0.0.1:{port}@bridge:nacos", {})
     bridge.stop()
     assert bridge.remove().stdout == "removed 1 copies from Quorate, and 0 from Nacos\n"
     assert theirs.ports("web") == [port]
+    if protocol == "grpc":
+        program.channel.close()
+        until("it leaves with its connection", lambda: not theirs.ports("web"))
 
 
 def test_copies_outlast_a_lost_quorum_and_a_restart_of_quorate(servers):

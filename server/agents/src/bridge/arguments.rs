@@ -111,6 +111,10 @@ pub(super) struct OldArguments {
     /// Comma-separated groups of Nacos [default: all]
     #[arg(long, value_name = "GROUP", value_delimiter = ',')]
     group: Vec<String>,
+    /// Do not add '-quorate' to the cluster names of the copies in r-nacos, so that callers that select a cluster get
+    /// them. A program that registers there at a copy's address can then be removed with the copy
+    #[arg(long)]
+    keep_cluster_names: bool,
     /// File with USER:PASSWORD for Nacos or Eureka, or with an ACL token for Consul
     #[arg(long, value_name = "FILE")]
     registry_credentials: Option<PathBuf>,
@@ -229,6 +233,11 @@ impl OldArguments {
         if self.kind != Kind::Nacos && !self.group.is_empty() {
             return Err(usage("only Nacos has groups; leave out --group"));
         }
+        if self.kind != Kind::Nacos && self.keep_cluster_names {
+            return Err(usage(
+                "only Nacos has cluster names; leave out --keep-cluster-names",
+            ));
+        }
         let tls = Connector::new(&ClientOptions {
             ca: self.registry_ca.clone(),
             cert: self.registry_cert.clone(),
@@ -257,7 +266,13 @@ impl OldArguments {
             Kind::Eureka => Old::Eureka(Eureka::new(http, login()?)),
             Kind::Nacos => {
                 let groups = self.group.iter().map(|one| input::trim(one).to_owned());
-                Old::Nacos(Nacos::new(http, login()?, bridge, groups.collect()))
+                Old::Nacos(Nacos::new(
+                    http,
+                    login()?,
+                    bridge,
+                    groups.collect(),
+                    self.keep_cluster_names,
+                ))
             }
         })
     }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::arguments::{Old, RunArguments};
 use super::cluster::Cluster;
 use super::nacos::Nacos;
-use super::plan::{Entry, Listing, Plan, has_forgotten, plan};
+use super::plan::{Entry, Listing, Plan, Put, has_forgotten, plan};
 use super::registry::{Registry, Trouble, each};
 use super::report::{Finding, Kind, Report, registered};
 use super::{Bridge, configs};
@@ -51,6 +51,8 @@ struct Side<'a> {
     /// To renew.
     kept: RefCell<BTreeMap<Key, Entry>>,
     attempts: RefCell<BTreeMap<Key, Attempt>>,
+    /// No new copy is written before then.
+    open_at: Cell<Instant>,
     renewal_problem: RefCell<Option<Finding>>,
 }
 
@@ -85,19 +87,19 @@ impl<'a> Copier<'a> {
             matches!(self.old, Old::Nacos(_)).then(|| Finding::problem(NOT_READ_YET)),
         ));
         let compare = async {
-            let (mut originals_in_old, mut has_seen_any) = (None, false);
+            let (mut originals_in_old, mut has_seen_any, mut logged) = (None, false, None);
             loop {
                 let round = self.compare([&here, &there], &mut originals_in_old, &services);
                 let mut findings = Box::pin(round).await;
                 has_seen_any |= originals_in_old > Some(0);
                 findings.extend((!has_seen_any).then(|| Finding::unchecked(NOTHING_SEEN)));
                 findings.extend(others.borrow().iter().cloned());
-                findings.extend(
-                    self.arguments
-                        .blind_spots()
-                        .into_iter()
-                        .map(Finding::unchecked),
-                );
+                let risk = there.registry.blind_spot();
+                if let Some(risk) = risk.filter(|risk| logged.replace(*risk).is_none()) {
+                    warn(format_args!("not checked: {risk}"));
+                }
+                let blind_spots = self.arguments.blind_spots().into_iter().chain(risk);
+                findings.extend(blind_spots.map(Finding::unchecked));
                 self.publish([&here, &there], findings);
                 sleep(self.arguments.interval).await;
             }
@@ -267,12 +269,35 @@ impl<'a> Side<'a> {
             difference,
             kept: RefCell::default(),
             attempts: RefCell::default(),
+            open_at: Cell::new(Instant::now()),
             renewal_problem: RefCell::default(),
         }
     }
 
+    /// Leaves the new copies out of a plan during the registry's `time_to_return`. Without a plan, it was unreachable.
+    fn postpone(&self, plan: Option<&mut Plan>) {
+        let (kept, attempts) = (self.kept.borrow(), self.attempts.borrow());
+        let is_lost = |put: &Put| {
+            let key = put.copy.key();
+            let is_accepted = |last: &Attempt| last.digest.is_some() && last.rejection.is_none();
+            put.replaces.is_none()
+                && (kept.contains_key(&key) || attempts.get(&key).is_some_and(is_accepted))
+        };
+        if plan
+            .as_ref()
+            .is_none_or(|plan| plan.puts.iter().any(is_lost))
+        {
+            self.open_at
+                .set(Instant::now() + self.registry.time_to_return());
+        }
+        if let Some(plan) = plan.filter(|_| Instant::now() < self.open_at.get()) {
+            plan.puts.retain(|put| put.replaces.is_some());
+        }
+    }
+
     /// Returns the differences that the plan has found.
-    async fn apply(&self, plan: Option<Plan>) -> Vec<Finding> {
+    async fn apply(&self, mut plan: Option<Plan>) -> Vec<Finding> {
+        self.postpone(plan.as_mut());
         // A registry that was unreachable may have lost the earlier writes.
         let mut earlier = self.attempts.take();
         let Some(plan) = plan else { return Vec::new() };

@@ -51,6 +51,17 @@ pub(super) trait Registry: Target {
         Duration::from_secs(25)
     }
 
+    /// How long new copies wait after the registry was unreachable or has lost a copy, so that a program which
+    /// is registered at such an address returns first.
+    fn time_to_return(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// A use of this server that the bridge cannot see, and that its copies put at risk.
+    fn blind_spot(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Removes what remains of the bridge after its copies.
     fn finish(&self) -> Call<'_, ()> {
         ok(()).boxed_local()

@@ -14,9 +14,9 @@ use quorate_types::instance::DEFAULT_WEIGHT;
 use quorate_types::origin::ORIGIN_METADATA;
 use quorate_types::{Instance, InstanceStatus};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{Nacos, joined, split};
+use super::{Nacos, joined, r_nacos, split};
 use crate::bridge::http::Request;
 use crate::bridge::plan::{DIGEST, Entry, Listing, Put, Target};
 use crate::bridge::registry::{self, Call, Metadata, Part, Registry, Trouble};
@@ -69,7 +69,7 @@ fn unmark(metadata: &mut Metadata) {
         TIMEOUTS[1],
         BEAT_INTERVAL.0,
     ];
-    metadata.retain(|key, _| !added.contains(&&**key));
+    metadata.retain(|key, _| !added.contains(&&**key) && !r_nacos::MARKS.contains(&&**key));
 }
 
 fn cluster_of(instance: &Instance) -> &str {
@@ -107,30 +107,10 @@ impl From<Host> for Instance {
 }
 
 impl Nacos {
-    fn is_r_nacos(&self) -> bool {
-        self.is_r_nacos.get() == Some(true)
-    }
-
-    async fn identify(&self) -> Result<(), Trouble> {
-        if self.is_r_nacos.get().is_none() {
-            match self
-                .get::<Value>(self.naming(Method::GET, &["operator", "switches"]))
-                .await
-            {
-                Ok(switches) => self.is_r_nacos.set(Some(switches["name"] == "R-NACOS")),
-                // r-nacos has the route, and lets every user read it.
-                Err(Trouble::Rejected(..)) => {}
-                Err(unavailable) => return Err(unavailable),
-            }
-        }
-        Ok(())
-    }
-
     fn instance(&self, host: Host) -> Instance {
         let is_ephemeral = host.ephemeral == Some(true);
         let mut instance = Instance::from(host);
-        // r-nacos gives a program the metadata that its address had last, which may be a copy's.
-        if self.is_r_nacos() && is_ephemeral && instance.origin() == Some(&self.origin) {
+        if self.has_inherited(&instance, cluster_of(&instance), is_ephemeral) {
             unmark(&mut instance.metadata);
         }
         instance
@@ -198,6 +178,10 @@ impl Nacos {
 
 impl Target for Nacos {
     fn shape(&self, mut copy: Entry) -> Result<Option<Entry>, String> {
+        if self.is_r_nacos() {
+            let cluster = cluster_of(&copy.instance).to_owned();
+            self.mark_cluster(&mut copy.instance, cluster);
+        }
         set_id(&mut copy.instance);
         let (group, name) = split(&copy.service);
         // Nacos's clients cannot name `DEFAULT_GROUP@@shop`: to them it is `shop`.
@@ -293,5 +277,14 @@ impl Registry for Nacos {
     fn renewal_interval(&self) -> Duration {
         // Well within the default timeout of 15 s, for a server that ignores those in the metadata.
         Duration::from_secs(3)
+    }
+
+    fn time_to_return(&self) -> Duration {
+        // Two beats. In r-nacos, a beat at a copy's address makes its program persistent.
+        Duration::from_secs(if self.is_r_nacos() { 10 } else { 0 })
+    }
+
+    fn blind_spot(&self) -> Option<&'static str> {
+        self.r_nacos_blind_spot()
     }
 }

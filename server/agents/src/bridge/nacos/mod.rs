@@ -1,6 +1,7 @@
 //! Nacos's side of a bridge, by its HTTP API v1: the login, and the lists of services, subscribers and configurations.
 
 mod instances;
+mod r_nacos;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -35,6 +36,7 @@ pub(super) struct Nacos {
     groups: Vec<String>,
     /// `None` until the server has said.
     is_r_nacos: Cell<Option<bool>>,
+    keeps_cluster_names: bool,
 }
 
 #[derive(Deserialize)]
@@ -109,6 +111,7 @@ impl Nacos {
         login: Option<(String, String)>,
         bridge: &Bridge<'_>,
         groups: Vec<String>,
+        keeps_cluster_names: bool,
     ) -> Self {
         Self {
             http: http.below("nacos"),
@@ -121,6 +124,7 @@ impl Nacos {
             origin: bridge.origin.clone(),
             groups,
             is_r_nacos: Cell::new(None),
+            keeps_cluster_names,
         }
     }
 
