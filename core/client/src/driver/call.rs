@@ -300,15 +300,18 @@ impl Calls {
                     }
                     failure
                 }
-                Err(_) => match previous.take() {
-                    // The attempt only got the last moments of the call, so the failure before it is the cause.
-                    Some(previous) if time < self.timeout / 8 => Failure {
-                        reach: Reach::Unknown,
-                        retry_after: None,
-                        ..previous
-                    },
-                    _ => Failure::no_answer(self.timeout),
+                Err(_) => Failure::no_answer(self.timeout),
+            };
+            // The timer that ends an attempt may be this one, the channel's or the server's.
+            let timed_out = failure.code == ErrorCode::Timeout && failure.reach == Reach::Unknown;
+            let failure = match previous.take() {
+                // The attempt only got the last moments of the call, so the failure before it is the cause.
+                Some(previous) if timed_out && time < self.timeout / 8 => Failure {
+                    reach: Reach::Unknown,
+                    retry_after: None,
+                    ..previous
                 },
+                _ => failure,
             };
             if failure.reach == Reach::Answered {
                 servers.succeeded(server);

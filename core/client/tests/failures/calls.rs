@@ -137,6 +137,26 @@ async fn nobody_there_is_unavailable_within_the_timeout() {
 }
 
 #[tokio::test]
+async fn a_last_attempt_that_the_server_times_out_keeps_the_earlier_cause() {
+    let stub = Stub::start(Scripts {
+        range: Some(Box::new(|n, _| {
+            if n > 1 {
+                return Reply::Fail(Status::cancelled("Timeout expired"));
+            }
+            let mut status = Status::unavailable("the cause");
+            let metadata = status.metadata_mut();
+            metadata.insert("grpc-retry-pushback-ms", 880.into());
+            Reply::Fail(status)
+        })),
+        ..Scripts::default()
+    })
+    .await;
+    let client = builder(&[stub.address]).request_timeout(Duration::from_secs(1));
+    let error = soon(client.build().unwrap().get("k")).await.unwrap_err();
+    assert!(error.message().contains("the cause"), "{error}");
+}
+
+#[tokio::test]
 async fn silence_is_a_timeout_and_other_servers_are_tried_for_reads() {
     let silent = || Scripts {
         range: Some(Box::new(|_, _| Reply::Silence)),
