@@ -41,7 +41,7 @@ impl Nacos {
         self.is_r_nacos().then_some(if self.keeps_cluster_names {
             "programs that register in r-nacos at a copy's address: with --keep-cluster-names, they can be removed with the copy"
         } else {
-            "callers that select a cluster: in r-nacos they miss the copies, unless the bridge has --keep-cluster-names"
+            "callers that select a cluster: in r-nacos they can miss the copies, unless the bridge has --keep-cluster-names"
         })
     }
 
