@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import socket
@@ -31,10 +32,23 @@ def serving(data, *flags, peer=None, quorum=True, tls=False):
         yield server.start().wait(context, quorum=quorum).client
 
 
-def extract(archive, directory="."):
-    with tarfile.open(archive) as files:
+def copy_sparse(source, target):
+    subprocess.run(["cp", "-a", "--sparse=always", f"{source}/.", target], check=True)
+
+
+@functools.cache
+def unpacked(archive):
+    """Log segments are hundreds of MiB of zeros. They are decompressed once, and then are holes in their files."""
+    kept = tempfile.TemporaryDirectory()
+    with tarfile.open(archive) as files, tempfile.TemporaryDirectory() as scratch:
         files.extraction_filter = getattr(tarfile, "data_filter", None)
-        files.extractall(directory)
+        files.extractall(scratch)
+        copy_sparse(scratch, kept.name)
+    return kept
+
+
+def extract(archive, directory="."):
+    copy_sparse(unpacked(archive).name, directory)
 
 
 @contextlib.contextmanager

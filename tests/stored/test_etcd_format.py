@@ -25,9 +25,7 @@ ARCHIVES = sorted(HERE.glob("etcd-format/*.tar.xz"))
 
 def unpack(*archives):
     for path in archives:
-        with tarfile.open(path) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
-            archive.extractall()
+        observe.extract(path)
 
 
 def restored(file, **options):

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from observe import QUORATE, cli, run, serving
+from observe import QUORATE, cli, extract, run, serving
 
 ARCHIVES = sorted(Path(__file__).parent.glob("secure/*.tar.xz"))
 HOLDERS = {"admin.pem": "--for-user=root", "kept.pem": "--service=shop", "revoked.pem": "--service=shop"}
@@ -47,9 +47,7 @@ def check(address):
 @pytest.mark.parametrize("path", ARCHIVES, ids=lambda path: path.name)
 def test_a_secure_directory_and_its_snapshot_open(path, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(path) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall()
+    extract(path)
     with serving("single", tls=True) as address:
         check(address)
         cli(address, "token", "revoke", Path("token-id").read_text(), "--credentials", "admin.pem")

@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import tarfile
 from pathlib import Path
 
 import history
@@ -20,9 +19,7 @@ RELEASED = ["6ea089f.tar.xz", "cluster-version-4.tar.xz"]
 def expected(request, tmp_path, monkeypatch):
     """Unpacks an archive into the working directory."""
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(request.param) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall()
+    observe.extract(request.param)
     return json.loads(Path("expected.json").read_text())
 
 
