@@ -93,8 +93,8 @@ demo: ## Run discovery, a lock and an election in four languages, kill processes
 check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
-# The longest first, so that both cores are busy until the end.
-SUITES := rust etcd frontends console docs governance conformance stored python edge regions documents foreign c node recipes jvm go parity
+# To keep both cores busy, the suites that mostly wait run beside the longest one, and those that mostly compute follow.
+SUITES := rust frontends etcd governance python foreign node edge regions documents recipes stored conformance docs jvm console c go parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
 RUST_BUILT := test-programs test-rustdoc
