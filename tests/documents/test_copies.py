@@ -25,7 +25,7 @@ def test_a_release_outlasts_its_leader_and_reads_need_no_quorum(servers):
         config(alone, "resume", fleet.name, "--wait")
 
     other.pause()
-    until("the last member has no leader", lambda: alone.http("/health")[0] != 200)
+    until("the last member has no leader", lambda: "\nquorate_raft_has_leader 0" in alone.http("/metrics")[1])
     with (
         quorate.Client(alone.client, request_timeout=TIMEOUT) as client,
         client.config("app.yaml", document=True) as live,
