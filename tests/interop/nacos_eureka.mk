@@ -38,20 +38,20 @@ NACOS_EUREKA := interop-nacos interop-nacos-differential interop-eureka interop-
 .PHONY: $(NACOS_EUREKA)
 INTEROP_PARTS += $(NACOS_EUREKA)
 # Run Nacos's Java, Go and Node.js clients and Dubbo through the loss of a member.
-interop-nacos: debug $(VENV)/created $(call jars,nacos-java-1 nacos-java-3 nacos-dubbo) \
+interop-nacos: debug python $(call jars,nacos-java-1 nacos-java-3 nacos-dubbo) \
 		$(addprefix $(INTEROP_DIR)/,nacos-go/client nacos-node/installed)
 	$(INTEROP_PYTEST) tests/interop/test_nacos_clients.py
 
 # Compare the Nacos API with r-nacos on random requests.
-interop-nacos-differential: debug $(VENV)/created $(RNACOS)
+interop-nacos-differential: debug python $(RNACOS)
 	$(INTEROP_PYTEST) tests/interop/test_nacos_differential.py
 
 # Scrape what Prometheus finds with eureka_sd.
-interop-eureka: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus
+interop-eureka: debug python $(INTEROP_DIR)/prometheus/bin/prometheus
 	$(INTEROP_PYTEST) tests/interop/test_eureka_prometheus.py
 
 # Compare the Eureka API with a Eureka server on random requests, and be its peer.
-interop-eureka-differential: debug $(VENV)/created $(call jars,eureka-server)
+interop-eureka-differential: debug python $(call jars,eureka-server)
 	$(INTEROP_PYTEST) tests/interop/test_eureka_server.py
 
 # Have Spring applications on Nacos and on Eureka, and a program with the SDK, call each other.
