@@ -5,9 +5,9 @@ import random
 import types
 
 import pytest
-from migration_support import Nacos, cluster, nacos_address
+from migration_support import Nacos, cluster
 from nacos_grpc import Connection
-from servers import TOOLS
+from rnacos_support import rnacos
 
 #: Of an instance. Its other fields are ids, times and settings of the server that no client reads.
 COMPARED = ["ip", "port", "weight", "healthy", "enabled", "ephemeral", "clusterName", "metadata"]
@@ -15,22 +15,7 @@ COMPARED = ["ip", "port", "weight", "healthy", "enabled", "ephemeral", "clusterN
 
 @pytest.fixture(scope="module")
 def both(module_servers):
-    address = nacos_address(module_servers)
-    port = int(address.split(":")[1])
-    env = {"RNACOS_HTTP_PORT": port, "RNACOS_GRPC_PORT": port + 1000, "RNACOS_HTTP_CONSOLE_PORT": 0}
-    env |= {"RNACOS_SDK_HOST": "127.0.0.1", "RNACOS_CONSOLE_HOST": "127.0.0.1"}
-    env |= {"RNACOS_DATA_DIR": module_servers.directory / "rnacos", "RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 600}
-    env = {name: str(value) for name, value in env.items()}
-    program = module_servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env=env)
-    api = Nacos(address)
-
-    def publishes():
-        return api.http("POST", "v1/cs/configs", dataId="a", group="G", content="a")[0] == 200
-
-    # At its first start, r-nacos can panic in the task that applies writes, and then acknowledges and loses them.
-    program.until("it has a leader", publishes)
-    program.kill()
-    program.start().until("it stores a write", lambda: publishes() and api.content("a", "G") == "a")
+    address = rnacos(module_servers, RNACOS_NAMING_HEALTH_TIMEOUT_SECOND=600)
     return cluster(module_servers, 1)[0], types.SimpleNamespace(nacos=address)
 
 
