@@ -14,7 +14,8 @@ class Bridge:
         self.arguments = [kind, url, *flags, *self.connection]
 
     def start(self, *flags):
-        command = [QUORATE, "bridge", "run", *self.arguments, "--endpoints", self.member.url, "--interval", "0.1"]
+        command = [QUORATE, "bridge", "run", *self.arguments, "--endpoints", self.member.url]
+        command += [] if "--interval" in flags else ["--interval", "0.1"]
         process = self.servers.spawn(f"bridge-{self.arguments[0]}-{len(self.processes)}", *command, *flags)
         self.processes.append(process)
         return process

@@ -3,5 +3,5 @@
 .PHONY: interop-bridge
 INTEROP_PARTS += interop-bridge
 # Move a fleet from each registry to Quorate, program by program, under calls in both directions.
-interop-bridge: debug $(VENV)/created $(CONSUL) $(RNACOS) $(call jars,eureka-server eureka-spring nacos-spring)
-	$(INTEROP_PYTEST) tests/interop/test_bridge.py
+interop-bridge: debug python $(CONSUL) $(RNACOS) $(call jars,eureka-server eureka-spring nacos-spring)
+	$(INTEROP_PYTEST) tests/interop/test_bridge.py tests/interop/test_bridge_r_nacos.py

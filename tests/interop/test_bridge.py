@@ -7,11 +7,11 @@ import time
 import types
 
 import pytest
-from bridge_support import Bridge, instances, unmarked
+from bridge_support import Bridge, instances
 from consul_support import Agent, Backend
 from jvms import eureka_server, java, spring
-from migration_support import PASSWORD, Eureka, Nacos, as_root, cluster, nacos_address, secure
-from nacos_grpc import Connection
+from migration_support import PASSWORD, Eureka, Nacos, as_root, cluster, secure
+from rnacos_support import rnacos
 from servers import QUORATE, TIMEOUT, TOOLS, fetch, run, until
 from test_consul_differential import start_consul
 
@@ -52,7 +52,7 @@ class NacosClient:
 
     def ports(self, service):
         hosts = self.api.json("GET", "v1/ns/instance/list", serviceName=service)["hosts"]
-        return [one["port"] for one in hosts if one["healthy"]]
+        return [one["port"] for one in hosts if one["healthy"] and one["weight"] > 0]
 
 
 class EurekaClient:
@@ -77,31 +77,6 @@ def consul(servers):
     agent = start_consul(servers)
     agent.until("consul", {"consul": "passing"})
     return agent.address
-
-
-def rnacos(servers, has_users=False, **settings):
-    address = nacos_address(servers)
-    port = int(address.split(":")[1])
-    env = {"RNACOS_HTTP_PORT": port, "RNACOS_GRPC_PORT": port + 1000, "RNACOS_HTTP_CONSOLE_PORT": 0}
-    env |= {"RNACOS_SDK_HOST": "127.0.0.1", "RNACOS_CONSOLE_HOST": "127.0.0.1"}
-    env |= {"RNACOS_DATA_DIR": servers.directory / "rnacos"} | settings
-    env |= {"RNACOS_INIT_ADMIN_USERNAME": "app", "RNACOS_INIT_ADMIN_PASSWORD": PASSWORD}
-    program = servers.spawn("rnacos", TOOLS / "rnacos/bin/rnacos", env={key: str(one) for key, one in env.items()})
-    api = Nacos(address)
-
-    def publishes():
-        return api.http("POST", "v1/cs/configs", dataId="a", group="G", content="a")[0] == 200
-
-    # At its first start, r-nacos can lose the writes that it acknowledges.
-    program.until("it has a leader", publishes)
-    program.kill()
-    program.start().until("it stores a write", lambda: publishes() and api.content("a", "G") == "a")
-    if has_users:
-        login = {"username": "app", "password": PASSWORD}
-        program.kill()
-        program.env["RNACOS_ENABLE_OPEN_API_AUTH"] = "true"
-        program.start().until("it has its user", lambda: api.http("POST", "v1/auth/login", **login)[0] == 200)
-    return address
 
 
 def eureka(servers):
@@ -243,6 +218,15 @@ def test_a_fleet_moves(servers, kind, start, client):
         settings["spring.cloud.loadbalancer.cache.enabled"] = "false"
         front = spring(servers, "front", java(f"{kind}-spring", "shop.Shop"), own, settings)
         front.until("it calls a copy", lambda: fetch(f"http://{own}/call/stock") == (200, "stock"), 4 * TIMEOUT)
+        # It skips a removed copy that r-nacos still lists.
+        if kind == "nacos":
+            with fleet.lock:
+                new.register("stock", 1)
+                until("the copy is there", lambda: 1 in old.ports("stock"))
+                new.deregister("stock", 1)
+                until("the copy is hidden", lambda: 1 not in old.ports("stock"))
+            until("its calls succeed", lambda: all(fetch(f"http://{own}/call/stock")[0] == 200 for _ in range(50)))
+            assert 1 in old.api.hosts("stock")
         until("Quorate has it", lambda: new.ports("front") == [int(own.split(":")[1])])
         wanted = {("only_in_old", "front")} | ({("subscriber", "stock")} if kind == "nacos" else set())
         until("the status names it", lambda: wanted <= {(f["kind"], f["name"]) for f in bridge.status()["findings"]})
@@ -255,8 +239,7 @@ def test_a_fleet_moves(servers, kind, start, client):
             assert new.api.http("PUT", f"apps/STOCK/host:stock:{port}/status?value={status}")[0] == 200
             until(f"the copy is {status}", lambda status=status: old.api.statuses("stock")[port] == status)
     bridge.stop()
-    with fleet.lock:
-        assert bridge.remove().returncode == 0
+    assert bridge.remove().returncode == 0
     fleet.next_round()
     fleet.stop()
     assert not fleet.failures and fleet.calls["old", "new"] and fleet.calls["new", "old"]
@@ -332,105 +315,6 @@ def test_consul_with_acls_and_tls_gets_tags_weights_and_health(servers):
     ours.register(web | {"ID": "three", "Port": 3})
     assert bridge.remove().stdout == "removed 0 copies from Quorate, and 2 from Consul\n"
     assert list(theirs.statuses("web", **token)) == ["one"] and secret not in process.output()
-
-
-def test_r_nacos_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(servers):
-    theirs, [member] = Nacos(rnacos(servers, has_users=True)), cluster(servers, 1)
-    theirs.token = theirs.json("POST", "v1/auth/login", username="app", password=PASSWORD)["accessToken"]
-    ours, scope = Nacos(member.nacos), {"namespaceId": "prod", "groupName": "G1"}
-    (servers.directory / "login").write_text(f"app:{PASSWORD}")
-    flags = ["--registry-credentials", servers.directory / "login"]
-    bridge = Bridge(servers, member, "nacos", f"http://{theirs.address}", *flags, namespace="prod")
-
-    def copy():
-        return theirs.hosts("web", **scope).get(1, {"metadata": {}})
-
-    theirs.instance("POST", "web", 1, metadata='{"was": "here"}', **scope)
-    theirs.instance("DELETE", "web", 1, **scope)
-    ours.instance("POST", "web", 1, weight=2, **scope)
-    bridge.start("--warm-up", "0")
-    until("the copy has its mark", lambda: copy()["metadata"].get("quorate.origin") == "bridge:nacos-prod")
-    ours.instance("POST", "web", 1, weight=1, **scope)
-    until("it has the new weight", lambda: round(copy()["weight"], 2) == 1)
-
-    # The program moves back.
-    ours.instance("DELETE", "web", 1, **scope)
-    until("the copy is gone", lambda: not theirs.hosts("web", **scope))
-    theirs.instance("POST", "web", 1, **scope)
-    bridge.expect(only_in_old=1)
-    theirs.instance("DELETE", "web", 1, **scope)
-
-    for number in range(120):
-        theirs.publish(f"c{number}.properties", f"a={number}", "G1", tenant="prod")
-    for number in range(1100):
-        ours.instance("POST", f"s{number}", 2, **scope)
-    until("all are copied", lambda: bridge.status()["copies_in_old"] == 1100, 4 * TIMEOUT)
-    assert bridge.expect()["safe"]
-    assert [ours.content(f"c{n}.properties", "G1", tenant="prod") for n in range(120)] == [f"a={n}" for n in range(120)]
-    bridge.stop()
-    assert bridge.remove("--group", "G1").stdout == "removed 0 copies from Quorate, and 1100 from Nacos\n"
-
-
-def test_r_nacos_keeps_copies_without_a_process_and_changes_their_cluster_names(servers):
-    timeouts = {"RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 5, "RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND": 6}
-    theirs, [member] = NacosClient(rnacos(servers, **timeouts)), cluster(servers, 1)
-    ours, port = Nacos(member.nacos), Backend(servers, "web").port
-    bridge = Bridge(servers, member, "nacos", f"http://{theirs.api.address}")
-    ours.instance("POST", "web", port, clusterName="east")
-
-    def copy():
-        return theirs.api.hosts("web").get(port, {})
-
-    for flags, name in ((), "east-quorate"), (["--keep-cluster-names"], "east"), ((), "east-quorate"):
-        bridge.start("--warm-up", "0", *flags)
-        until(f"the copy is in {name}", lambda name=name: copy().get("clusterName") == name)
-        assert any("--keep-cluster-names" in one["detail"] for one in bridge.expect()["findings"])
-        bridge.stop()
-    assert copy()["metadata"]["nacos.cluster"] == "east"
-    theirs.register("clock", 1)
-    until("an instance without beats has expired", lambda: not theirs.api.hosts("clock"))
-    assert theirs.ports("web") == [port]
-    assert bridge.remove().stdout == "removed 0 copies from Quorate, and 1 from Nacos\n"
-
-
-@pytest.mark.parametrize(
-    ("protocol", "flags"),
-    [("grpc", []), ("persistent", []), ("beats", []), ("beats", ["--keep-cluster-names"])],
-    ids=["grpc", "persistent", "beats", "beats-in-the-same-cluster"],
-)
-def test_a_program_that_registers_in_r_nacos_over_its_copy_stays(servers, protocol, flags):
-    theirs, [member] = NacosClient(rnacos(servers)), cluster(servers, 1)
-    ours, port = NacosClient(member.nacos), Backend(servers, "web").port
-    bridge = Bridge(servers, member, "nacos", f"http://{theirs.api.address}", *flags)
-    ours.register("web", port)
-    bridge.start("--warm-up", "0")
-    until("the copy is there", lambda: bridge.status().get("copies_in_old"))
-
-    if protocol == "grpc":
-        program = Connection(servers, types.SimpleNamespace(nacos=theirs.api.address))
-        instance = {"ip": "127.0.0.1", "port": port, "weight": 1, "healthy": True, "enabled": True, "ephemeral": True}
-        program.ok("InstanceRequest", serviceName="web", groupName="DEFAULT_GROUP", instance=instance)
-    elif protocol == "persistent":
-        theirs.api.instance("POST", "web", port, ephemeral="false", metadata="")
-    else:
-        # r-nacos drops the address. A new copy before the program's first beat would make the program persistent.
-        theirs.api.instance("POST", "web", port, ephemeral="true", metadata="")
-        until("the bridge has seen that", lambda: bridge.status().get("copies_in_old") == 0)
-        theirs.beat("web", port)
-        assert theirs.api.hosts("web")[port]["ephemeral"]
-    assert "quorate.origin" in theirs.api.hosts("web")[port]["metadata"]
-    bridge.expect(in_both=1)
-
-    ours.deregister("web", port)
-    bridge.expect(only_in_old=1)
-    [copy] = instances(member, "web").values()
-    assert (copy["id"], unmarked(copy["metadata"])) == (f"127.0.0.1:{port}@bridge:nacos", {})
-    bridge.stop()
-    assert bridge.remove().stdout == "removed 1 copies from Quorate, and 0 from Nacos\n"
-    assert theirs.ports("web") == [port]
-    if protocol == "grpc":
-        program.channel.close()
-        until("it leaves with its connection", lambda: not theirs.ports("web"))
 
 
 def test_copies_outlast_a_lost_quorum_and_a_restart_of_quorate(servers):

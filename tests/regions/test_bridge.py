@@ -162,7 +162,6 @@ def test_a_first_reading_that_lacks_the_only_program_may_follow_a_restart(server
         (["eureka", "http://me:hunter2@127.0.0.1:1"], "use --registry-credentials"),
         (["consul", "127.0.0.1:1"], "invalid URL of Consul"),
         (["consul", "http://127.0.0.1:1", "--group", "G"], "only Nacos has groups"),
-        (["eureka", "http://127.0.0.1:1", "--keep-cluster-names"], "only Nacos has cluster names"),
         (["consul", "http://127.0.0.1:1", "--name", "a/b"], "invalid bridge name"),
         (["consul", "http://127.0.0.1:1", "--keep", "2h"], "from 3s to 1h"),
         (["nacos", "http://127.0.0.1:1", "--registry-credentials", "-"], "must have USER:PASSWORD"),

@@ -74,7 +74,7 @@ pub(super) struct RunArguments {
     /// Pause between two comparisons. Nacos's configurations and subscribers take five times as long
     #[arg(long, value_name = "DURATION", default_value = "2", value_parser = |text: &str| bounded(seconds(text)?))]
     pub(super) interval: Duration,
-    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul and r-nacos do not expire
+    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul do not expire, and r-nacos uses its own timeouts
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
     pub(super) keep: Ttl,
     /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, 60s for Nacos, 20s for Consul]
@@ -111,10 +111,6 @@ pub(super) struct OldArguments {
     /// Comma-separated groups of Nacos [default: all]
     #[arg(long, value_name = "GROUP", value_delimiter = ',')]
     group: Vec<String>,
-    /// Do not add '-quorate' to the cluster names of the copies in r-nacos, so that callers that select a cluster get
-    /// them. A program that registers there at a copy's address can then be removed with the copy
-    #[arg(long)]
-    keep_cluster_names: bool,
     /// File with USER:PASSWORD for Nacos or Eureka, or with an ACL token for Consul
     #[arg(long, value_name = "FILE")]
     registry_credentials: Option<PathBuf>,
@@ -233,11 +229,6 @@ impl OldArguments {
         if self.kind != Kind::Nacos && !self.group.is_empty() {
             return Err(usage("only Nacos has groups; leave out --group"));
         }
-        if self.kind != Kind::Nacos && self.keep_cluster_names {
-            return Err(usage(
-                "only Nacos has cluster names; leave out --keep-cluster-names",
-            ));
-        }
         let tls = Connector::new(&ClientOptions {
             ca: self.registry_ca.clone(),
             cert: self.registry_cert.clone(),
@@ -266,13 +257,7 @@ impl OldArguments {
             Kind::Eureka => Old::Eureka(Eureka::new(http, login()?)),
             Kind::Nacos => {
                 let groups = self.group.iter().map(|one| input::trim(one).to_owned());
-                Old::Nacos(Nacos::new(
-                    http,
-                    login()?,
-                    bridge,
-                    groups.collect(),
-                    self.keep_cluster_names,
-                ))
+                Old::Nacos(Nacos::new(http, login()?, bridge, groups.collect()))
             }
         })
     }

@@ -1,12 +1,11 @@
 //! The work of a bridge's active process: comparing both registries, and renewing the copies.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::future::{join, ok, pending, select_all};
+use futures::future::{join, pending, select_all};
 use quorate_server_base::failure::warn;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -14,17 +13,18 @@ use tokio::time::{Instant, sleep};
 use super::arguments::{Old, RunArguments};
 use super::cluster::Cluster;
 use super::nacos::Nacos;
-use super::plan::{Entry, Listing, Plan, Put, has_forgotten, plan};
-use super::registry::{Registry, Trouble, each};
+use super::plan::{Listing, has_forgotten, plan};
+use super::registry::{Trouble, each};
 use super::report::{Finding, Kind, Report, registered};
+use super::side::Side;
 use super::{Bridge, configs};
 
-/// The pause before a write that was rejected, or that a cached list does not show yet, is repeated.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Nacos's configurations and subscribers are read this many times less often than its instances.
 const SLOWER: u32 = 5;
 const NOT_READ_YET: &str = "Nacos's subscribers and configurations have not been read yet";
 const NOTHING_SEEN: &str = "whether the URL, --namespace and --group are right: this process has seen no program in the old registry";
+const EXPIRING: &str =
+    "whether a program has registered at the address of a copy that is expiring in r-nacos";
 const WARMING_UP: &str =
     "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
 
@@ -39,29 +39,6 @@ pub(super) struct Copier<'a> {
     pub(super) failing_since: Cell<Option<Instant>>,
     /// Until then, the old registry's lists may lack instances.
     warm_at: Cell<Instant>,
-}
-
-type Key = (String, String);
-
-/// The copies in one registry.
-struct Side<'a> {
-    registry: &'a dyn Registry,
-    /// Of a copy that is not as it should be.
-    difference: Kind,
-    /// To renew.
-    kept: RefCell<BTreeMap<Key, Entry>>,
-    attempts: RefCell<BTreeMap<Key, Attempt>>,
-    /// No new copy is written before then.
-    open_at: Cell<Instant>,
-    renewal_problem: RefCell<Option<Finding>>,
-}
-
-/// The latest write of a copy that still differs.
-struct Attempt {
-    /// `None` for a removal.
-    digest: Option<String>,
-    at: Instant,
-    rejection: Option<String>,
 }
 
 impl<'a> Copier<'a> {
@@ -80,6 +57,9 @@ impl<'a> Copier<'a> {
     /// Renewals have loops of their own, so that a side which does not respond delays none on the other.
     pub(super) async fn run(&self) -> Infallible {
         self.failing_since.set(None);
+        if let Old::Nacos(nacos) = self.old {
+            nacos.forget_timers();
+        }
         let here = Side::new(&self.cluster, Kind::DiffersInQuorate);
         let there = Side::new(self.old.registry(), Kind::DiffersInOld);
         let services = watch::Sender::new(None);
@@ -87,18 +67,16 @@ impl<'a> Copier<'a> {
             matches!(self.old, Old::Nacos(_)).then(|| Finding::problem(NOT_READ_YET)),
         ));
         let compare = async {
-            let (mut originals_in_old, mut has_seen_any, mut logged) = (None, false, None);
+            let (mut originals_in_old, mut has_seen_any) = (None, false);
             loop {
                 let round = self.compare([&here, &there], &mut originals_in_old, &services);
                 let mut findings = Box::pin(round).await;
                 has_seen_any |= originals_in_old > Some(0);
                 findings.extend((!has_seen_any).then(|| Finding::unchecked(NOTHING_SEEN)));
                 findings.extend(others.borrow().iter().cloned());
-                let risk = there.registry.blind_spot();
-                if let Some(risk) = risk.filter(|risk| logged.replace(*risk).is_none()) {
-                    warn(format_args!("not checked: {risk}"));
-                }
-                let blind_spots = self.arguments.blind_spots().into_iter().chain(risk);
+                let is_expiring = matches!(self.old, Old::Nacos(it) if it.has_expiring_copies());
+                let blind_spots = self.arguments.blind_spots().into_iter();
+                let blind_spots = blind_spots.chain(is_expiring.then_some(EXPIRING));
                 findings.extend(blind_spots.map(Finding::unchecked));
                 self.publish([&here, &there], findings);
                 sleep(self.arguments.interval).await;
@@ -259,142 +237,5 @@ impl<'a> Copier<'a> {
             }
             last.replace(report.clone()).as_ref() != Some(&report)
         });
-    }
-}
-
-impl<'a> Side<'a> {
-    fn new(registry: &'a dyn Registry, difference: Kind) -> Self {
-        Self {
-            registry,
-            difference,
-            kept: RefCell::default(),
-            attempts: RefCell::default(),
-            open_at: Cell::new(Instant::now()),
-            renewal_problem: RefCell::default(),
-        }
-    }
-
-    /// Leaves the new copies out of a plan during the registry's `time_to_return`. Without a plan, it was unreachable.
-    fn postpone(&self, plan: Option<&mut Plan>) {
-        let (kept, attempts) = (self.kept.borrow(), self.attempts.borrow());
-        let is_lost = |put: &Put| {
-            let key = put.copy.key();
-            let is_accepted = |last: &Attempt| last.digest.is_some() && last.rejection.is_none();
-            put.replaces.is_none()
-                && (kept.contains_key(&key) || attempts.get(&key).is_some_and(is_accepted))
-        };
-        if plan
-            .as_ref()
-            .is_none_or(|plan| plan.puts.iter().any(is_lost))
-        {
-            self.open_at
-                .set(Instant::now() + self.registry.time_to_return());
-        }
-        if let Some(plan) = plan.filter(|_| Instant::now() < self.open_at.get()) {
-            plan.puts.retain(|put| put.replaces.is_some());
-        }
-    }
-
-    /// Returns the differences that the plan has found.
-    async fn apply(&self, mut plan: Option<Plan>) -> Vec<Finding> {
-        self.postpone(plan.as_mut());
-        // A registry that was unreachable may have lost the earlier writes.
-        let mut earlier = self.attempts.take();
-        let Some(plan) = plan else { return Vec::new() };
-        (self.kept).replace(plan.kept.into_iter().map(|one| (one.key(), one)).collect());
-        let puts = plan.puts.iter().map(|put| (&put.copy, Some(put)));
-        // An instance whose id has changed gets its new copy before it loses the old one.
-        let steps = [
-            Vec::from_iter(puts),
-            plan.removals.iter().map(|copy| (copy, None)).collect(),
-        ];
-        let (mut attempts, mut findings) = (BTreeMap::new(), Vec::new());
-        for step in &steps {
-            let mut due = Vec::new();
-            for &(copy, put) in step {
-                let digest = put.and(copy.digest()).cloned();
-                match earlier.remove(&copy.key()) {
-                    Some(last) if last.digest == digest && last.at.elapsed() < REPEAT_INTERVAL => {
-                        attempts.insert(copy.key(), last);
-                    }
-                    last => due.push((copy, put, digest, last.and_then(|last| last.rejection))),
-                }
-            }
-            let results = each(&due, |&(copy, put, ..)| match put {
-                Some(put) => self.registry.put(put),
-                None => self.registry.remove(copy),
-            });
-            let results = results
-                .await
-                .map_err(|trouble| findings.push(Finding::problem(trouble)));
-            for ((copy, _, digest, before), result) in
-                due.into_iter().zip(results.unwrap_or_default())
-            {
-                let (at, rejection) = (Instant::now(), result.err().map(|why| why.to_string()));
-                if let (None, Some(why)) = (before, &rejection) {
-                    warn(format_args!(
-                        "cannot change the copy of {} in {}: {why}",
-                        copy.instance.address, copy.service
-                    ));
-                }
-                attempts.insert(
-                    copy.key(),
-                    Attempt {
-                        digest,
-                        at,
-                        rejection,
-                    },
-                );
-            }
-        }
-        for &(copy, put) in steps.iter().flatten() {
-            let state = match put.map(|put| &put.replaces) {
-                Some(None) => "the copy is missing",
-                Some(Some(_)) => "the copy is outdated",
-                None => "the copy is left over",
-            };
-            let detail = match attempts
-                .get(&copy.key())
-                .and_then(|one| one.rejection.as_ref())
-            {
-                Some(why) => format!("{state}: {why}"),
-                None => state.to_owned(),
-            };
-            findings.push(Finding::about(self.difference, copy, &detail));
-        }
-        for (original, why) in &plan.impossible {
-            findings.push(Finding::about(
-                self.difference,
-                original,
-                &format!("cannot be copied: {why}"),
-            ));
-        }
-        self.attempts.replace(attempts);
-        findings
-    }
-
-    async fn renew(&self, arguments: &RunArguments) -> Infallible {
-        let interval = (arguments.keep.as_duration() / 3).min(self.registry.renewal_interval());
-        loop {
-            let copies = Vec::from_iter(self.kept.borrow().values().cloned());
-            // A beat for a copy that has been removed meanwhile would bring it back.
-            let results = each(&copies, |copy| {
-                match self.kept.borrow().contains_key(&copy.key()) {
-                    true => self.registry.renew(copy),
-                    false => ok(()).boxed_local(),
-                }
-            });
-            let result: Result<(), _> = results.await.and_then(|all| all.into_iter().collect());
-            // The copies that a process finds at its start may be about to expire.
-            let is_done = result.is_ok() && !copies.is_empty();
-            self.renewal_problem
-                .replace(result.err().map(Finding::problem));
-            sleep(if is_done {
-                interval
-            } else {
-                interval.min(arguments.interval)
-            })
-            .await;
-        }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! - `plan`, `report`: which copies change, and what the status shows. They do no I/O;
 //! - `registry`: what a side must offer; `cluster` is Quorate's, and `consul`, `eureka` and `nacos` use `http`;
-//! - `copier`: the rounds and the renewals; `configs`: Nacos's configurations; `leader`: which process works;
+//! - `copier`: the rounds; `side`: their writes, and the renewals; `configs`: Nacos's configurations; `leader`: which process works;
 //! - `arguments`: the flags; `name`: reserving the bridge's name; `status`, `metrics`: the report's outputs.
 
 mod arguments;
@@ -22,6 +22,7 @@ mod name;
 mod plan;
 mod registry;
 mod report;
+mod side;
 mod status;
 
 use std::collections::BTreeSet;
@@ -184,7 +185,7 @@ async fn remove_copies(
         let hidden = plan(origin, ttl, Some(source), target, side).puts;
         let hidden = hidden.iter().filter(|put| put.replaces.is_none());
         let all = listed.iter().copied().chain(hidden.map(|put| &put.copy));
-        for result in each(all, |copy| side.remove(copy)).await.map_err(failed)? {
+        for result in each(all, |copy| side.retire(copy)).await.map_err(failed)? {
             result.map_err(failed)?;
         }
         side.finish().await.map_err(failed)?;

@@ -17,6 +17,9 @@ const NOT_COPIED: [&str; 5] = [
     "nacos.instance",
 ];
 
+/// A service, and an instance's id.
+pub(super) type Key = (String, String);
+
 /// An instance, in Quorate's terms whichever registry has it.
 #[derive(Clone)]
 pub(super) struct Entry {
@@ -54,6 +57,10 @@ pub(super) struct Plan {
     pub(super) removals: Vec<Entry>,
     /// The listed copies that stay.
     pub(super) kept: Vec<Entry>,
+    /// The keys of the copies whose originals are listed.
+    pub(super) wanted: BTreeSet<Key>,
+    /// The services that keep an instance which takes calls.
+    pub(super) served: BTreeSet<String>,
     /// The instances that cannot be copied, each with the reason.
     pub(super) impossible: Vec<(Entry, String)>,
 }
@@ -64,7 +71,7 @@ impl Entry {
         (&self.service, &self.instance.address)
     }
 
-    pub(super) fn key(&self) -> (String, String) {
+    pub(super) fn key(&self) -> Key {
         (self.service.clone(), self.instance.id.clone())
     }
 
@@ -127,6 +134,11 @@ pub(super) fn plan(
             Err(why) => plan.impossible.push((original.clone(), why)),
         }
     }
+
+    plan.wanted = wanted.keys().cloned().collect();
+    let staying = target.originals().chain(wanted.values());
+    let staying = staying.filter(|one| one.is_up() && one.instance.weight > 0);
+    plan.served = staying.map(|one| one.service.clone()).collect();
 
     // Eureka changes the case of names.
     let partial = source.iter().flat_map(|source| source.partial.keys());

@@ -42,6 +42,11 @@ pub(super) trait Registry: Target {
     /// Succeeds if the copy is not there.
     fn remove<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()>;
 
+    /// Like `remove`, for a copy that may get calls a little longer.
+    fn retire<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()> {
+        self.remove(copy)
+    }
+
     fn renew<'a>(&'a self, _copy: &'a Entry) -> Call<'a, ()> {
         ok(()).boxed_local()
     }
@@ -49,17 +54,6 @@ pub(super) trait Registry: Target {
     /// The longest pause between two renewals.
     fn renewal_interval(&self) -> Duration {
         Duration::from_secs(25)
-    }
-
-    /// How long new copies wait after the registry was unreachable or has lost a copy, so that a program which
-    /// is registered at such an address returns first.
-    fn time_to_return(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    /// A use of this server that the bridge cannot see, and that its copies put at risk.
-    fn blind_spot(&self) -> Option<&'static str> {
-        None
     }
 
     /// Removes what remains of the bridge after its copies.

@@ -1,5 +1,6 @@
 //! Nacos's side of a bridge, by its HTTP API v1: the login, and the lists of services, subscribers and configurations.
 
+mod host;
 mod instances;
 mod r_nacos;
 
@@ -36,7 +37,7 @@ pub(super) struct Nacos {
     groups: Vec<String>,
     /// `None` until the server has said.
     is_r_nacos: Cell<Option<bool>>,
-    keeps_cluster_names: bool,
+    expiring: RefCell<r_nacos::Expiring>,
 }
 
 #[derive(Deserialize)]
@@ -111,7 +112,6 @@ impl Nacos {
         login: Option<(String, String)>,
         bridge: &Bridge<'_>,
         groups: Vec<String>,
-        keeps_cluster_names: bool,
     ) -> Self {
         Self {
             http: http.below("nacos"),
@@ -124,7 +124,7 @@ impl Nacos {
             origin: bridge.origin.clone(),
             groups,
             is_r_nacos: Cell::new(None),
-            keeps_cluster_names,
+            expiring: RefCell::default(),
         }
     }
 

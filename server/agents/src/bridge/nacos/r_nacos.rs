@@ -1,21 +1,50 @@
-//! Recognizes r-nacos, and tells a copy there from a program that has registered at its address.
+//! Removes copies from r-nacos without harm to a program that has registered at a copy's address.
 //!
-//! r-nacos has one instance for each address. A registration there keeps the instance's metadata and persistence, and
-//! the only listed field that it always replaces is the cluster name. So a copy has a cluster name of its own, and
-//! repeats it in its metadata: where the two differ, a program has registered.
+//! r-nacos has one instance for each address. A registration there can leave every listed field as it was, so a program
+//! can pass for a copy, and a deletion has no condition. Expiry has one: it spares an instance with beats or with a
+//! connection. So the bridge deletes nothing. It ends a copy's beats, and then registers a *timer*, a disabled instance
+//! without beats. An instance that is still healthy when its timer is not is a program, and loses the marks.
+//!
+//! Until it expires, a copy can be *hidden* by the weight -0. Disabling it would not do: the bridge could not list it
+//! again, and a program that registers over gRPC stays disabled. The sign tells it from a weight of 0 that a user has set.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use futures::FutureExt as _;
 use http::Method;
-use quorate_types::Instance;
+use quorate_server_base::failure::warn;
 use serde_json::Value;
+use tokio::time::sleep;
 
 use super::Nacos;
-use crate::bridge::registry::Trouble;
+use super::host::{DEFAULT_CLUSTER, Host, Place};
+use crate::bridge::plan::Entry;
+use crate::bridge::registry::{Registry as _, Trouble, each};
 
-/// The metadata key of the cluster name that a copy was written with.
-const WRITTEN_CLUSTER: &str = "quorate.cluster";
-/// Spring's load balancer prefers its own cluster, and reads this entry in place of the cluster name.
-const SPRING_CLUSTER: &str = "nacos.cluster";
-pub(super) const MARKS: [&str; 2] = [WRITTEN_CLUSTER, SPRING_CLUSTER];
+/// The start of a hidden copy's cluster name, which goes on with `WEIGHT-CLUSTER`. Any registration or beat replaces it.
+const HIDDEN: &str = "quorate-removed-";
+/// r-nacos takes a weight of exactly 1 for no change.
+pub(super) const ALMOST_ONE: f64 = 1.0001;
+/// No timer expires sooner. Until then, another server of r-nacos may not have it.
+const MIN_TIMER: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLLS_PER_MESSAGE: u32 = 15;
+
+/// The listed copies that get no more beats, each with the start of its timer.
+pub(super) type Expiring = BTreeMap<Place, Option<Instant>>;
+
+impl Host {
+    pub(super) fn is_hidden(&self) -> bool {
+        self.weight == 0.0 && self.weight.is_sign_negative()
+    }
+
+    /// The weight and the cluster of a hidden copy. `None` if a program has registered since it was hidden.
+    pub(super) fn former(&self) -> Option<(f64, &str)> {
+        let (weight, cluster) = self.cluster().strip_prefix(HIDDEN)?.split_once('-')?;
+        Some((weight.parse().ok()?, cluster))
+    }
+}
 
 impl Nacos {
     pub(super) fn is_r_nacos(&self) -> bool {
@@ -36,39 +65,137 @@ impl Nacos {
         Ok(())
     }
 
-    /// What the choice of `--keep-cluster-names` costs.
-    pub(super) fn r_nacos_blind_spot(&self) -> Option<&'static str> {
-        self.is_r_nacos().then_some(if self.keeps_cluster_names {
-            "programs that register in r-nacos at a copy's address: with --keep-cluster-names, they can be removed with the copy"
-        } else {
-            "callers that select a cluster: in r-nacos they can miss the copies, unless the bridge has --keep-cluster-names"
-        })
+    pub(in crate::bridge) fn has_expiring_copies(&self) -> bool {
+        !self.expiring.borrow().is_empty()
     }
 
-    /// `cluster` is the name of the original's.
-    pub(super) fn mark_cluster(&self, copy: &mut Instance, cluster: String) {
-        let written = if self.keeps_cluster_names {
-            cluster
-        } else {
-            copy.zone = format!("{cluster}-quorate");
-            (copy.metadata.entry(SPRING_CLUSTER.into())).or_insert(cluster);
-            copy.zone.clone()
-        };
-        copy.metadata.insert(WRITTEN_CLUSTER.into(), written);
+    /// For the start of a term: another process may have renewed a copy since its timer began.
+    pub(in crate::bridge) fn forget_timers(&self) {
+        self.expiring.take();
     }
 
-    /// Whether this is a program that has only inherited a copy's metadata.
-    pub(super) fn has_inherited(
-        &self,
-        listed: &Instance,
-        cluster: &str,
-        is_ephemeral: bool,
-    ) -> bool {
-        let Some(written) = listed.metadata.get(WRITTEN_CLUSTER) else {
-            return false;
+    pub(super) fn let_expire(&self, copy: &Entry) {
+        (self.expiring.borrow_mut().entry(Place::of(copy))).or_default();
+    }
+
+    pub(super) async fn hide(&self, copy: &Entry) -> Result<(), Trouble> {
+        let place = Place::of(copy);
+        // This comes first, so that a renewal in progress sends no beat. The write outdates any timer.
+        self.expiring.borrow_mut().insert(place.clone(), None);
+        let Some(host) = self.find(copy).await? else {
+            return Ok(());
         };
-        // A copy is ephemeral only between its two writes, which another bridge may see.
-        let is_own = listed.origin() == Some(&self.origin);
-        self.is_r_nacos() && (written != cluster || (is_ephemeral && is_own))
+        let cluster = format!("{HIDDEN}{}-{}", host.weight, host.cluster());
+        (self.register(&place, &cluster, -0.0, &host.unmarked())).await
+    }
+
+    /// Whether a copy should get its beat. One for a program would replace the program's cluster name.
+    pub(super) async fn resume(&self, copy: &Entry) -> Result<bool, Trouble> {
+        let place = Place::of(copy);
+        self.expiring.borrow_mut().remove(&place);
+        Ok(self.find(copy).await?.is_some() && !self.expiring.borrow().contains_key(&place))
+    }
+
+    /// Finds the programs among a service's expiring copies. It needs nothing of Quorate, and the hidden copies of an
+    /// earlier process or of another bridge count too.
+    pub(super) async fn settle(&self, service: &str, hosts: &[Host]) -> Result<(), Trouble> {
+        let suspects = hosts.iter().filter(|host| self.may_be_copy(host));
+        let suspects = BTreeMap::from_iter(suspects.map(|host| (host.place(service), host)));
+        {
+            let mut expiring = self.expiring.borrow_mut();
+            let places = expiring
+                .range(Place::new(service, "", 0)..)
+                .map(|one| one.0);
+            let places = places.take_while(|place| place.service == service);
+            for place in Vec::from_iter(places.filter(|one| !suspects.contains_key(one)).cloned()) {
+                expiring.remove(&place);
+            }
+        }
+        let results = each(&suspects, |(place, host)| {
+            self.examine(place, host).boxed_local()
+        });
+        results.await?.into_iter().collect()
+    }
+
+    fn may_be_copy(&self, host: &Host) -> bool {
+        host.is_hidden() || self.is_own(host)
+    }
+
+    async fn examine(&self, place: &Place, host: &Host) -> Result<(), Trouble> {
+        if host.is_hidden() && host.former().is_none() {
+            return self.restore(place, host).await;
+        }
+        let timer = Place {
+            ip: format!("timer-{}", place.ip),
+            ..place.clone()
+        };
+        let state = self.expiring.borrow().get(place).copied();
+        match state {
+            None if host.is_hidden() => {
+                self.expiring.borrow_mut().insert(place.clone(), None);
+            }
+            // The last beat has arrived by now, a round after the copy's removal.
+            Some(None) => {
+                let request = self.about(Method::POST, &["instance"], &timer, DEFAULT_CLUSTER);
+                Box::pin(self.send(request.form(&[("enabled", "false")]))).await?;
+                if let Some(start) = self.expiring.borrow_mut().get_mut(place) {
+                    *start = Some(Instant::now());
+                }
+            }
+            Some(Some(start)) if start.elapsed() > MIN_TIMER => {
+                let timer = self.host(&timer, DEFAULT_CLUSTER).await?;
+                if timer.as_ref().is_some_and(|timer| timer.healthy) {
+                    return Ok(());
+                }
+                // A list shows all as healthy if none is.
+                let host = self.host(place, host.cluster()).await?;
+                let program = host.filter(|host| host.healthy && self.may_be_copy(host));
+                // A renewal may have taken the copy back meanwhile.
+                let is_expiring = self.expiring.borrow().contains_key(place);
+                match program {
+                    Some(program) if is_expiring => self.restore(place, &program).await?,
+                    _ if timer.is_none() => _ = self.expiring.borrow_mut().remove(place),
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn restore(&self, place: &Place, program: &Host) -> Result<(), Trouble> {
+        let (weight, cluster) = match program.former() {
+            Some(former) => former,
+            None if program.is_hidden() => (1.0, program.cluster()),
+            None => (program.weight, program.cluster()),
+        };
+        let is_one = program.is_hidden() && weight == 1.0;
+        let weight = if is_one { ALMOST_ONE } else { weight };
+        (self.register(place, cluster, weight, &program.unmarked())).await?;
+        warn(format_args!(
+            "a program has registered in r-nacos at the address of a copy, and stays: {}:{} in {}",
+            place.ip, place.port, place.service
+        ));
+        Ok(())
+    }
+
+    /// Returns when each expiring copy is gone or has proved to be a program.
+    pub(super) async fn await_expiry(&self) -> Result<(), Trouble> {
+        let mut polls = 0;
+        while self.has_expiring_copies() {
+            sleep(POLL_INTERVAL).await;
+            let listing = self.read(&BTreeSet::new()).await?;
+            if let Some((service, why)) = listing.partial.first_key_value() {
+                return Err(Trouble::Rejected(0, format!("{service}: {why}")));
+            }
+            let count = self.expiring.borrow().len();
+            if count > 0 && polls % POLLS_PER_MESSAGE == 0 {
+                warn(format_args!(
+                    "waiting for {count} copies to expire in r-nacos, about 35 s in all with its default timeouts"
+                ));
+            }
+            polls += 1;
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,232 @@
+"""Copies in r-nacos, where a program that registers at a copy's address can pass for the copy."""
+
+import random
+import threading
+import time
+import types
+
+import pytest
+from bridge_support import Bridge, instances, unmarked
+from consul_support import Backend
+from migration_support import PASSWORD, Nacos, cluster
+from nacos_grpc import Connection
+from rnacos_support import rnacos
+from servers import TIMEOUT, until
+from test_bridge import NacosClient
+
+# r-nacos adds 3 s to each.
+SHORT_TIMEOUTS = {"RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 5, "RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND": 8}
+
+
+class Sides:
+    def __init__(self, servers):
+        self.servers, [self.member] = servers, cluster(servers, 1)
+        self.theirs, self.ours = NacosClient(rnacos(servers, **SHORT_TIMEOUTS)), NacosClient(self.member.nacos)
+        self.bridge = Bridge(servers, self.member, "nacos", f"http://{self.theirs.api.address}")
+        self.connection = Connection(servers, types.SimpleNamespace(nacos=self.theirs.api.address))
+
+    def start(self, *ports):
+        """With copies of these instances of Quorate."""
+        for port in ports:
+            self.ours.register("web", port)
+        process = self.bridge.start("--warm-up", "0")
+        until("the copies are there", lambda: self.bridge.status().get("copies_in_old") == len(ports))
+        return process
+
+    def register(self, protocol, port, weight=1):
+        """In r-nacos, and without metadata, so that the program inherits any marks."""
+        if protocol == "grpc":
+            instance = {"ip": "127.0.0.1", "port": port, "weight": weight}
+            instance |= {"healthy": True, "enabled": True, "ephemeral": True}
+            self.connection.ok("InstanceRequest", serviceName="web", groupName="DEFAULT_GROUP", instance=instance)
+            return
+        ephemeral = str(protocol == "beats").lower()
+        self.theirs.api.instance("POST", "web", port, ephemeral=ephemeral, metadata="", weight=weight)
+        if protocol == "beats":
+            stopping = threading.Event()
+
+            def beat():
+                while not stopping.wait(2):
+                    self.theirs.beat("web", port)
+
+            thread = threading.Thread(target=beat)
+            thread.start()
+            self.servers.callback(thread.join)
+            self.servers.callback(stopping.set)
+
+    def hosts(self):
+        return self.theirs.api.hosts("web")
+
+    def has(self, *ports):
+        until(f"r-nacos offers {ports}", lambda: sorted(self.theirs.ports("web")) == sorted(ports))
+
+    def expiry(self, check):
+        """Calls `check` until an instance without beats has expired."""
+        self.theirs.register("clock", 1)
+        until("the clock has expired", lambda: check() or not self.theirs.api.hosts("clock"))
+
+
+@pytest.fixture
+def sides(servers):
+    return Sides(servers)
+
+
+def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
+    sides.ours.api.instance("POST", "web", 1, clusterName="east", weight=2)
+    sides.ours.register("web", 2)
+    sides.bridge.start("--warm-up", "0")
+    sides.has(1, 2)
+    sides.bridge.expect()
+    assert (sides.hosts()[1]["clusterName"], sides.hosts()[1]["weight"]) == ("east", 2)
+
+    sides.ours.api.instance("DELETE", "web", 1, clusterName="east")
+    sides.has(2)
+    assert (sides.hosts()[1]["healthy"], sides.hosts()[1]["metadata"]) == (True, {})
+    assert any("expiring in r-nacos" in one["detail"] for one in sides.bridge.expect()["findings"])
+    # The original returns while its copy is hidden.
+    sides.ours.register("web", 1)
+    sides.has(1, 2)
+    sides.ours.deregister("web", 1)
+    sides.has(2)
+    sides.ours.deregister("web", 2)
+
+    def is_empty():
+        hosts = sides.hosts()
+        assert hosts.get(1, {"weight": 0})["weight"] == 0 and hosts.get(2, {"weight": 1})["weight"] == 1
+        assert not any("bridge" in name for name in instances(sides.member, "web"))
+        return not hosts
+
+    until("both have expired", is_empty)
+    until("none is expiring", lambda: not any("expiring" in one["detail"] for one in sides.bridge.expect()["findings"]))
+
+
+def test_copies_are_renewed_between_rare_comparisons(sides):
+    sides.ours.register("web", 1)
+    sides.bridge.start("--interval", "1h")
+    sides.has(1)
+    sides.expiry(lambda: None)
+    assert sides.theirs.ports("web") == [1]
+
+
+@pytest.mark.parametrize("others", [(), (2,)], ids=["alone", "beside-another"])
+@pytest.mark.parametrize(("protocol", "weight"), [("grpc", 1), ("grpc", 3), ("persistent", 1), ("beats", 1)])
+def test_a_program_that_registers_over_its_copy_stays(servers, sides, protocol, weight, others):
+    port = Backend(servers, "web").port
+    sides.start(port, *others)
+    sides.register(protocol, port, weight)
+    assert "quorate.origin" in sides.hosts()[port]["metadata"]
+
+    sides.ours.deregister("web", port)
+    sides.bridge.expect(only_in_old=1)
+    copy = instances(sides.member, "web")[f"127.0.0.1:{port}@bridge:nacos"]
+    assert (copy["weight"], unmarked(copy["metadata"])) == (100 * weight, {})
+    sides.bridge.stop()
+    assert sides.bridge.remove().stdout == f"removed 1 copies from Quorate, and {len(others)} from Nacos\n"
+    [host] = sides.hosts().values()
+    assert (host["port"], host["clusterName"], round(host["weight"], 2)) == (port, "DEFAULT", weight)
+    assert host["ephemeral"] == (protocol != "persistent")
+    if protocol == "grpc":
+        sides.connection.channel.close()
+        sides.has()
+
+
+def test_programs_that_register_while_their_copies_are_removed_stay(sides):
+    ports, seeded = range(2, 402), random.Random(1)
+    sides.start(1, *ports)
+    for port in ports:
+        sides.ours.deregister("web", port)
+        # The registrations are spread over the bridge's rounds.
+        time.sleep(seeded.random() / 50)
+        if port - 5 in ports:
+            sides.register("grpc", port - 5)
+    for port in ports[-5:]:
+        sides.register("grpc", port)
+    sides.bridge.expect(only_in_old=len(ports))
+    sides.has(1, *ports)
+    sides.connection.channel.close()
+    sides.has(1)
+
+
+@pytest.mark.parametrize("successor", ["run", "remove"])
+def test_another_process_restores_a_hidden_program(sides, successor):
+    process = sides.start(1, 2, 3, 4)
+    sides.register("grpc", 1, weight=3)
+    for port in 1, 2, 3:
+        sides.ours.deregister("web", port)
+    sides.has(4)
+    process.kill()
+    sides.register("grpc", 2)
+    if successor == "run":
+        sides.bridge.start("--warm-up", "0")
+        sides.bridge.expect(only_in_old=2)
+        sides.bridge.stop()
+    done = sides.bridge.remove()
+    assert done.returncode == 0 and "copies to expire in r-nacos" in done.stderr
+    assert {port: round(host["weight"], 2) for port, host in sides.hosts().items()} == {1: 3, 2: 1}
+
+
+def test_a_fleet_that_moves_back_during_an_outage_of_quorate_takes_calls_throughout(sides):
+    sides.start(1, 2, 3)
+    sides.member.kill()
+    for port in 1, 2, 3, 4:
+        sides.register("grpc", port)
+    sides.expiry(lambda: None)
+    sides.member.env = {"QUORATE_REGISTRY_WARM_UP": "1s"}
+    sides.member.start().wait()
+
+    def are_copied():
+        assert sorted(sides.theirs.ports("web")) == [1, 2, 3, 4]
+        return len(instances(sides.member, "web")) == 4
+
+    until("Quorate has copies of all", are_copied)
+
+
+def test_a_disabled_program_stays_disabled(sides):
+    sides.start(1)
+    instance = {"ip": "127.0.0.1", "port": 1, "weight": 1, "healthy": True, "enabled": False, "ephemeral": True}
+    sides.connection.ok("InstanceRequest", serviceName="web", groupName="DEFAULT_GROUP", instance=instance)
+    assert any("perhaps a disabled one" in one["detail"] for one in sides.bridge.expect(differs_in_old=1)["findings"])
+    assert not sides.hosts()
+
+
+def test_a_server_with_users_keeps_the_metadata_of_an_address_and_has_many_pages(servers):
+    theirs, [member] = Nacos(rnacos(servers, has_users=True, **SHORT_TIMEOUTS)), cluster(servers, 1)
+    theirs.token = theirs.json("POST", "v1/auth/login", username="app", password=PASSWORD)["accessToken"]
+    ours, scope = Nacos(member.nacos), {"namespaceId": "prod", "groupName": "G1"}
+    (servers.directory / "login").write_text(f"app:{PASSWORD}")
+    flags = ["--registry-credentials", servers.directory / "login"]
+    bridge = Bridge(servers, member, "nacos", f"http://{theirs.address}", *flags, namespace="prod")
+
+    def copy():
+        return theirs.hosts("web", **scope).get(1, {"metadata": {}})
+
+    theirs.instance("POST", "web", 1, metadata='{"was": "here"}', **scope)
+    theirs.instance("DELETE", "web", 1, **scope)
+    ours.instance("POST", "web", 1, weight=2, **scope)
+    bridge.start("--warm-up", "0")
+    until("the copy has its mark", lambda: copy()["metadata"].get("quorate.origin") == "bridge:nacos-prod")
+    ours.instance("POST", "web", 1, weight=1, **scope)
+    until("it has the new weight", lambda: round(copy()["weight"], 2) == 1)
+
+    # The program moves back, and inherits the marks.
+    ours.instance("DELETE", "web", 1, **scope)
+    until("the copy is gone", lambda: not theirs.hosts("web", **scope))
+    theirs.instance("POST", "web", 1, **scope)
+    assert "quorate.origin" in copy()["metadata"]
+
+    def beats():
+        return theirs.text("PUT", "v1/ns/instance/beat", serviceName="G1@@web", ip="127.0.0.1", port=1, **scope)
+
+    until("it has lost them", lambda: beats() and not copy()["metadata"])
+    bridge.expect(only_in_old=1)
+    theirs.instance("DELETE", "web", 1, **scope)
+
+    for number in range(120):
+        theirs.publish(f"c{number}.properties", f"a={number}", "G1", tenant="prod")
+    for number in range(1100):
+        ours.instance("POST", f"s{number}", 2, **scope)
+    until("all are copied", lambda: bridge.status()["copies_in_old"] == 1100, 4 * TIMEOUT)
+    assert bridge.expect()["safe"]
+    assert [ours.content(f"c{n}.properties", "G1", tenant="prod") for n in range(120)] == [f"a={n}" for n in range(120)]
+    bridge.stop()
+    assert bridge.remove("--group", "G1").stdout == "removed 0 copies from Quorate, and 1100 from Nacos\n"
