@@ -58,6 +58,7 @@ NODE_SOURCES := $(shell find core/types core/proto core/balance core/policy core
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)
 NODE_MODULES := $(NODE)/node_modules/.installed
 CONSOLE_MODULES := console/node_modules/.installed
+BIOME_VERSION := 2.6.11
 # Not `npm ci`: it fails on a registry that lacks the tools' packages for other platforms.
 NPM_INSTALL := npm install --no-save --ignore-scripts --no-audit --no-fund --loglevel=error
 
@@ -121,7 +122,7 @@ test-programs: debug
 	@$(BUILD_TESTS)
 	@MAKEFLAGS= $(FOREIGN_TESTS) --no-run
 
-docs: python node ## Rewrite the generated pages in docs/reference
+docs: python node node_modules/.biome-$(BIOME_VERSION) ## Rewrite the generated pages in docs/reference
 	UPDATE_EXPECT=1 $(CARGO_TEST) -q $(RUST) --tests reference_page
 	node_modules/.bin/biome format --write core/policy/policy.schema.json
 	$(VENV_PYTHON) tests/parity/parity.py
@@ -164,7 +165,6 @@ lint-python: $(VENV)/created
 		$$($(call sources,-regex '.*\.pyi?' ! -path '*/tests/*') | \
 			sed -E 's|^(./bindings/python/python/quorate)/.*|\1|' | sort -u)
 
-BIOME_VERSION := 2.6.11
 lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES) $(CONSOLE_MODULES)
 	node_modules/.bin/biome check --error-on-warnings
 	$(NODE)/node_modules/.bin/tsc --project $(NODE) --noEmit

@@ -21,7 +21,7 @@ def rnacos(servers, has_users=False, **settings):
         return api.http("POST", "v1/cs/configs", dataId="a", group="G", content="a")[0] == 200
 
     def is_sound():
-        """Its bootstrap races with its start. If the task that applies writes panics, it acknowledges and loses them."""
+        """Its bootstrap races with its start. If it loses, it acknowledges writes and does not apply them."""
         program.until("it has a leader", publishes)
         if api.content("a", "G") == "a":
             return True
