@@ -10,7 +10,7 @@ from bridge_support import Bridge, instances, unmarked
 from consul_support import Backend
 from migration_support import PASSWORD, Nacos, cluster
 from nacos_grpc import Connection
-from rnacos_support import rnacos
+from rnacos_support import join, rnacos
 from servers import TIMEOUT, until
 from test_bridge import NacosClient
 
@@ -179,6 +179,29 @@ def test_a_fleet_that_moves_back_during_an_outage_of_quorate_takes_calls_through
         return len(instances(sides.member, "web")) == 4
 
     until("Quorate has copies of all", are_copied)
+
+
+def test_copies_leave_a_cluster_whose_servers_are_joining(servers, sides):
+    """For 45 s after its start, a server exchanges snapshots, which cancel the expiry of their instances."""
+    address, services = sides.theirs.api.address, [f"s{number}" for number in range(6)]
+    others = [join(servers, address, number, **SHORT_TIMEOUTS) for number in (2, 3)]
+    lists = [Nacos(one) for one in (address, *others)]
+    ports = range(2, 14)
+    for service in services:
+        for port in 1, *ports:
+            sides.ours.register(service, port)
+    sides.bridge.start("--warm-up", "0")
+    until("all are copied", lambda: sides.bridge.status().get("copies_in_old") == len(services) * (1 + len(ports)))
+    for port in ports:
+        for service in services:
+            sides.ours.deregister(service, port)
+        # The removals are spread over the first snapshots.
+        time.sleep(1.5)
+
+    def are_gone():
+        return all(list(api.hosts(service, healthyOnly="false")) == [1] for api in lists for service in services)
+
+    until("every server has only the remaining copies", are_gone, 3 * TIMEOUT)
 
 
 def test_a_disabled_program_stays_disabled(sides):

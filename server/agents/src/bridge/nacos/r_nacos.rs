@@ -7,6 +7,9 @@
 //!
 //! Until it expires, a copy can be *hidden* by the weight -0. Disabling it would not do: the bridge could not list it
 //! again, and a program that registers over gRPC stays disabled. The sign tells it from a weight of 0 that a user has set.
+//!
+//! While a server of r-nacos joins its cluster, an instance can lose its expiry until the next write. So both a timer and
+//! a copy are written again if they are overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -28,11 +31,26 @@ const HIDDEN: &str = "quorate-removed-";
 pub(super) const ALMOST_ONE: f64 = 1.0001;
 /// No timer expires sooner. Until then, another server of r-nacos may not have it.
 const MIN_TIMER: Duration = Duration::from_secs(3);
+/// Above the default time until an instance is gone.
+const FIRST_TIMER_TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLLS_PER_MESSAGE: u32 = 15;
 
-/// The listed copies that get no more beats, each with the start of its timer.
-pub(super) type Expiring = BTreeMap<Place, Option<Instant>>;
+/// The listed copies that get no more beats, each with its timer.
+pub(super) type Expiring = BTreeMap<Place, Option<Timer>>;
+
+#[derive(Clone, Copy)]
+pub(super) struct Timer {
+    start: Instant,
+    /// The timer is then written again. This doubles each time, because r-nacos's own timeouts are not known.
+    timeout: Duration,
+}
+
+impl Place {
+    fn timer(&self) -> Self {
+        Self::new(&self.service, &format!("timer-{}", self.ip), self.port)
+    }
+}
 
 impl Host {
     pub(super) fn is_hidden(&self) -> bool {
@@ -82,11 +100,16 @@ impl Nacos {
         let place = Place::of(copy);
         // This comes first, so that a renewal in progress sends no beat. The write outdates any timer.
         self.expiring.borrow_mut().insert(place.clone(), None);
-        let Some(host) = self.find(copy).await? else {
-            return Ok(());
-        };
-        let cluster = format!("{HIDDEN}{}-{}", host.weight, host.cluster());
-        (self.register(&place, &cluster, -0.0, &host.unmarked())).await
+        match self.find(copy).await? {
+            Some(host) => self.write_hidden(&place, &host).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_hidden(&self, place: &Place, host: &Host) -> Result<(), Trouble> {
+        let (weight, cluster) = host.former().unwrap_or((host.weight, host.cluster()));
+        let cluster = format!("{HIDDEN}{weight}-{cluster}");
+        (self.register(place, &cluster, -0.0, &host.unmarked())).await
     }
 
     /// Whether a copy should get its beat. One for a program would replace the program's cluster name.
@@ -125,40 +148,50 @@ impl Nacos {
         if host.is_hidden() && host.former().is_none() {
             return self.restore(place, host).await;
         }
-        let timer = Place {
-            ip: format!("timer-{}", place.ip),
-            ..place.clone()
-        };
         let state = self.expiring.borrow().get(place).copied();
         match state {
             None if host.is_hidden() => {
                 self.expiring.borrow_mut().insert(place.clone(), None);
+                Ok(())
             }
             // The last beat has arrived by now, a round after the copy's removal.
-            Some(None) => {
-                let request = self.about(Method::POST, &["instance"], &timer, DEFAULT_CLUSTER);
-                Box::pin(self.send(request.form(&[("enabled", "false")]))).await?;
-                if let Some(start) = self.expiring.borrow_mut().get_mut(place) {
-                    *start = Some(Instant::now());
-                }
+            Some(None) => self.start_timer(place, FIRST_TIMER_TIMEOUT).await,
+            Some(Some(timer)) if timer.start.elapsed() > MIN_TIMER => {
+                self.check_timer(place, timer).await
             }
-            Some(Some(start)) if start.elapsed() > MIN_TIMER => {
-                let timer = self.host(&timer, DEFAULT_CLUSTER).await?;
-                if timer.as_ref().is_some_and(|timer| timer.healthy) {
-                    return Ok(());
-                }
-                // A list shows all as healthy if none is.
-                let host = self.host(place, host.cluster()).await?;
-                let program = host.filter(|host| host.healthy && self.may_be_copy(host));
-                // A renewal may have taken the copy back meanwhile.
-                let is_expiring = self.expiring.borrow().contains_key(place);
-                match program {
-                    Some(program) if is_expiring => self.restore(place, &program).await?,
-                    _ if timer.is_none() => _ = self.expiring.borrow_mut().remove(place),
-                    _ => {}
-                }
+            _ => Ok(()),
+        }
+    }
+
+    async fn start_timer(&self, place: &Place, timeout: Duration) -> Result<(), Trouble> {
+        let request = self.about(Method::POST, &["instance"], &place.timer(), DEFAULT_CLUSTER);
+        Box::pin(self.send(request.form(&[("enabled", "false")]))).await?;
+        if let Some(timer) = self.expiring.borrow_mut().get_mut(place) {
+            let start = Instant::now();
+            *timer = Some(Timer { start, timeout });
+        }
+        Ok(())
+    }
+
+    async fn check_timer(&self, place: &Place, timer: Timer) -> Result<(), Trouble> {
+        let found = self.host(&place.timer(), DEFAULT_CLUSTER).await?;
+        if found.as_ref().is_none_or(|timer| !timer.healthy) {
+            // A list shows all as healthy if none is.
+            let host = self.host(place, DEFAULT_CLUSTER).await?;
+            // A renewal may have taken the copy back meanwhile.
+            let is_expiring = self.expiring.borrow().contains_key(place);
+            let Some(host) = host.filter(|host| is_expiring && self.may_be_copy(host)) else {
+                return Ok(());
+            };
+            if host.healthy {
+                return self.restore(place, &host).await;
+            } else if found.is_none() {
+                self.expiring.borrow_mut().insert(place.clone(), None);
+                return self.write_hidden(place, &host).await;
             }
-            _ => {}
+        }
+        if timer.start.elapsed() > timer.timeout {
+            self.start_timer(place, timer.timeout * 2).await?;
         }
         Ok(())
     }
