@@ -25,29 +25,32 @@ class Sides:
         self.bridge = Bridge(servers, self.member, "nacos", f"http://{self.theirs.api.address}")
         self.connection = Connection(servers, types.SimpleNamespace(nacos=self.theirs.api.address))
 
-    def start(self, *ports):
+    def start(self, *ports, weight=1):
         """With copies of these instances of Quorate."""
         for port in ports:
-            self.ours.register("web", port)
+            self.ours.api.instance("POST", "web", port, weight=weight)
         process = self.bridge.start("--warm-up", "0")
         until("the copies are there", lambda: self.bridge.status().get("copies_in_old") == len(ports))
         return process
 
-    def register(self, protocol, port, weight=1):
+    def register(self, protocol, port, weight=1, cluster="DEFAULT"):
         """In r-nacos, and without metadata, so that the program inherits any marks."""
         if protocol == "grpc":
-            instance = {"ip": "127.0.0.1", "port": port, "weight": weight}
+            instance = {"ip": "127.0.0.1", "port": port, "weight": weight, "clusterName": cluster}
             instance |= {"healthy": True, "enabled": True, "ephemeral": True}
             self.connection.ok("InstanceRequest", serviceName="web", groupName="DEFAULT_GROUP", instance=instance)
             return
         ephemeral = str(protocol == "beats").lower()
-        self.theirs.api.instance("POST", "web", port, ephemeral=ephemeral, metadata="", weight=weight)
+        self.theirs.api.instance(
+            "POST", "web", port, ephemeral=ephemeral, metadata="", weight=weight, clusterName=cluster
+        )
         if protocol == "beats":
             stopping = threading.Event()
+            place = {"serviceName": "web", "ip": "127.0.0.1", "port": port, "clusterName": cluster}
 
             def beat():
                 while not stopping.wait(2):
-                    self.theirs.beat("web", port)
+                    self.theirs.api.text("PUT", "v1/ns/instance/beat", **place)
 
             thread = threading.Thread(target=beat)
             thread.start()
@@ -77,7 +80,7 @@ def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
     sides.bridge.start("--warm-up", "0")
     sides.has(1, 2)
     sides.bridge.expect()
-    assert (sides.hosts()[1]["clusterName"], sides.hosts()[1]["weight"]) == ("east", 2)
+    assert (sides.hosts()[1]["clusterName"], sides.hosts()[1]["weight"]) == ("east", 2.001)
 
     sides.ours.api.instance("DELETE", "web", 1, clusterName="east")
     sides.has(2)
@@ -92,12 +95,22 @@ def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
 
     def is_empty():
         hosts = sides.hosts()
-        assert hosts.get(1, {"weight": 0})["weight"] == 0 and hosts.get(2, {"weight": 1})["weight"] == 1
+        assert hosts.get(1, {"weight": 0})["weight"] == 0 and hosts.get(2, {"weight": 1})["weight"] > 0
         assert not any("bridge" in name for name in instances(sides.member, "web"))
         return not hosts
 
     until("both have expired", is_empty)
     until("none is expiring", lambda: not any("expiring" in one["detail"] for one in sides.bridge.expect()["findings"]))
+
+
+def test_every_weight_is_told_from_a_program_and_0_is_not_copied(sides):
+    weights = [0.01, 0.07, 0.29, 1, 9.99, 100, 327.68, 655.34, 655.35]
+    for port, weight in enumerate([0, *weights], 1):
+        sides.ours.api.instance("POST", "web", port, weight=weight)
+    sides.bridge.start("--warm-up", "0")
+    until("the copies are there", lambda: sides.bridge.status().get("copies_in_old") == len(weights))
+    sides.bridge.expect()
+    assert sorted(round(host["weight"], 2) for host in sides.hosts().values()) == weights
 
 
 def test_copies_are_renewed_between_rare_comparisons(sides):
@@ -108,22 +121,31 @@ def test_copies_are_renewed_between_rare_comparisons(sides):
     assert sides.theirs.ports("web") == [1]
 
 
-@pytest.mark.parametrize("others", [(), (2,)], ids=["alone", "beside-another"])
-@pytest.mark.parametrize(("protocol", "weight"), [("grpc", 1), ("grpc", 3), ("persistent", 1), ("beats", 1)])
-def test_a_program_that_registers_over_its_copy_stays(servers, sides, protocol, weight, others):
+@pytest.mark.parametrize(
+    ("protocol", "weight", "name", "others"),
+    [
+        *((protocol, 1, "DEFAULT", others) for protocol in ("grpc", "beats") for others in ((), (2,))),
+        *((protocol, *rest, (2,)) for protocol in ("grpc", "beats") for rest in ((3, "DEFAULT"), (1, "west"))),
+        ("persistent", 1, "DEFAULT", (2,)),
+    ],
+)
+def test_a_program_that_registers_over_its_copy_stays(servers, sides, protocol, weight, name, others):
     port = Backend(servers, "web").port
-    sides.start(port, *others)
-    sides.register(protocol, port, weight)
-    assert "quorate.origin" in sides.hosts()[port]["metadata"]
+    sides.start(port, *others, weight=3)
+    sides.register(protocol, port, weight, name)
+    if (weight, name) == (1, "DEFAULT") and protocol != "persistent":
+        assert "quorate.origin" in sides.hosts()[port]["metadata"]
+    else:
+        sides.bridge.expect(in_both=1)
 
     sides.ours.deregister("web", port)
     sides.bridge.expect(only_in_old=1)
-    copy = instances(sides.member, "web")[f"127.0.0.1:{port}@bridge:nacos"]
+    [copy] = [one for key, one in instances(sides.member, "web").items() if key.endswith("@bridge:nacos")]
     assert (copy["weight"], unmarked(copy["metadata"])) == (100 * weight, {})
     sides.bridge.stop()
     assert sides.bridge.remove().stdout == f"removed 1 copies from Quorate, and {len(others)} from Nacos\n"
     [host] = sides.hosts().values()
-    assert (host["port"], host["clusterName"], round(host["weight"], 2)) == (port, "DEFAULT", weight)
+    assert (host["port"], host["clusterName"], round(host["weight"], 2)) == (port, name, weight)
     assert host["ephemeral"] == (protocol != "persistent")
     if protocol == "grpc":
         sides.connection.channel.close()
@@ -150,7 +172,7 @@ def test_programs_that_register_while_their_copies_are_removed_stay(sides):
 @pytest.mark.parametrize("successor", ["run", "remove"])
 def test_another_process_restores_a_hidden_program(sides, successor):
     process = sides.start(1, 2, 3, 4)
-    sides.register("grpc", 1, weight=3)
+    sides.register("grpc", 1)
     for port in 1, 2, 3:
         sides.ours.deregister("web", port)
     sides.has(4)
@@ -162,7 +184,7 @@ def test_another_process_restores_a_hidden_program(sides, successor):
         sides.bridge.stop()
     done = sides.bridge.remove()
     assert done.returncode == 0 and "copies to expire in r-nacos" in done.stderr
-    assert {port: round(host["weight"], 2) for port, host in sides.hosts().items()} == {1: 3, 2: 1}
+    assert {port: round(host["weight"], 2) for port, host in sides.hosts().items()} == {1: 1, 2: 1}
 
 
 def test_a_fleet_that_moves_back_during_an_outage_of_quorate_takes_calls_throughout(sides):
@@ -236,11 +258,6 @@ def test_a_server_with_users_keeps_the_metadata_of_an_address_and_has_many_pages
     until("the copy is gone", lambda: not theirs.hosts("web", **scope))
     theirs.instance("POST", "web", 1, **scope)
     assert "quorate.origin" in copy()["metadata"]
-
-    def beats():
-        return theirs.text("PUT", "v1/ns/instance/beat", serviceName="G1@@web", ip="127.0.0.1", port=1, **scope)
-
-    until("it has lost them", lambda: beats() and not copy()["metadata"])
     bridge.expect(only_in_old=1)
     theirs.instance("DELETE", "web", 1, **scope)
 

@@ -172,6 +172,11 @@ async fn remove_copies(
         Some(old) => read(old, "leave out the URL if that registry is gone").await?,
         None => Listing::default(),
     };
+    if old.is_some() && there.entries.is_empty() {
+        warn(
+            "the old registry lists no instance; if it should, check the URL, --namespace and --group",
+        );
+    }
     let cluster = Cluster::new(bridge);
     let here = read(&cluster, "try again").await?;
     let failed = |trouble: Trouble| {

@@ -18,6 +18,8 @@ pub(super) const TIMEOUTS: [&str; 2] = [
 ];
 /// Nacos requires that the timeouts exceed this entry, or else its default of 5 s.
 pub(super) const BEAT_INTERVAL: (&str, &str) = ("preserved.heart.beat.interval", "1000");
+/// The metadata key of the cluster that a copy in r-nacos was written with.
+pub(super) const WRITTEN_CLUSTER: &str = "quorate.cluster";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,7 +64,11 @@ impl Host {
     }
 
     pub(super) fn origin(&self) -> Option<&str> {
-        self.metadata.as_ref()?.get(ORIGIN_METADATA)?.as_deref()
+        self.mark(ORIGIN_METADATA)
+    }
+
+    pub(super) fn mark(&self, key: &str) -> Option<&str> {
+        self.metadata.as_ref()?.get(key)?.as_deref()
     }
 
     fn metadata(&self) -> Metadata {
@@ -76,6 +82,7 @@ impl Host {
         let added = [
             ORIGIN_METADATA,
             DIGEST,
+            WRITTEN_CLUSTER,
             TIMEOUTS[0],
             TIMEOUTS[1],
             BEAT_INTERVAL.0,

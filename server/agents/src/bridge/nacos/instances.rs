@@ -12,8 +12,10 @@ use quorate_types::InstanceStatus;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::host::{BEAT_INTERVAL, Host, Place, TIMEOUTS, cluster_of, set_id, weight_of};
-use super::r_nacos::ALMOST_ONE;
+use super::host::{
+    BEAT_INTERVAL, Host, Place, TIMEOUTS, WRITTEN_CLUSTER, cluster_of, set_id, weight_of,
+};
+use super::r_nacos::SIGNATURE;
 use super::{Nacos, joined, split};
 use crate::bridge::http::Request;
 use crate::bridge::plan::{Entry, Listing, Put, Target};
@@ -25,14 +27,12 @@ struct Hosts {
 }
 
 impl Nacos {
-    /// In r-nacos, a program keeps the marks of a copy whose address it takes, but no copy is persistent or disabled.
+    /// In r-nacos, a program keeps the marks of a copy whose address it takes.
     fn has_inherited(&self, host: &Host) -> bool {
-        self.is_r_nacos()
-            && host.origin().is_some()
-            && [host.ephemeral, host.enabled].contains(&Some(false))
+        self.is_r_nacos() && host.origin().is_some() && !host.is_untouched()
     }
 
-    pub(super) fn is_own(&self, host: &Host) -> bool {
+    fn is_own(&self, host: &Host) -> bool {
         host.origin() == Some(&self.origin) && !self.has_inherited(host)
     }
 
@@ -105,7 +105,7 @@ impl Nacos {
     async fn write(&self, copy: &Entry) -> Result<(), Trouble> {
         let (place, cluster) = (Place::of(copy), cluster_of(&copy.instance));
         let occupant = self.host(&place, cluster).await?;
-        let is_copy = |one: &Host| self.is_own(one) || (one.is_hidden() && one.former().is_some());
+        let is_copy = |one: &Host| self.is_own(one) || (one.is_hidden() && one.is_untouched());
         if !occupant.as_ref().is_none_or(is_copy) {
             let why = "Nacos has another registration at this address, perhaps a disabled one";
             return Err(Trouble::Rejected(0, why.to_owned()));
@@ -117,11 +117,11 @@ impl Nacos {
         let mut weight = weight_of(&copy.instance);
         if self.is_r_nacos() {
             self.expiring.borrow_mut().remove(&place);
-            match occupant {
-                // r-nacos gives a new instance the metadata that its address had last. Only an update replaces that.
-                None => self.register(&place, cluster, weight, &metadata).await?,
-                Some(old) if old.weight != 1.0 && weight == 1.0 => weight = ALMOST_ONE,
-                Some(_) => {}
+            metadata.insert(WRITTEN_CLUSTER.into(), cluster.into());
+            weight += SIGNATURE;
+            // r-nacos gives a new instance the metadata that its address had last. Only an update replaces that.
+            if occupant.is_none() {
+                self.register(&place, cluster, weight, &metadata).await?;
             }
         }
         self.register(&place, cluster, weight, &metadata).await
@@ -168,7 +168,10 @@ impl Target for Nacos {
         // Nacos's clients cannot name `DEFAULT_GROUP@@shop`: to them it is `shop`.
         let has_name = joined(group, name) == copy.service && self.covers(&copy.service);
         // Nacos takes a beat for health, and does not list a disabled instance.
-        Ok((has_name && copy.instance.status == InstanceStatus::Up).then_some(copy))
+        let is_up = copy.instance.status == InstanceStatus::Up;
+        // With its signature, the copy would get calls.
+        let is_idle = self.is_r_nacos() && copy.instance.weight == 0;
+        Ok((has_name && is_up && !is_idle).then_some(copy))
     }
 
     fn is_keyed_by_address(&self) -> bool {

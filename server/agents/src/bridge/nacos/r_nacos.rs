@@ -1,12 +1,13 @@
 //! Removes copies from r-nacos without harm to a program that has registered at a copy's address.
 //!
-//! r-nacos has one instance for each address. A registration there can leave every listed field as it was, so a program
-//! can pass for a copy, and a deletion has no condition. Expiry has one: it spares an instance with beats or with a
-//! connection. So the bridge deletes nothing. It ends a copy's beats, and then registers a *timer*, a disabled instance
-//! without beats. An instance that is still healthy when its timer is not is a program, and loses the marks.
+//! r-nacos has one instance for each address. A registration there keeps the metadata, and a weight of 1 changes nothing.
+//! A copy has a *signed* weight and repeats its cluster in its metadata, so any other weight or cluster shows a program.
+//! A program with the weight 1 in the same cluster can pass for the copy, and a deletion has no condition. Expiry has one:
+//! it spares an instance with beats or with a connection. So the bridge deletes nothing. It ends a copy's beats, and then
+//! registers a *timer*, a disabled instance without beats. What is still healthy when its timer is not is a program.
 //!
 //! Until it expires, a copy can be *hidden* by the weight -0. Disabling it would not do: the bridge could not list it
-//! again, and a program that registers over gRPC stays disabled. The sign tells it from a weight of 0 that a user has set.
+//! again, and a program that registers over gRPC stays disabled. A user's weight of 0 is positive.
 //!
 //! While a server of r-nacos joins its cluster, an instance can lose its expiry until the next write. So both a timer and
 //! a copy are written again if they are overdue.
@@ -21,14 +22,18 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::Nacos;
-use super::host::{DEFAULT_CLUSTER, Host, Place};
+use super::host::{DEFAULT_CLUSTER, Host, Place, WRITTEN_CLUSTER};
 use crate::bridge::plan::Entry;
 use crate::bridge::registry::{Registry as _, Trouble, each};
 
-/// The start of a hidden copy's cluster name, which goes on with `WEIGHT-CLUSTER`. Any registration or beat replaces it.
+/// The start of a hidden copy's cluster name, before the former one. Any registration or beat replaces it.
 const HIDDEN: &str = "quorate-removed-";
 /// r-nacos takes a weight of exactly 1 for no change.
-pub(super) const ALMOST_ONE: f64 = 1.0001;
+const ALMOST_ONE: f64 = 1.0001;
+/// Added to a copy's weight, which is in hundredths. r-nacos's 32-bit weights can hold it beside the largest.
+pub(super) const SIGNATURE: f64 = 0.001;
+/// A copy whose timer is older is about to be unhealthy. Hiding it would only delay finding a program.
+const HIDING_PERIOD: Duration = Duration::from_secs(10);
 /// No timer expires sooner. Until then, another server of r-nacos may not have it.
 const MIN_TIMER: Duration = Duration::from_secs(3);
 /// Above the default time until an instance is gone.
@@ -57,10 +62,22 @@ impl Host {
         self.weight == 0.0 && self.weight.is_sign_negative()
     }
 
-    /// The weight and the cluster of a hidden copy. `None` if a program has registered since it was hidden.
-    pub(super) fn former(&self) -> Option<(f64, &str)> {
-        let (weight, cluster) = self.cluster().strip_prefix(HIDDEN)?.split_once('-')?;
-        Some((weight.parse().ok()?, cluster))
+    /// The cluster of a hidden copy. `None` if a program has registered since it was hidden.
+    pub(super) fn former_cluster(&self) -> Option<&str> {
+        self.cluster().strip_prefix(HIDDEN)
+    }
+
+    fn is_signed(&self) -> bool {
+        (self.weight % 0.01 - SIGNATURE).abs() < SIGNATURE / 4.0
+    }
+
+    /// Whether it is as a bridge has written it.
+    pub(super) fn is_untouched(&self) -> bool {
+        let is_as_written = match self.is_hidden() {
+            true => self.former_cluster().is_some(),
+            false => self.is_signed() && self.mark(WRITTEN_CLUSTER) == Some(self.cluster()),
+        };
+        is_as_written && ![self.ephemeral, self.enabled].contains(&Some(false))
     }
 }
 
@@ -98,6 +115,10 @@ impl Nacos {
 
     pub(super) async fn hide(&self, copy: &Entry) -> Result<(), Trouble> {
         let place = Place::of(copy);
+        let timer = self.expiring.borrow().get(&place).copied().flatten();
+        if timer.is_some_and(|timer| timer.start.elapsed() > HIDING_PERIOD) {
+            return Ok(());
+        }
         // This comes first, so that a renewal in progress sends no beat. The write outdates any timer.
         self.expiring.borrow_mut().insert(place.clone(), None);
         match self.find(copy).await? {
@@ -107,8 +128,8 @@ impl Nacos {
     }
 
     async fn write_hidden(&self, place: &Place, host: &Host) -> Result<(), Trouble> {
-        let (weight, cluster) = host.former().unwrap_or((host.weight, host.cluster()));
-        let cluster = format!("{HIDDEN}{weight}-{cluster}");
+        let cluster = host.former_cluster().unwrap_or(host.cluster());
+        let cluster = format!("{HIDDEN}{cluster}");
         (self.register(place, &cluster, -0.0, &host.unmarked())).await
     }
 
@@ -122,7 +143,7 @@ impl Nacos {
     /// Finds the programs among a service's expiring copies. It needs nothing of Quorate, and the hidden copies of an
     /// earlier process or of another bridge count too.
     pub(super) async fn settle(&self, service: &str, hosts: &[Host]) -> Result<(), Trouble> {
-        let suspects = hosts.iter().filter(|host| self.may_be_copy(host));
+        let suspects = hosts.iter().filter(|host| self.has_set_weight(host));
         let suspects = BTreeMap::from_iter(suspects.map(|host| (host.place(service), host)));
         {
             let mut expiring = self.expiring.borrow_mut();
@@ -140,12 +161,13 @@ impl Nacos {
         results.await?.into_iter().collect()
     }
 
-    fn may_be_copy(&self, host: &Host) -> bool {
-        host.is_hidden() || self.is_own(host)
+    /// Whether the weight is the bridge's. A program that has kept it has the weight 1.
+    fn has_set_weight(&self, host: &Host) -> bool {
+        host.is_hidden() || (host.is_signed() && host.origin() == Some(&self.origin))
     }
 
     async fn examine(&self, place: &Place, host: &Host) -> Result<(), Trouble> {
-        if host.is_hidden() && host.former().is_none() {
+        if !host.is_untouched() {
             return self.restore(place, host).await;
         }
         let state = self.expiring.borrow().get(place).copied();
@@ -180,7 +202,7 @@ impl Nacos {
             let host = self.host(place, DEFAULT_CLUSTER).await?;
             // A renewal may have taken the copy back meanwhile.
             let is_expiring = self.expiring.borrow().contains_key(place);
-            let Some(host) = host.filter(|host| is_expiring && self.may_be_copy(host)) else {
+            let Some(host) = host.filter(|host| is_expiring && self.has_set_weight(host)) else {
                 return Ok(());
             };
             if host.healthy {
@@ -197,14 +219,8 @@ impl Nacos {
     }
 
     async fn restore(&self, place: &Place, program: &Host) -> Result<(), Trouble> {
-        let (weight, cluster) = match program.former() {
-            Some(former) => former,
-            None if program.is_hidden() => (1.0, program.cluster()),
-            None => (program.weight, program.cluster()),
-        };
-        let is_one = program.is_hidden() && weight == 1.0;
-        let weight = if is_one { ALMOST_ONE } else { weight };
-        (self.register(place, cluster, weight, &program.unmarked())).await?;
+        let cluster = program.former_cluster().unwrap_or(program.cluster());
+        (self.register(place, cluster, ALMOST_ONE, &program.unmarked())).await?;
         warn(format_args!(
             "a program has registered in r-nacos at the address of a copy, and stays: {}:{} in {}",
             place.ip, place.port, place.service
@@ -224,7 +240,7 @@ impl Nacos {
             let count = self.expiring.borrow().len();
             if count > 0 && polls % POLLS_PER_MESSAGE == 0 {
                 warn(format_args!(
-                    "waiting for {count} copies to expire in r-nacos, about 35 s in all with its default timeouts"
+                    "waiting for the copies to expire in r-nacos, about 35 s in all with its default timeouts; {count} left"
                 ));
             }
             polls += 1;
