@@ -1,6 +1,7 @@
 """`quorate bridge`, with another server's APIs as the old registry. tests/interop has the real ones."""
 
 import json
+import time
 
 import pytest
 from bridge_support import Bridge, instances, unmarked
@@ -154,6 +155,21 @@ def test_a_first_reading_that_lacks_the_only_program_may_follow_a_restart(server
     bridge.start(*FLAGS)
     bridge.await_problem("may have restarted")
     assert instances(new, "web", "first")
+
+
+def test_a_process_does_not_stand_by_for_its_own_last_term(servers, new):
+    [ours] = cluster(servers, 1)
+    bridge = Bridge(servers, ours, "eureka", f"http://{new.eureka}/own/eureka")
+    bridge.arguments[-1] = 1  # The request timeout.
+    process = bridge.start("--ttl", "3", "--warm-up", "0")
+    bridge.expect()
+    ours.kill()
+    until("its term has ended", lambda: "campaigning again" in process.output())
+    time.sleep(2)  # Its resignation times out without a message.
+    terms = process.output().count("leading the bridge")
+    ours.start().wait()
+    until("it leads again", lambda: process.output().count("leading the bridge") > terms)
+    assert "another process leads" not in process.output()
 
 
 @pytest.mark.parametrize(

@@ -65,10 +65,11 @@ impl Candidate<'_> {
     async fn run(&self) -> Failure {
         let name = &self.bridge.name;
         warn(format_args!("waiting to lead the bridge {name}"));
+        let mut last_token = None;
         loop {
             let leadership = tokio::select! {
                 leadership = Box::pin(self.campaign()) => leadership,
-                never = Box::pin(self.observe()) => match never {},
+                never = Box::pin(self.observe(last_token)) => match never {},
             };
             let leadership = match leadership {
                 Ok(leadership) => leadership,
@@ -76,6 +77,7 @@ impl Candidate<'_> {
             };
             warn(format_args!("leading the bridge {name}"));
             self.is_active.send_replace(true);
+            last_token = Some(leadership.token());
             let why = tokio::select! {
                 () = leadership.lost() => "the leadership was lost",
                 () = Box::pin(self.until_stuck()) => "another process may be able to read the old registry",
@@ -109,11 +111,13 @@ impl Candidate<'_> {
         }
     }
 
-    /// Stands by while another process is known to lead.
-    async fn observe(&self) -> Infallible {
+    /// Stands by while another process is known to lead. The key of this one's last term can outlive an outage.
+    async fn observe(&self, last_token: Option<i64>) -> Infallible {
         loop {
             match timeout(self.ttl, Box::pin(self.election.leader())).await {
-                Ok(Ok(Some(leader))) if leader.value != self.value => {
+                Ok(Ok(Some(leader)))
+                    if leader.value != self.value && Some(leader.token) != last_token =>
+                {
                     if let Ok(report) = serde_json::from_slice(&leader.value) {
                         self.copier.note(&report);
                     }
