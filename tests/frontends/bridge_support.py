@@ -23,9 +23,9 @@ class Bridge:
     def command(self, *arguments):
         return self.member.quorate("bridge", *arguments, *self.connection, check=False)
 
-    def status(self):
+    def status(self, wait=0):
         """Empty while no process runs."""
-        done = self.command("status", "--output", "json")
+        done = self.command("status", "--output", "json", "--wait", wait)
         if done.returncode == 6:
             return {}
         assert done.stdout, done.stderr
@@ -34,11 +34,12 @@ class Bridge:
         return status
 
     def expect(self, **counts):
-        """Waits until the status has these numbers of findings, and no others but notes."""
+        """Waits until the status has these numbers of findings, and no others but notes and expiring copies."""
         seen = {}
 
         def matches():
             seen.update(self.status())
+            seen.get("counts", {}).pop("expiring", 0)
             # Only a leader that has compared the registries has notes.
             return seen.get("counts", {}).pop("unchecked", 0) and seen["counts"] == counts
 

@@ -193,7 +193,8 @@ def test_a_fleet_moves(servers, kind, start, client):
             # It keeps its address, and is on both sides for a while.
             new.register(service, port)
             left = len(programs) - number - 1
-            assert bridge.expect(in_both=1, **({"only_in_old": left} if left else {}))["safe"] == (not left)
+            bridge.expect(in_both=1, **({"only_in_old": left} if left else {}))
+            assert bridge.status(TIMEOUT)["safe"] == (not left)
             settle()
             with fleet.lock:
                 program.registry = new
@@ -232,7 +233,8 @@ def test_a_fleet_moves(servers, kind, start, client):
         until("the status names it", lambda: wanted <= {(f["kind"], f["name"]) for f in bridge.status()["findings"]})
         front.stop()
 
-    assert bridge.expect()["safe"]
+    bridge.expect()
+    assert bridge.status(TIMEOUT)["safe"]
     if kind == "eureka":
         port = new.ports("stock")[0]
         for status in "OUT_OF_SERVICE", "UP":

@@ -4,6 +4,7 @@ import random
 import threading
 import time
 import types
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bridge_support import Bridge, instances, unmarked
@@ -85,7 +86,9 @@ def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
     sides.ours.api.instance("DELETE", "web", 1, clusterName="east")
     sides.has(2)
     assert (sides.hosts()[1]["healthy"], sides.hosts()[1]["metadata"]) == (True, {})
-    assert any("expiring in r-nacos" in one["detail"] for one in sides.bridge.expect()["findings"])
+    until("it is expiring", lambda: sides.bridge.status()["counts"].get("expiring") == 1)
+    shown = sides.bridge.command("status", "--wait", "0.5")
+    assert shown.returncode == 10 and "may be programs (1):\n  web  127.0.0.1:1\n" in shown.stdout
     # The original returns while its copy is hidden.
     sides.ours.register("web", 1)
     sides.has(1, 2)
@@ -100,7 +103,36 @@ def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
         return not hosts
 
     until("both have expired", is_empty)
-    until("none is expiring", lambda: not any("expiring" in one["detail"] for one in sides.bridge.expect()["findings"]))
+    until("none is expiring", lambda: sides.bridge.expect()["safe"])
+
+
+@pytest.mark.parametrize("others", [(), (2,)])
+def test_the_status_waits_for_a_program_that_passes_for_its_copy(sides, others):
+    sides.start(1, *others)
+    assert sides.bridge.expect()["safe"]
+    sides.register("grpc", 1)
+    sides.ours.deregister("web", 1)
+    until("the bridge has noticed", lambda: sides.bridge.status()["copies_in_old"] == len(others))
+    shown = sides.bridge.command("status")
+    assert shown.returncode == 10 and "Registered only in Nacos (1):\n  web  127.0.0.1:1" in shown.stdout
+
+
+def test_the_status_is_safe_while_copies_keep_expiring(sides):
+    ports = list(range(1, 300))
+    sides.start(*ports)
+
+    def remove_one():
+        sides.ours.deregister("web", ports.pop())
+        time.sleep(0.2)
+
+    remove_one()
+    until("it is expiring", lambda: "expiring" in sides.bridge.status()["counts"])
+    with ThreadPoolExecutor() as pool:
+        status = pool.submit(sides.bridge.status, TIMEOUT)
+        while not status.done():
+            remove_one()
+    assert status.result()["safe"] and status.result()["counts"]["expiring"]
+    assert 299 not in sides.hosts()
 
 
 def test_every_weight_is_told_from_a_program_and_0_is_not_copied(sides):

@@ -53,6 +53,9 @@ pub(super) enum Command {
         /// The bridge [default: all of the namespace]
         #[arg(value_parser = name)]
         name: Option<String>,
+        /// How long to wait for the removed copies in r-nacos to expire, if nothing else is unsafe
+        #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = bounded_or_zero)]
+        wait: Duration,
     },
     /// Remove a stopped bridge's copies of instances from both registries
     Remove(Box<RemoveArguments>),
@@ -78,7 +81,7 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
     pub(super) keep: Ttl,
     /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, 60s for Nacos, 20s for Consul]
-    #[arg(long, value_name = "DURATION", value_parser = warm_up)]
+    #[arg(long, value_name = "DURATION", value_parser = bounded_or_zero)]
     warm_up: Option<Duration>,
     /// TTL of the leader's lease: how long a standby waits if the leader dies
     #[arg(long, value_name = "DURATION", default_value = "5", value_parser = |text: &str| bounded(seconds(text)?))]
@@ -272,7 +275,7 @@ fn bounded(duration: Duration) -> Result<Duration, String> {
     bounded.ok_or_else(|| "expected at most 1h".to_owned())
 }
 
-fn warm_up(text: &str) -> Result<Duration, String> {
+fn bounded_or_zero(text: &str) -> Result<Duration, String> {
     bounded(seconds_or_zero(text).map_err(|error| error.to_string())?)
 }
 

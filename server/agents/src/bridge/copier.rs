@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 use super::nacos::Nacos;
 use super::plan::{Listing, has_forgotten, plan};
 use super::registry::{Trouble, each};
-use super::report::{Finding, Kind, Report, registered};
+use super::report::{Finding, Kind, Removals, Report, registered};
 use super::side::Side;
 use super::{Bridge, configs};
 
@@ -23,8 +23,6 @@ use super::{Bridge, configs};
 const SLOWER: u32 = 5;
 const NOT_READ_YET: &str = "Nacos's subscribers and configurations have not been read yet";
 const NOTHING_SEEN: &str = "whether the URL, --namespace and --group are right: this process has seen no program in the old registry";
-const EXPIRING: &str =
-    "whether a program has registered at the address of a copy that is expiring in r-nacos";
 const WARMING_UP: &str =
     "the old registry may have restarted, so no copy leaves Quorate until --warm-up has passed";
 
@@ -68,17 +66,19 @@ impl<'a> Copier<'a> {
         ));
         let compare = async {
             let (mut originals_in_old, mut has_seen_any) = (None, false);
+            let mut removals = Removals::default();
             loop {
                 let round = self.compare([&here, &there], &mut originals_in_old, &services);
                 let mut findings = Box::pin(round).await;
                 has_seen_any |= originals_in_old > Some(0);
                 findings.extend((!has_seen_any).then(|| Finding::unchecked(NOTHING_SEEN)));
                 findings.extend(others.borrow().iter().cloned());
-                let is_expiring = matches!(self.old, Old::Nacos(it) if it.has_expiring_copies());
+                if let Old::Nacos(nacos) = self.old {
+                    findings.extend(nacos.expiring_copies());
+                }
                 let blind_spots = self.arguments.blind_spots().into_iter();
-                let blind_spots = blind_spots.chain(is_expiring.then_some(EXPIRING));
                 findings.extend(blind_spots.map(Finding::unchecked));
-                self.publish([&here, &there], findings);
+                self.publish([&here, &there], findings, &mut removals);
                 sleep(self.arguments.interval).await;
             }
         };
@@ -207,14 +207,17 @@ impl<'a> Copier<'a> {
     }
 
     /// Also logs the problems that are new.
-    fn publish(&self, sides: [&Side<'_>; 2], mut findings: Vec<Finding>) {
+    fn publish(&self, sides: [&Side<'_>; 2], mut findings: Vec<Finding>, removals: &mut Removals) {
         findings.extend(
             sides
                 .iter()
                 .filter_map(|side| side.renewal_problem.borrow().clone()),
         );
         let copies = sides.map(|side| side.kept.borrow().len());
-        let report = Report::new(self.arguments.old.kind.title(), copies, findings);
+        let report = Report {
+            expiring_rounds: removals.update(&findings),
+            ..Report::new(self.arguments.old.kind.title(), copies, findings)
+        };
         let problems = |report: &Report| {
             let kinds = [Kind::Problem, Kind::ConfigConflict, Kind::ConfigNotCopied];
             let all = report

@@ -86,7 +86,9 @@ pub(super) async fn run(mut with: With<BridgeArguments>) -> Ending {
     with.connection.namespace = key.map_err(|error| failure(&error))?.namespace().into();
     let command = async |context: &Context, given: BridgeArguments| match given.command {
         Command::Run(arguments) => Box::pin(copy(context, &arguments)).await,
-        Command::Status { name } => Box::pin(status::run(context, name.as_deref())).await,
+        Command::Status { name, wait } => {
+            Box::pin(status::run(context, name.as_deref(), wait)).await
+        }
         Command::Remove(arguments) => Box::pin(remove(context, &arguments)).await,
     };
     with.run(command).await

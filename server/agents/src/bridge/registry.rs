@@ -114,14 +114,17 @@ pub(super) fn check_size(size: usize, limit: usize, what: &str) -> Result<(), Tr
 /// An instance of an old registry, with the version that its metadata states.
 pub(super) fn instance(host: &str, port: u16, mut metadata: Metadata) -> Instance {
     metadata.retain(|key, _| !key.is_empty());
-    let address = match host.trim_matches(['[', ']']) {
-        host if host.contains(':') => format!("[{host}]:{port}"),
-        host => format!("{host}:{port}"),
-    };
     Instance {
         version: label(&metadata, "version"),
         metadata,
-        ..Instance::new(address)
+        ..Instance::new(address(host, port))
+    }
+}
+
+pub(super) fn address(host: &str, port: u16) -> String {
+    match host.trim_matches(['[', ']']) {
+        host if host.contains(':') => format!("[{host}]:{port}"),
+        host => format!("{host}:{port}"),
     }
 }
 

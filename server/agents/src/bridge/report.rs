@@ -22,6 +22,8 @@ pub(super) enum Kind {
     Subscriber,
     ConfigConflict,
     ConfigNotCopied,
+    /// A removed copy in r-nacos, which may yet prove to be a program.
+    Expiring,
     /// The kinds from here on do not keep the old registry in use.
     Unchecked,
     InBoth,
@@ -51,6 +53,27 @@ pub(super) struct Report {
     /// Also of the findings that are left out.
     pub(super) counts: BTreeMap<Kind, usize>,
     pub(super) findings: Vec<Finding>,
+    /// The first and the last of the leader's rounds that removed a copy which is still expiring.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) expiring_rounds: Option<(u64, u64)>,
+}
+
+/// Remembers the round in which each expiring copy was removed.
+#[derive(Default)]
+pub(super) struct Removals {
+    round: u64,
+    copies: BTreeMap<Finding, u64>,
+}
+
+impl Removals {
+    /// Takes the findings of the next round, and returns the `expiring_rounds` of its report.
+    pub(super) fn update(&mut self, findings: &[Finding]) -> Option<(u64, u64)> {
+        self.round += 1;
+        let expiring = findings.iter().filter(|one| one.kind == Kind::Expiring);
+        let round = |one| *self.copies.get(one).unwrap_or(&self.round);
+        self.copies = expiring.map(|one| (one.clone(), round(one))).collect();
+        Some((*self.copies.values().min()?, *self.copies.values().max()?))
+    }
 }
 
 impl Finding {
@@ -98,7 +121,13 @@ impl Report {
             copies_in_old: copies[1],
             counts,
             findings,
+            expiring_rounds: None,
         }
+    }
+
+    /// Whether nothing but expiring copies can keep the old registry in use.
+    pub(super) fn is_safe_after_expiry(&self) -> bool {
+        self.counts.keys().all(|kind| *kind >= Kind::Expiring)
     }
 }
 

@@ -24,7 +24,8 @@ use tokio::time::sleep;
 use super::Nacos;
 use super::host::{DEFAULT_CLUSTER, Host, Place, WRITTEN_CLUSTER};
 use crate::bridge::plan::Entry;
-use crate::bridge::registry::{Registry as _, Trouble, each};
+use crate::bridge::registry::{Registry as _, Trouble, address, each};
+use crate::bridge::report::{Finding, Kind};
 
 /// The start of a hidden copy's cluster name, before the former one. Any registration or beat replaces it.
 const HIDDEN: &str = "quorate-removed-";
@@ -100,8 +101,12 @@ impl Nacos {
         Ok(())
     }
 
-    pub(in crate::bridge) fn has_expiring_copies(&self) -> bool {
-        !self.expiring.borrow().is_empty()
+    pub(in crate::bridge) fn expiring_copies(&self) -> Vec<Finding> {
+        let finding = |place: &Place| {
+            let address = address(&place.ip, place.port);
+            Finding::new(Kind::Expiring, &place.service, &address, "")
+        };
+        self.expiring.borrow().keys().map(finding).collect()
     }
 
     /// For the start of a term: another process may have renewed a copy since its timer began.
@@ -231,7 +236,7 @@ impl Nacos {
     /// Returns when each expiring copy is gone or has proved to be a program.
     pub(super) async fn await_expiry(&self) -> Result<(), Trouble> {
         let mut polls = 0;
-        while self.has_expiring_copies() {
+        while !self.expiring.borrow().is_empty() {
             sleep(POLL_INTERVAL).await;
             let listing = self.read(&BTreeSet::new()).await?;
             if let Some((service, why)) = listing.partial.first_key_value() {
