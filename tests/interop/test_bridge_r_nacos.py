@@ -4,7 +4,6 @@ import random
 import threading
 import time
 import types
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bridge_support import Bridge, instances, unmarked
@@ -12,7 +11,7 @@ from consul_support import Backend
 from migration_support import PASSWORD, Nacos, cluster
 from nacos_grpc import Connection
 from rnacos_support import join, rnacos
-from servers import TIMEOUT, until
+from servers import QUORATE, TIMEOUT, until
 from test_bridge import NacosClient
 
 # r-nacos adds 3 s to each.
@@ -88,6 +87,7 @@ def test_a_copy_has_its_cluster_and_leaves_at_once_unless_it_is_the_last(sides):
     assert (sides.hosts()[1]["healthy"], sides.hosts()[1]["metadata"]) == (True, {})
     until("it is expiring", lambda: sides.bridge.status()["counts"].get("expiring") == 1)
     shown = sides.bridge.command("status", "--wait", "0.5")
+    assert "leave out the name" in sides.bridge.command("status", "nacso").stderr
     assert shown.returncode == 10 and "may be programs (1):\n  web  127.0.0.1:1\n" in shown.stdout
     # The original returns while its copy is hidden.
     sides.ours.register("web", 1)
@@ -117,22 +117,49 @@ def test_the_status_waits_for_a_program_that_passes_for_its_copy(sides, others):
     assert shown.returncode == 10 and "Registered only in Nacos (1):\n  web  127.0.0.1:1" in shown.stdout
 
 
-def test_the_status_is_safe_while_copies_keep_expiring(sides):
+def waiting_status(sides, *flags):
+    """After the removal of the instance 1."""
+    sides.ours.deregister("web", 1)
+    until("it is expiring", lambda: "expiring" in sides.bridge.status()["counts"])
+    command = QUORATE, "bridge", "status", "--endpoints", sides.member.url, *flags
+    status = sides.servers.spawn("".join(["status", *flags]), *command)
+    until("it waits", lambda: "waiting" in status.output())
+    return status
+
+
+def test_the_status_finds_a_program_that_moves_back_during_its_wait(sides):
+    sides.start(1, 2, 3)
+    status = waiting_status(sides)
+    until("the first copy is unhealthy", lambda: 1 not in sides.hosts())
+    sides.register("grpc", 2)
+    sides.ours.deregister("web", 2)
+    assert status.process.wait(TIMEOUT) == 10
+    assert "Registered only in Nacos (1):\n  web  127.0.0.1:2" in status.output()
+
+
+def test_the_status_waits_through_a_change_of_leader_and_an_outage(sides):
+    leader = sides.start(1, 2)
+    sides.bridge.start("--warm-up", "0")
+    until("two processes run", lambda: sides.bridge.status()["processes"] == 2)
+    status = waiting_status(sides, "--request-timeout", "0.5")
+    assert leader.stop() == 0
+    sides.member.kill()
+    until("the copy is unhealthy", lambda: 1 not in sides.hosts())
+    sides.member.env = {"QUORATE_REGISTRY_WARM_UP": "1s"}
+    sides.member.start().wait()
+    assert status.process.wait(TIMEOUT) == 0
+
+
+def test_the_status_was_safe_if_copies_keep_expiring(sides):
     ports = list(range(1, 300))
     sides.start(*ports)
-
-    def remove_one():
+    early, late = waiting_status(sides, "--wait", "3"), waiting_status(sides, "--wait", "25")
+    while late.process.poll() is None:
         sides.ours.deregister("web", ports.pop())
         time.sleep(0.2)
-
-    remove_one()
-    until("it is expiring", lambda: "expiring" in sides.bridge.status()["counts"])
-    with ThreadPoolExecutor() as pool:
-        status = pool.submit(sides.bridge.status, TIMEOUT)
-        while not status.done():
-            remove_one()
-    assert status.result()["safe"] and status.result()["counts"]["expiring"]
-    assert 299 not in sides.hosts()
+    assert early.process.wait() == late.process.wait() == 10
+    assert "raise --wait" in early.output() and "It was safe" in late.output()
+    assert not sides.bridge.status()["was_safe"]
 
 
 def test_every_weight_is_told_from_a_program_and_0_is_not_copied(sides):
@@ -217,6 +244,16 @@ def test_another_process_restores_a_hidden_program(sides, successor):
     done = sides.bridge.remove()
     assert done.returncode == 0 and "copies to expire in r-nacos" in done.stderr
     assert {port: round(host["weight"], 2) for port, host in sides.hosts().items()} == {1: 1, 2: 1}
+
+
+def test_a_removal_counts_no_program_and_warns_of_an_empty_group(sides):
+    sides.start(1, 2, 3)
+    sides.bridge.stop()
+    sides.register("grpc", 1)
+    assert "lists no instance" in sides.bridge.remove("--group", "other").stderr
+    done = sides.bridge.remove()
+    assert done.stdout == "removed 0 copies from Quorate, and 2 from Nacos\n" and "lists no instance" not in done.stderr
+    assert list(sides.hosts()) == [1]
 
 
 def test_a_fleet_that_moves_back_during_an_outage_of_quorate_takes_calls_throughout(sides):

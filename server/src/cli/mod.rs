@@ -81,7 +81,7 @@ Exit codes of client commands:
   7  No server is reachable, or the cluster has no leader
   8  A lock or leadership was not acquired, or a request or wait timed out
   9  The lock or leadership was lost while the wrapped command ran, or a kept-alive lease ended
- 10  'quorate doctor' found a problem
+ 10  'quorate doctor' or 'quorate bridge status' found a problem
  11  The rollout that --wait waited for was rolled back or aborted
  12  The rollout that --wait waited for is paused
 127  The wrapped command could not be started

@@ -54,7 +54,7 @@ pub(super) enum Command {
         #[arg(value_parser = name)]
         name: Option<String>,
         /// How long to wait for the removed copies in r-nacos to expire, if nothing else is unsafe
-        #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = bounded_or_zero)]
+        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = bounded_or_zero)]
         wait: Duration,
     },
     /// Remove a stopped bridge's copies of instances from both registries

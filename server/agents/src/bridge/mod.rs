@@ -39,7 +39,7 @@ pub(super) use self::arguments::{BridgeArguments, EXAMPLES};
 use self::arguments::{Command, Kind, OldArguments, RemoveArguments, RunArguments};
 use self::cluster::Cluster;
 use self::copier::Copier;
-use self::plan::{Listing, plan};
+use self::plan::{Entry, Listing, plan};
 use self::registry::{Registry, Trouble, each};
 
 /// One bridge, of any number of processes.
@@ -196,7 +196,11 @@ async fn remove_copies(
             result.map_err(failed)?;
         }
         side.finish().await.map_err(failed)?;
-        Ok::<_, Failure>(listed.len())
+        // In r-nacos, a listed copy can prove to be a program.
+        let rest = side.read(&BTreeSet::new()).await.map_err(failed)?;
+        let programs = BTreeSet::from_iter(rest.originals().map(Entry::key));
+        let removed = listed.iter().filter(|one| !programs.contains(&one.key()));
+        Ok::<_, Failure>(removed.count())
     };
     let from_old = match old {
         Some(old) => clear(old, &here, &there).await?,

@@ -76,6 +76,12 @@ impl Removals {
     }
 }
 
+impl Kind {
+    fn is_safe(self) -> bool {
+        self >= Self::Unchecked
+    }
+}
+
 impl Finding {
     pub(super) fn new(kind: Kind, name: &str, address: &str, detail: &str) -> Self {
         let [name, address, detail] = [name, address, detail].map(|text| printable(text, MAX_TEXT));
@@ -116,7 +122,7 @@ impl Report {
         });
         Self {
             registry: registry.to_owned(),
-            safe: counts.keys().all(|kind| *kind >= Kind::Unchecked),
+            safe: counts.keys().all(|kind| kind.is_safe()),
             copies_in_quorate: copies[0],
             copies_in_old: copies[1],
             counts,
@@ -125,9 +131,8 @@ impl Report {
         }
     }
 
-    /// Whether nothing but expiring copies can keep the old registry in use.
-    pub(super) fn is_safe_after_expiry(&self) -> bool {
-        self.counts.keys().all(|kind| *kind >= Kind::Expiring)
+    pub(super) fn is_safe_but_for(&self, kinds: &[Kind]) -> bool {
+        (self.counts.keys()).all(|kind| kind.is_safe() || kinds.contains(kind))
     }
 }
 

@@ -107,7 +107,7 @@ impl Nacos {
         let occupant = self.host(&place, cluster).await?;
         let is_copy = |one: &Host| self.is_own(one) || (one.is_hidden() && one.is_untouched());
         if !occupant.as_ref().is_none_or(is_copy) {
-            let why = "Nacos has another registration at this address, perhaps a disabled one";
+            let why = "Nacos has another registration at this address, perhaps a disabled one or another bridge's copy";
             return Err(Trouble::Rejected(0, why.to_owned()));
         }
         let mut metadata = registry::exported(&copy.instance, false);
