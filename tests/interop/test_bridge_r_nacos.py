@@ -1,6 +1,7 @@
 """Copies in r-nacos, where a program that registers at a copy's address can pass for the copy."""
 
 import random
+import signal
 import threading
 import time
 import types
@@ -170,6 +171,19 @@ def test_every_weight_is_told_from_a_program_and_0_is_not_copied(sides):
     until("the copies are there", lambda: sides.bridge.status().get("copies_in_old") == len(weights))
     sides.bridge.expect()
     assert sorted(round(host["weight"], 2) for host in sides.hosts().values()) == weights
+
+
+def test_a_late_beat_is_reported_and_heals_the_copy(sides):
+    sides.register("grpc", 2)
+    sides.ours.register("web", 1)
+    process = sides.bridge.start("--warm-up", "0", "--ttl", "60")
+    sides.bridge.expect(only_in_old=1)
+    process.process.send_signal(signal.SIGSTOP)
+    sides.has(2)
+    process.process.send_signal(signal.SIGCONT)
+    until("it gives advice", lambda: "raise r-nacos's RNACOS_NAMING_HEALTH" in process.output())
+    sides.has(1, 2)
+    sides.bridge.expect(only_in_old=1)
 
 
 def test_copies_are_renewed_between_rare_comparisons(sides):

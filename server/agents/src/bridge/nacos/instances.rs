@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::ok;
 use http::Method;
 use quorate_types::InstanceStatus;
 use serde::Deserialize;
@@ -18,7 +19,7 @@ use super::host::{
 use super::r_nacos::SIGNATURE;
 use super::{Nacos, joined, split};
 use crate::bridge::http::Request;
-use crate::bridge::plan::{Entry, Listing, Put, Target};
+use crate::bridge::plan::{DIGEST, Entry, Listing, Put, Target};
 use crate::bridge::registry::{self, Call, Metadata, Part, Registry, Trouble};
 
 #[derive(Deserialize)]
@@ -140,10 +141,7 @@ impl Nacos {
         Ok(())
     }
 
-    async fn beat(&self, copy: &Entry) -> Result<(), Trouble> {
-        if self.is_r_nacos() && !self.resume(copy).await? {
-            return Ok(());
-        }
+    pub(super) async fn beat(&self, copy: &Entry) -> Result<(), Trouble> {
         let (place, cluster) = (Place::of(copy), cluster_of(&copy.instance));
         let (group, name) = split(&copy.service);
         // A beat registers an instance that Nacos has lost, so it must have the marks.
@@ -192,7 +190,15 @@ impl Registry for Nacos {
     }
 
     fn put<'a>(&'a self, put: &'a Put) -> Call<'a, ()> {
-        self.write(&put.copy).boxed_local()
+        // The next beat makes such a copy healthy. Writes would only delay the beats of the others.
+        let is_late = put.replaces.as_ref().is_some_and(|listed| {
+            listed.status == InstanceStatus::Down
+                && listed.metadata.get(DIGEST) == put.copy.digest()
+        });
+        match is_late {
+            true => ok(()).boxed_local(),
+            false => self.write(&put.copy).boxed_local(),
+        }
     }
 
     fn remove<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()> {
@@ -210,7 +216,10 @@ impl Registry for Nacos {
     }
 
     fn renew<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()> {
-        self.beat(copy).boxed_local()
+        match self.is_r_nacos() {
+            true => self.check_and_beat(copy).boxed_local(),
+            false => self.beat(copy).boxed_local(),
+        }
     }
 
     fn renewal_interval(&self) -> Duration {

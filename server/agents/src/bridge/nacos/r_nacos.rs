@@ -41,6 +41,8 @@ const MIN_TIMER: Duration = Duration::from_secs(3);
 const FIRST_TIMER_TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLLS_PER_MESSAGE: u32 = 15;
+const LATE: &str = "copies in r-nacos turn unhealthy before their next beat; if this lasts, raise r-nacos's \
+    RNACOS_NAMING_HEALTH_TIMEOUT_SECOND and RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND";
 
 /// The listed copies that get no more beats, each with its timer.
 pub(super) type Expiring = BTreeMap<Place, Option<Timer>>;
@@ -138,11 +140,19 @@ impl Nacos {
         (self.register(place, &cluster, -0.0, &host.unmarked())).await
     }
 
-    /// Whether a copy should get its beat. One for a program would replace the program's cluster name.
-    pub(super) async fn resume(&self, copy: &Entry) -> Result<bool, Trouble> {
+    /// Sends a beat if the copy is still there. One for a program would replace the program's cluster name.
+    pub(super) async fn check_and_beat(&self, copy: &Entry) -> Result<(), Trouble> {
         let place = Place::of(copy);
         self.expiring.borrow_mut().remove(&place);
-        Ok(self.find(copy).await?.is_some() && !self.expiring.borrow().contains_key(&place))
+        let host = self.find(copy).await?;
+        let Some(host) = host.filter(|_| !self.expiring.borrow().contains_key(&place)) else {
+            return Ok(());
+        };
+        self.beat(copy).await?;
+        match host.healthy {
+            true => Ok(()),
+            false => Err(Trouble::Rejected(0, LATE.to_owned())),
+        }
     }
 
     /// Finds the programs among a service's expiring copies. It needs nothing of Quorate, and the hidden copies of an
