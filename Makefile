@@ -5,7 +5,7 @@ SHELL := bash
 MAKEFLAGS += --no-print-directory
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-console bench-load,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-bridge bench-console bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
@@ -20,7 +20,7 @@ CARGO_BUILD := cargo build --locked
 # Clippy runs as the compiler of the workspace's crates, so that nothing is analysed twice; `lint-clippy` then fails on
 # the warnings that cargo has recorded. Cargo keeps a build without Clippy apart. That is for the goals of users, who
 # need not have Clippy and build once, so that incremental compilation only costs time. Recursive makes inherit the choice.
-USER_GOALS := help demo server python node c jvm release dist package bench bench-console bench-load clean
+USER_GOALS := help demo server python node c jvm release dist package bench bench-bridge bench-console bench-load clean
 ifeq ($(origin CLIPPY),undefined)
 ifeq ($(filter-out $(USER_GOALS),$(MAKECMDGOALS)),)
 CLIPPY :=
