@@ -76,7 +76,7 @@ fn describe(name: &str, status: &Status) -> Vec<String> {
             "It was safe to turn off {old} before these copies began to expire. It still is if no program has moved back since this command started."
         ),
         false if report.is_safe_but_for(&[Kind::Expiring]) => format!(
-            "It is not safe to turn off {old} yet. A copy expires in about 35 s; try again, or raise --wait."
+            "It is not safe to turn off {old} yet. By default, a copy expires in 35 s; try again, or raise --wait."
         ),
         false => format!("It is not safe to turn off {old}."),
     });
