@@ -186,6 +186,20 @@ def test_a_late_beat_is_reported_and_heals_the_copy(sides):
     sides.bridge.expect(only_in_old=1)
 
 
+def test_the_beat_of_an_expiring_copy_whose_original_returns_is_not_late(sides):
+    process = sides.start(1)
+    sides.ours.deregister("web", 1)
+    until("it is expiring", lambda: "expiring" in sides.bridge.status()["counts"])
+    # With the weight 0 it takes no calls, so the copy is not hidden.
+    sides.register("grpc", 2, weight=0)
+    until("the copy is unhealthy", lambda: list(sides.hosts()) == [2])
+    sides.ours.register("web", 1)
+    until("it is healthy", lambda: 1 in sides.hosts())
+    until("none is expiring", lambda: "expiring" not in sides.bridge.status()["counts"])
+    sides.bridge.expect(only_in_old=1)
+    assert "RNACOS_NAMING_HEALTH" not in process.output()
+
+
 def test_copies_are_renewed_between_rare_comparisons(sides):
     sides.ours.register("web", 1)
     sides.bridge.start("--interval", "1h")

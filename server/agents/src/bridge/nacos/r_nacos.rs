@@ -143,13 +143,13 @@ impl Nacos {
     /// Sends a beat if the copy is still there. One for a program would replace the program's cluster name.
     pub(super) async fn check_and_beat(&self, copy: &Entry) -> Result<(), Trouble> {
         let place = Place::of(copy);
-        self.expiring.borrow_mut().remove(&place);
+        let was_expiring = self.expiring.borrow_mut().remove(&place).is_some();
         let host = self.find(copy).await?;
         let Some(host) = host.filter(|_| !self.expiring.borrow().contains_key(&place)) else {
             return Ok(());
         };
         self.beat(copy).await?;
-        match host.healthy {
+        match host.healthy || was_expiring {
             true => Ok(()),
             false => Err(Trouble::Rejected(0, LATE.to_owned())),
         }
