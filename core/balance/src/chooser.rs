@@ -8,6 +8,7 @@ use crate::p2c;
 use crate::pool::{Member, Pool, Table};
 use crate::ticket::Tickets;
 use fastrand::Rng;
+use quorate_types::worker;
 
 /// Draws before all endpoints are looked at. With half of them shut, 1 pick in 256 gets that far.
 const DRAWS: u32 = 8;
@@ -80,10 +81,8 @@ impl<P> Chooser<'_, P> {
     }
 
     fn excluded(&self, member: &Member<P>) -> bool {
-        self.ctx
-            .exclude
-            .iter()
-            .any(|&id| id == &*member.endpoint.id)
+        let own = &*member.endpoint.id;
+        (self.ctx.exclude.iter()).any(|&id| id == own || worker::endpoint_id(id) == own)
     }
 
     /// Whether the member may be called without a closer look, as nearly all are.

@@ -12,6 +12,7 @@ use crate::slow_start;
 use crate::stats::EndpointStats;
 use crate::stride::StrideTable;
 use fastrand::Rng;
+use quorate_types::worker;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -37,10 +38,14 @@ impl<P> Clone for Member<P> {
     }
 }
 
-/// The member with this id, among members sorted by id.
+/// The member with this id, or with a worker of this id, among members sorted by id.
 pub(crate) fn find<'a, P>(members: &'a [Member<P>], id: &str) -> Option<&'a Member<P>> {
-    let place = members.binary_search_by(|m| (*m.endpoint.id).cmp(id));
-    members.get(place.ok()?)
+    let search = |id: &str| members.binary_search_by(|m| (*m.endpoint.id).cmp(id));
+    members.get(
+        search(id)
+            .or_else(|_| search(&worker::endpoint_id(id)))
+            .ok()?,
+    )
 }
 
 impl<P> Member<P> {

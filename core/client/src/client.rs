@@ -23,6 +23,7 @@ use crate::driver::connection::Connection;
 use crate::driver::dialer::Dialer;
 use crate::driver::leases::LeaseKeeper;
 use crate::driver::promotion::Poller;
+use crate::driver::reachability::{self, ConnectionState};
 use crate::driver::session::SessionDriver;
 use crate::driver::sites::Sites;
 use crate::driver::watches::WatchHub;
@@ -104,6 +105,10 @@ impl Client {
 
         let (session, task) = SessionDriver::start(&options, &sites, rng.fork(), closing.clone())?;
         tasks.spawn(task.run());
+        for (servers, role) in sites.all().zip(["Quorate server", "backup server"]) {
+            let monitor = reachability::monitor(servers.clone(), role);
+            tasks.spawn(closing.clone().run_until_cancelled_owned(monitor));
+        }
         if sites.backup().is_some() {
             let poller = Poller::new(sites, &options, rng.fork());
             tasks.spawn(closing.clone().run_until_cancelled_owned(poller.run()));
@@ -152,6 +157,19 @@ impl Client {
         .await
     }
 
+    /// Whether a server is reachable, from memory. A client that holds and watches nothing learns of an outage at its
+    /// next call. A server of the backup cluster counts.
+    #[must_use]
+    pub fn connection_state(&self) -> ConnectionState {
+        let sites = self.inner.calls.sites();
+        let backup = sites.backup().map(|servers| servers.reachability().state());
+        match backup {
+            _ if self.inner.closing.is_cancelled() => ConnectionState::Closed,
+            Some(ConnectionState::Connected) => ConnectionState::Connected,
+            _ => sites.primary().reachability().state(),
+        }
+    }
+
     /// Ends everything this client does for the program, within the request timeout: locks are
     /// released, leadership is given up, leases are revoked, watches end. Afterwards every call on
     /// it, its clones and its handles is [`ErrorCode::Closed`].
@@ -171,10 +189,8 @@ impl Client {
             inner.abandon.cancel();
         }
         // A garbage-collected host may keep its handles for a long time.
-        let sites = inner.calls.sites();
-        sites.primary().disconnect();
-        if let Some(backup) = sites.backup() {
-            backup.disconnect();
+        for servers in inner.calls.sites().all() {
+            servers.disconnect();
         }
     }
 

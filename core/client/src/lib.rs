@@ -54,6 +54,7 @@ pub mod kv;
 pub mod lease;
 pub mod lock;
 mod metrics;
+mod notice;
 pub mod once;
 pub mod queue;
 mod registration;
@@ -78,6 +79,7 @@ pub use discovery::{
     Freshness, Pick, PickOptions, Removed, ServiceEvent, ServiceHandle, ServiceSummary,
     ServiceView, ServiceWatch,
 };
+pub use driver::reachability::ConnectionState;
 pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};

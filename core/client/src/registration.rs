@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -19,6 +19,7 @@ use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
 use crate::holding::Hold;
 
 mod address;
+mod handover;
 mod leader;
 
 /// What to register: a service, an address, and what callers should know.
@@ -56,7 +57,7 @@ impl Registration {
         }
     }
 
-    /// The id, unique in the service.
+    /// The id, unique in the service. Processes that share a port use `ADDRESS#PID`, and count as one endpoint.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.instance.id = id.into();
         self
@@ -159,6 +160,7 @@ pub struct Registered {
     warning: Option<String>,
     /// Whether dropping it still has something to do.
     armed: bool,
+    has_handed_over: AtomicBool,
 }
 
 impl Client {
@@ -200,6 +202,7 @@ impl Client {
             address::replace(&mut instance, wildcard.at(local));
         }
         let address = instance.address.clone();
+        let is_up = instance.status == InstanceStatus::Up;
         let (standing, _) = self.inner.session.register(service, instance, hold).await?;
         let route = self.inner.calls.sites().route();
         let problem = route.and_then(|route| address::problem(&address, wildcard, route));
@@ -209,13 +212,18 @@ impl Client {
         if let Some(warning) = warning.as_deref().filter(|_| !quiet) {
             address::log(warning);
         }
-        Ok(Registered {
+        let registered = Registered {
             standing,
             client: Arc::clone(&self.inner),
             address,
             warning,
             armed: true,
-        })
+            has_handed_over: AtomicBool::new(false),
+        };
+        if is_up {
+            registered.remove_placeholder().await;
+        }
+        Ok(registered)
     }
 
     /// Both ends of the latest connection to a server. Connects if there has been none.
@@ -329,7 +337,8 @@ impl Registered {
     /// [`Unavailable`](crate::ErrorCode::Unavailable) or [`Timeout`](crate::ErrorCode::Timeout); [`Closed`](crate::ErrorCode::Closed).
     pub async fn deregister(mut self) -> Result<(), Error> {
         let client = Arc::clone(&self.client);
-        let result = client.session.deregister(&self.standing).await;
+        let deregistration = client.session.deregister(&self.standing);
+        let (result, ()) = tokio::join!(deregistration, self.remove_placeholder());
         // Said: from here on the redo log remembers. Before, dropping this future still says it.
         self.armed = false;
         result

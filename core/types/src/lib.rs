@@ -3,6 +3,7 @@
 //! No I/O, no async, no clock. Its parts:
 //! - [`service`]: a service's validated name and the slot it hashes to;
 //! - [`instance`]: what a service registers, its limits, and its content hash;
+//! - [`worker`]: several processes behind one address;
 //! - [`origin`]: the marks on instances from other regions and registries;
 //! - [`selector`]: which instances of a service a consumer wants;
 //! - [`input`]: the grammar of durations, sizes and other values that people type;
@@ -17,6 +18,7 @@ pub mod origin;
 pub mod selector;
 pub mod service;
 pub mod status;
+pub mod worker;
 
 pub use error::{Error, ErrorCode};
 pub use instance::{ContentHash, Instance, InstanceStatus, RemovalReason, Ttl};

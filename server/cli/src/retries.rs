@@ -13,10 +13,12 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Without a subscriber, the SDK would print these warnings itself.
+const NOTICES: &str = "quorate::notice";
+/// The one notice that is shown. Commands report outages and evictions in their own way.
 const DOUBTFUL_ADDRESS: &str = "quorate::registration::address";
 
 const SOURCES: [&str; 4] = [
-    DOUBTFUL_ADDRESS,
+    NOTICES,
     "quorate::driver::connector",
     "quorate::driver::login",
     "quorate::engine::session::subscriptions",
@@ -45,8 +47,11 @@ impl<S: Subscriber> Layer<S> for Reporter {
                 name => write!(line, " ({name} {value:?})"),
             };
         });
-        if event.metadata().target() == DOUBTFUL_ADDRESS {
-            return warn(format!("warning: {line}"));
+        if event.metadata().target() == NOTICES {
+            if event.metadata().name() == DOUBTFUL_ADDRESS {
+                warn(format!("warning: {line}"));
+            }
+            return;
         }
         self.0.spawn(async move {
             tokio::time::sleep(DELAY).await;

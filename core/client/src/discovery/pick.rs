@@ -23,7 +23,7 @@ use crate::traffic::{Detail, SeriesId};
 pub struct PickOptions<'a> {
     /// What must stick to one instance, hashed (see [`PickOptions::sticky`]).
     pub hash: Option<u64>,
-    /// Ids to avoid, because this call was there already.
+    /// Ids to avoid, because this call was there already. The id of a worker excludes its whole address.
     pub exclude_ids: &'a [&'a str],
 }
 
@@ -246,7 +246,7 @@ impl Pick {
     /// The instance's id.
     #[must_use]
     pub fn id(&self) -> &str {
-        &self.endpoint.id
+        &self.endpoint.payload.id
     }
 
     /// Everything known of the instance.
@@ -382,6 +382,18 @@ impl Pick {
             && let Some(detail) = Detail::of(verdict.outcome, verdict.status, measured, traceparent)
         {
             self.service.traffic.detail(self.series, detail);
+        }
+    }
+
+    /// In the statistics, a JSON-RPC call that matches no route has its method as its route.
+    pub(crate) fn count_as_method(&mut self, method: &str) {
+        if self.route().is_none() {
+            let subset = self.subset().unwrap_or_default();
+            self.series = self
+                .service
+                .traffic
+                .method_series(method, subset)
+                .unwrap_or(self.series);
         }
     }
 

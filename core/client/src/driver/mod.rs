@@ -17,6 +17,7 @@ mod multiplex;
 mod policy_file;
 pub(crate) mod promotion;
 pub(crate) mod protocol;
+pub(crate) mod reachability;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod sites;

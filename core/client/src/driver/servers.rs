@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use antidote::{Mutex, RwLock};
+use futures::future::select_ok;
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 use tonic::transport::Endpoint;
+use tonic::{Code, Status};
 
 use super::channel::{Channel, StreamLogin};
 use super::cluster::Cluster;
@@ -23,6 +24,7 @@ use super::connection::Connection;
 use super::connector::{Connector, Route};
 use super::dialer::{self, Dialer};
 use super::now;
+use super::reachability::Reachability;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
 use crate::engine::servers::ServerSet;
@@ -56,6 +58,7 @@ struct Shared {
     options: Dialling,
     /// Wakes those who wait out a pause when somebody got an answer.
     recovered: Notify,
+    reachability: Reachability,
     counters: Arc<Counters>,
 }
 
@@ -117,6 +120,7 @@ impl Servers {
                 servers: RwLock::new(servers),
                 options: dialling,
                 recovered: Notify::new(),
+                reachability: Reachability::default(),
                 counters,
             }),
         })
@@ -157,6 +161,10 @@ impl Servers {
     /// Whether the latest use of every server has failed.
     pub(crate) fn have_all_failed(&self) -> bool {
         self.shared.set.lock().have_all_failed()
+    }
+
+    pub(crate) fn reachability(&self) -> &Reachability {
+        &self.shared.reachability
     }
 
     /// The connection that was opened last, if any was.
@@ -239,6 +247,7 @@ impl Servers {
     pub(crate) fn failed(&self, server: ServerId, retry_after: Option<Duration>) {
         let news = self.shared.set.lock().failed(server, retry_after, now());
         if news {
+            self.shared.reachability.failed();
             count(&self.shared.counters.server_failures);
             tracing::debug!(server = self.address(server), "server failed");
         }
@@ -286,6 +295,34 @@ impl Servers {
         let status = tokio::time::timeout(timeout, server.status(StatusRequest {})).await;
         let header = status.ok()?.ok()?.into_inner().header;
         Some(header.unwrap_or_default().member_id)
+    }
+
+    /// Checks that the server in use or one that the program gave accepts the client; otherwise says why one does not.
+    pub(super) async fn probe(&self) -> Result<(), String> {
+        if self.asked_until().is_some() {
+            return Err("the servers requested a backoff".to_owned());
+        }
+        let (current, connection) = self.connection_now();
+        let mut candidates = self.given();
+        if current.index >= self.shared.given {
+            candidates.push((current, connection.channel()));
+        }
+        let limit = self.shared.options.connect_timeout;
+        let probe = |(server, channel): (ServerId, Channel)| async move {
+            let mut maintenance = MaintenanceClient::new(channel);
+            let failure =
+                match tokio::time::timeout(limit, maintenance.status(StatusRequest {})).await {
+                    // Some etcd releases show their status only to root.
+                    Ok(Err(status)) if status.code() != Code::PermissionDenied => {
+                        Failure::from_status(&status)
+                    }
+                    Ok(_) => return Ok(()),
+                    Err(_) => Failure::no_answer(limit),
+                };
+            Err(format!("{}: {}", self.address(server), failure.cause))
+        };
+        let probes = Vec::from_iter(candidates.into_iter().map(probe).map(Box::pin));
+        select_ok(probes).await.map(drop)
     }
 
     /// Goes on with one that was [reached](Self::reach_other).
@@ -336,6 +373,7 @@ impl Servers {
 
     /// This server answered.
     pub(crate) fn succeeded(&self, server: ServerId) {
+        self.shared.reachability.succeeded();
         let ended_a_pause = self.shared.set.lock().succeeded(server);
         if ended_a_pause {
             tracing::debug!(server = self.address(server), "servers are reachable again");

@@ -76,6 +76,10 @@ impl Sites {
         Some(&self.backup.as_ref()?.servers)
     }
 
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Servers> {
+        [&self.primary].into_iter().chain(self.backup())
+    }
+
     /// The primary's servers if there is no backup.
     pub(super) fn get(&self, site: Site) -> &Servers {
         match (site, self.backup()) {

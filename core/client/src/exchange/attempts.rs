@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quorate_balance::{MAX_REPICKS, Outcome};
+use quorate_policy::Labels;
 use quorate_policy::router::CallRules;
-use quorate_types::Error;
+use quorate_types::{Error, worker};
 use tokio::time::Instant;
 
-use super::{OwnedCall, Verdict};
+use super::{OwnedCall, Verdict, json_rpc};
 use crate::discovery::{Pick, PickOptions, ServiceHandle};
 
 /// A host's timer can fire this much early. A retry with less time would only count against another instance.
@@ -72,8 +73,14 @@ impl Attempts {
     /// An instance that has not failed this request and is not `skipped`, such as for lack of a connection.
     pub fn another(&mut self, skipped: &[&str]) -> Option<Pick> {
         let pick = self.pick_except(skipped).ok()?;
-        let has_failed = self.failed.iter().any(|id| id == pick.id());
-        (!has_failed && !skipped.contains(&pick.id())).then_some(pick)
+        let endpoint = pick.instance().endpoint_id();
+        let mut excluded = self
+            .failed
+            .iter()
+            .map(String::as_str)
+            .chain(skipped.iter().copied());
+        let is_excluded = excluded.any(|id| id == pick.id() || worker::endpoint_id(id) == endpoint);
+        (!is_excluded).then_some(pick)
     }
 
     /// The instance for the next attempt, if the rules and the retry budget allow one.
@@ -127,7 +134,10 @@ impl Attempts {
         let failed = self.failed.iter().map(String::as_str);
         let excluded: Vec<&str> = failed.chain(skipped.iter().copied()).collect();
         let options = PickOptions::default().excluding(&excluded);
-        let pick = self.service.pick_call(&options, &self.call.call())?;
+        let mut pick = self.service.pick_call(&options, &self.call.call())?;
+        if let Some(method) = self.call.labels.label(json_rpc::LABEL) {
+            pick.count_as_method(method);
+        }
         self.first
             .get_or_insert_with(|| (pick.rules(), Instant::now()));
         Ok(pick)

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | caller | [`Attempts`] | where each attempt of a request goes, its time limits, and whether another follows |
 //! | caller | [`Verdict`] | what the end of an attempt is evidence of |
+//! | caller | [`json_rpc`] | the method of a request, and whether a response is a failure |
 //! | provider | [`Incoming`] | who the caller is, and which headers go on to the next hop |
 //! | provider | [`Rejection`] | the response to a request that is not admitted |
 //! | provider | [`refusal_mark`] | the mark on a response that passes a refusal on |
@@ -12,6 +13,7 @@
 mod attempts;
 
 mod incoming;
+pub mod json_rpc;
 mod rejection;
 mod verdict;
 

@@ -1,13 +1,12 @@
 //! The address that an instance publishes: a wildcard host is replaced, and an address that
 //! consumers cannot call gets a warning.
 
-use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use quorate_types::Instance;
-use tracing::subscriber::NoSubscriber;
 
 use crate::driver::connector::Route;
+use crate::notice::notice;
 
 /// An address that names a port, but no particular host.
 #[derive(Clone, Copy, Debug)]
@@ -82,12 +81,7 @@ pub(super) fn problem(address: &str, given: Option<Wildcard>, route: Route) -> O
 
 /// Logs a warning. A program without a subscriber gets it on standard error.
 pub(super) fn log(warning: &str) {
-    if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
-        // A closed standard error must not fail the registration.
-        let _ = writeln!(std::io::stderr(), "quorate: warning: {warning}");
-    } else {
-        tracing::warn!("{warning}");
-    }
+    notice!("{warning}");
 }
 
 fn ip(host: &str) -> Option<IpAddr> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use antidote::Mutex;
 use quorate_balance::Outcome;
 use quorate_proto::v1;
+use quorate_types::instance::MAX_LABEL;
 
 pub(crate) use self::details::Detail;
 use self::series::Series;
@@ -72,6 +73,15 @@ impl Recorder {
         let id = self.names.lock().id(route, subset);
         self.get(id);
         id
+    }
+
+    /// The series of a JSON-RPC method; `None` if there are too many. A proxy takes its methods from strangers, so
+    /// half of the series stay free for the policy.
+    pub(crate) fn method_series(&self, method: &str, subset: &str) -> Option<SeriesId> {
+        let mut names = self.names.lock();
+        let is_same = |name: &Name| *name.route == *method && *name.subset == *subset;
+        let has_room = names.entries.len() < MAX_SERIES / 2 || names.entries.iter().any(is_same);
+        (has_room && (1..=MAX_LABEL).contains(&method.len())).then(|| names.id(method, subset))
     }
 
     #[inline]
@@ -195,6 +205,16 @@ mod tests {
         recorder.unrouted(recorder.series("", ""));
         assert_eq!(names(&recorder), ["/", "main/canary"]);
         assert!(names(&recorder).is_empty());
+    }
+
+    #[test]
+    fn methods_leave_series_for_the_policy() {
+        let recorder = Recorder::default();
+        let series = |number: usize| recorder.method_series(&number.to_string(), "");
+        assert_eq!((0..MAX_SERIES).filter_map(series).count(), MAX_SERIES / 2);
+        recorder.retry(series(7).unwrap());
+        recorder.retry(recorder.series("main", ""));
+        assert_eq!(names(&recorder), ["7/", "main/"]);
     }
 
     #[test]

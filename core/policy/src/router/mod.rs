@@ -34,7 +34,7 @@ use quorate_balance::{
     Balancer, BalancerConfig, Endpoint, EndpointSpec, Group, Moment, PanicRule, PickContext,
     Picked, Routed,
 };
-use quorate_types::{Instance, InstanceStatus, ServiceKey};
+use quorate_types::{Instance, InstanceStatus, ServiceKey, worker};
 
 use self::decision::{Draw, Request};
 use self::table::{Leaf, Route};
@@ -82,10 +82,10 @@ pub fn update<T: Copy>(
     tag: impl Fn(&str, &str) -> T,
     now: Moment,
 ) {
-    let endpoints = (inputs.instances.iter())
+    let endpoints = (worker::endpoints(inputs.instances).iter())
         .filter(|instance| regions::is_endpoint(instance))
         .map(|instance| {
-            let (id, address) = (instance.id.as_str(), instance.address.as_str());
+            let (id, address) = (instance.endpoint_id(), instance.address.as_str());
             EndpointSpec::new(id, address, instance.weight, Arc::clone(instance))
         })
         .collect();
@@ -127,7 +127,8 @@ impl Inputs<'_> {
             return (None, Vec::new());
         };
         let up = up.iter().map(|endpoint| &*endpoint.payload);
-        let down = (self.instances.iter().map(Arc::as_ref))
+        let all = worker::endpoints(self.instances);
+        let down = (all.iter().map(Arc::as_ref))
             .filter(|instance| instance.status == InstanceStatus::Down && instance.weight > 0);
         let instances: Vec<&Instance> = up.chain(down).collect();
         let (table, groups) = Table::compile(self.service, policy, self.origin, &instances, tag);

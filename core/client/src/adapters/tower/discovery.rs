@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::Stream;
-use quorate_types::{Instance, InstanceStatus};
+use quorate_types::{Instance, InstanceStatus, worker};
 use tower::discover::Change;
 
 use crate::adapters::endpoints::is_called_alike;
@@ -61,8 +61,8 @@ where
     }
 
     fn take(&mut self, view: &ServiceView) {
-        let wanted: BTreeMap<&str, &Arc<Instance>> = view
-            .instances
+        let endpoints = worker::endpoints(&view.instances);
+        let wanted: BTreeMap<&str, &Arc<Instance>> = endpoints
             .iter()
             .filter(|instance| instance.status == InstanceStatus::Up && instance.weight > 0)
             .map(|instance| (instance.id.as_str(), instance))

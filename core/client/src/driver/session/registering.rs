@@ -85,6 +85,15 @@ impl SessionDriver {
         Ok(())
     }
 
+    /// A registration with all its updates, unless it has ended.
+    pub(crate) fn instance(&self, standing: &Standing) -> Option<Instance> {
+        let core = self.shared.core.lock();
+        core.engine
+            .primary
+            .instance(&standing.name, standing.owner)
+            .cloned()
+    }
+
     /// The registrations that end with this leadership.
     pub(crate) fn bound_to(&self, hold: &Arc<Hold>) -> Vec<Arc<Standing>> {
         let core = self.shared.core.lock();

@@ -46,6 +46,10 @@ impl Session {
         self.registrations.wanted_instances()
     }
 
+    pub(crate) fn instance(&self, name: &Name, owner: Owner) -> Option<&Instance> {
+        self.registrations.instance(name, owner)
+    }
+
     /// What a check of a registration has found.
     pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
         self.registrations.set_health(name, owner, healthy);

@@ -117,6 +117,12 @@ impl Registrations {
         entries.filter_map(|(name, entry)| Some((&name.0, entry.wanted.as_deref()?)))
     }
 
+    /// The instance that `owner` wants registered under this name.
+    pub(crate) fn instance(&self, name: &Name, owner: Owner) -> Option<&Instance> {
+        let entry = self.entries.get(name).filter(|entry| entry.owner == owner);
+        entry?.wanted.as_deref()
+    }
+
     /// Wants `instance` registered for `owner`, in place of what is registered under its id.
     pub(crate) fn register(
         &mut self,

@@ -6,6 +6,7 @@ use std::time::Instant;
 use quorate_types::{Error, ErrorCode, Instance, RemovalReason};
 
 use super::{InFlight, Name, Notice, Owner, Registrations, gone};
+use crate::notice::notice;
 
 impl Registrations {
     /// The server answered what was sent as `version` of `name`.
@@ -35,6 +36,9 @@ impl Registrations {
                 {
                     let notice = Notice::Evicted(before, RemovalReason::Replaced);
                     self.notices.push(notice);
+                }
+                if entry.backoff.has_failed() {
+                    notice!("instance {} of {} is registered again", name.1, name.0);
                 }
                 entry.backoff.reset();
                 self.notices.push(Notice::Standing(sent.owner, revision));
@@ -72,9 +76,10 @@ impl Registrations {
         if let Some(owner) = owner
             && self.confirmed.contains(&owner)
         {
-            tracing::warn!(
-                service = %name.0, instance = name.1, %error,
-                "the right to register an instance was revoked; not registering it again"
+            notice!(
+                "the right to register instance {} of {} was revoked; not registering it again: {error}",
+                name.1,
+                name.0
             );
             self.notices
                 .push(Notice::Evicted(owner, RemovalReason::Operator));
@@ -111,12 +116,15 @@ impl Registrations {
         }
         if newest && (entry.wanted.is_none() || !awaited) {
             // Nobody to tell, or to be done in any case: again later.
+            if !entry.backoff.has_failed() {
+                notice!(
+                    "the server rejected a registration of instance {} of {}; retrying: {error}",
+                    name.1,
+                    name.0
+                );
+            }
             let delay = entry.backoff.next(random);
             self.retries.set(Arc::clone(name), now + delay);
-            tracing::warn!(
-                service = %name.0, instance = name.1, %error,
-                "the server rejected a registration; retrying"
-            );
         }
         self.answer_up_to(name, version, &Err(error.clone()));
         if newest && awaited {
@@ -173,9 +181,16 @@ impl Registrations {
                 | RemovalReason::Replaced),
             ) => {
                 let owner = entry.owner;
-                tracing::warn!(
-                    service = %name.0, instance = name.1, %reason,
-                    "instance was removed by another client or an operator; not registering it again"
+                let advice = match reason {
+                    RemovalReason::Replaced => {
+                        ". Processes that share a port need the ids ADDRESS#PID"
+                    }
+                    _ => "",
+                };
+                notice!(
+                    "instance {} of {} was removed by another client or an operator ({reason}); not registering it again{advice}",
+                    name.1,
+                    name.0
                 );
                 let error = Error::new(
                     ErrorCode::NotFound,
