@@ -1030,3 +1030,7 @@ export interface WatchBatch {
 
 /** A `baggage` header with this lane, or without a lane. */
 export declare function withLane(header: string, lane?: string | null): string
+
+export declare const MAX_INSPECTED_BYTES: number
+export declare function jsonRpcLabels(body: Uint8Array): Record<string, string>
+export declare function jsonRpcFailed(body: Uint8Array): boolean

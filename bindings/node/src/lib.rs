@@ -27,6 +27,7 @@ mod config;
 mod delivery;
 mod errors;
 mod held;
+mod json_rpc;
 mod locks;
 mod logs;
 mod options;
