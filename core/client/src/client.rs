@@ -3,8 +3,8 @@
 use std::collections::hash_map::RandomState;
 use std::fmt;
 use std::hash::{BuildHasher, Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use antidote::Mutex;
@@ -42,6 +42,19 @@ pub struct Client {
     pub(crate) inner: Arc<Inner>,
 }
 
+/// For the bindings: finds a client for as long as one of its clones or handles exists.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct WeakClient(Weak<Inner>);
+
+impl WeakClient {
+    /// The client, if it still exists.
+    #[must_use]
+    pub fn upgrade(&self) -> Option<Client> {
+        self.0.upgrade().map(|inner| Client { inner })
+    }
+}
+
 /// What all clones and handles share.
 pub(crate) struct Inner {
     pub(crate) options: Options,
@@ -73,6 +86,13 @@ impl Client {
     /// The options of a new client, each with its default.
     pub fn builder() -> Builder {
         Builder::default()
+    }
+
+    /// A reference that does not keep the client alive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn downgrade(&self) -> WeakClient {
+        WeakClient(Arc::downgrade(&self.inner))
     }
 
     pub(crate) fn start(options: Options, dialer: Dialer) -> Result<Self, Error> {

@@ -75,6 +75,8 @@ pub mod raw {
 pub use admission::{Admission, Refusal, ServicePolicy};
 pub use builder::Builder;
 pub use client::Client;
+#[doc(hidden)]
+pub use client::WeakClient;
 pub use discovery::{
     Freshness, Pick, PickOptions, Removed, ServiceEvent, ServiceHandle, ServiceSummary,
     ServiceView, ServiceWatch,

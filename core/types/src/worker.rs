@@ -22,10 +22,11 @@ pub struct WorkerId<'a> {
 }
 
 impl<'a> WorkerId<'a> {
-    /// `None` unless the instance with this id and address is a worker.
+    /// `None` unless the instance with this id, address and zone is a worker. A Nacos client's instance has the id
+    /// `ADDRESS#ZONE`.
     #[must_use]
-    pub fn of(id: &'a str, address: &str) -> Option<Self> {
-        Self::parse(id).filter(|worker| worker.address == address)
+    pub fn of(id: &'a str, address: &str, zone: &str) -> Option<Self> {
+        Self::parse(id).filter(|worker| worker.address == address && worker.pid != zone)
     }
 
     fn parse(id: &'a str) -> Option<Self> {
@@ -45,7 +46,9 @@ impl<'a> WorkerId<'a> {
         self.pid == PLACEHOLDER
     }
 
-    fn endpoint(self) -> Cow<'a, str> {
+    /// The id of its endpoint.
+    #[must_use]
+    pub fn endpoint(self) -> Cow<'a, str> {
         match self.origin {
             "" => self.address.into(),
             origin => [self.address, origin].concat().into(),
@@ -53,7 +56,7 @@ impl<'a> WorkerId<'a> {
     }
 }
 
-/// As [`Instance::endpoint_id`], where only the id is known.
+/// As [`Instance::endpoint_id`], where only the id is known. Traffic statistics and ejections use it.
 #[must_use]
 pub fn endpoint_id(id: &str) -> Cow<'_, str> {
     WorkerId::parse(id).map_or(id.into(), WorkerId::endpoint)
@@ -67,7 +70,7 @@ impl Instance {
     }
 
     fn worker(&self) -> Option<WorkerId<'_>> {
-        WorkerId::of(&self.id, &self.address)
+        WorkerId::of(&self.id, &self.address, &self.zone)
     }
 
     /// The workers with the highest rank describe their endpoint.
@@ -85,15 +88,16 @@ impl Instance {
 
 /// One instance for each endpoint: the newest of its healthiest workers, with their mean weight. The number of workers
 /// therefore changes neither an address's share of the calls nor its sticky keys.
-pub fn endpoints<T>(instances: &[T]) -> Cow<'_, [T]>
+pub fn endpoints<'a, T>(instances: impl Into<Cow<'a, [T]>>) -> Cow<'a, [T]>
 where
     T: Borrow<Instance> + From<Instance> + Clone,
 {
+    let instances = instances.into();
     if !instances.iter().any(|one| one.borrow().worker().is_some()) {
-        return instances.into();
+        return instances;
     }
     let mut by_endpoint: BTreeMap<_, Vec<&T>> = BTreeMap::new();
-    for one in instances {
+    for one in instances.iter() {
         let endpoint = one.borrow().endpoint_id();
         by_endpoint.entry(endpoint).or_default().push(one);
     }
@@ -155,7 +159,7 @@ mod tests {
             revision,
             ..at_h(id)
         });
-        let shown = |instances| {
+        let shown = |instances: &[Instance]| {
             let show = |one: &Instance| format!("{} {}", one.id, one.weight);
             Vec::from_iter(endpoints(instances).iter().map(show))
         };

@@ -12,6 +12,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::links::state::Links;
 use quorate_server_diagnosis::problems_of;
 use quorate_types::origin::{DRAINED_METADATA, ORIGIN_METADATA, STALE_METADATA, STANDBY_METADATA};
+use quorate_types::worker;
 use serde_json::{Value, json};
 
 use super::admin::query;
@@ -189,7 +190,7 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
             if !ejected.is_empty() {
                 columns.push("ejected");
                 for (row, instance) in rows.iter_mut().zip(view.instances.iter()) {
-                    row.push(ejected.contains(&instance.id).into());
+                    row.push(ejected.contains(&worker::endpoint_id(&instance.id).into_owned()).into());
                 }
             }
             context.printer.rows(&columns, rows)?;

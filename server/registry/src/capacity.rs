@@ -8,11 +8,12 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use quorate_policy::router::{Availability, Capacity, RouteCapacity};
 use quorate_proto::v1;
-use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
+use quorate_types::{Error, Instance, InstanceStatus, ServiceKey, worker};
 
 use crate::overrides::Rules;
 use crate::plane::Plane;
 use crate::record::Record;
+use crate::service::Service;
 use crate::{Registry, ServicePolicy};
 
 /// Of one route. A page lists a thousand services, so each must stay small.
@@ -79,6 +80,22 @@ impl Plane {
         } else {
             all.insert(key.clone(), list.instances.iter().map(ends).collect());
         }
+    }
+
+    /// Adds the workers of each ejected address, because SDKs up to 0.2 know them only by their own ids.
+    pub(crate) fn name_workers(&self, key: &ServiceKey, list: &mut v1::FleetEjections) {
+        let slot = self.slots.lock(key);
+        let entries = slot.get(key).into_iter().flat_map(Service::entries);
+        let workers = Vec::from_iter(entries.filter_map(|(record, _)| {
+            let id = str::from_utf8(record.id()).ok()?;
+            let endpoint = Some(worker::endpoint_id(id)).filter(|endpoint| endpoint != id)?;
+            let ejection = list.instances.iter().find(|one| one.id == endpoint)?;
+            Some(v1::FleetEjection {
+                id: id.to_owned(),
+                ..ejection.clone()
+            })
+        }));
+        list.instances.extend(workers);
     }
 
     pub(crate) fn routing(&self, key: &ServiceKey) -> Routing {

@@ -1,7 +1,7 @@
 //! A service's instances as an operator sees them: those out of service included, each with one state, searched and paged.
 
 use crate::holders::Anonymous;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use quorate_policy::router::Availability;
@@ -73,7 +73,7 @@ pub struct InstancePage {
     pub more: bool,
     /// The instances that pass the filters, on all pages.
     pub matching: usize,
-    /// The number of instances in each state that occurs.
+    /// The number of instances in each state that occurs. The workers at an address count once, in their best state.
     pub states: BTreeMap<InstanceState, u32>,
     /// The first zones, by name.
     pub zones: Vec<String>,
@@ -143,10 +143,12 @@ impl Registry {
         let words: Vec<_> = search.split_whitespace().collect();
         let (mut zones, mut versions) = (BTreeSet::new(), BTreeSet::new());
         let (mut page, mut found, mut text) = (InstancePage::default(), Vec::new(), String::new());
+        let mut endpoints = HashMap::new();
         for (position, one) in all.iter().enumerate() {
             let (record, state) = (&one.record, one.state(&rules, query));
             let (zone, version) = (record.place().1, record.version());
-            *page.states.entry(state).or_default() += 1;
+            let best = endpoints.entry(record.endpoint_id()).or_insert(state);
+            *best = state.max(*best);
             zones.insert(zone);
             versions.insert(version);
             let is = |wanted: &Option<String>, actual: &[u8]| {
@@ -163,6 +165,9 @@ impl Registry {
                     (record.id() > query.after.as_bytes()).then_some((one, state, position)),
                 );
             }
+        }
+        for state in endpoints.into_values() {
+            *page.states.entry(state).or_default() += 1;
         }
         page.more = found.len() > query.limit;
         if page.more {
@@ -263,7 +268,7 @@ impl Candidate {
             InstanceStatus::Starting => InstanceState::Starting,
             InstanceStatus::Draining => InstanceState::Draining,
             _ if self.is_silent || query.suspects.contains(id) => InstanceState::Suspect,
-            _ if query.ejected.contains(id) => InstanceState::Ejected,
+            _ if query.ejected.contains(record.endpoint_id().as_bytes()) => InstanceState::Ejected,
             _ if rules.weight(record) == 0 => InstanceState::ZeroWeight,
             InstanceStatus::Up => InstanceState::Up,
         }

@@ -180,11 +180,11 @@ impl Plane {
         // A name that is only read has no capacity, and so neither problems nor alerts.
         let has_capacity = is_kept && slot.get(key).is_some_and(Service::was_registered);
         if let Some(service) = slot.get_mut(key).filter(|_| is_kept) {
-            let hidden = service.hidden(&Rules::of(&overrides, key));
+            let counts = service.counts(&Rules::of(&overrides, key));
             summary.copies = service.copy_count() as u32;
-            summary.instances = service.len() as u32 - summary.copies;
-            summary.up = (service.up() - hidden.up) as u32;
-            summary.out_of_service = hidden.all as u32;
+            summary.instances = counts.all as u32;
+            summary.up = counts.up as u32;
+            summary.out_of_service = counts.out_of_service as u32;
         }
         drop(slot);
         summary.capacity = has_capacity.then(|| self.capacity(key));

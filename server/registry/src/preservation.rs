@@ -15,6 +15,8 @@
 use quorate_share::{Tally, divide};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -23,6 +25,7 @@ use quorate_types::ServiceKey;
 use crate::options::EvictionBudget;
 use crate::overrides::{Overrides, eviction_percent};
 use crate::plane::Plane;
+use crate::record::Record;
 use crate::service::{Service, What};
 use crate::sweep::Due;
 
@@ -63,6 +66,8 @@ struct SharedAllowance {
 #[derive(Default)]
 pub(crate) struct Preservation {
     state: Mutex<State>,
+    /// The workers beyond the first at each address, in all services.
+    pub(crate) extra_workers: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -137,7 +142,16 @@ fn cost_of_one(size: usize, least: usize, budget: EvictionBudget) -> u64 {
 
 impl Plane {
     /// Whether an instance may go for its silence; it counts as gone then. `now` on the lease clock.
-    pub(crate) fn may_evict(&self, service: &mut Service, overrides: &Overrides, now: u64) -> bool {
+    pub(crate) fn may_evict(
+        &self,
+        service: &mut Service,
+        record: &Record,
+        overrides: &Overrides,
+        now: u64,
+    ) -> bool {
+        if !service.workers.pays(record, now) {
+            return true;
+        }
         let (usual, given) = (
             self.options.eviction_budget,
             eviction_percent(overrides, service.key()),
@@ -149,8 +163,9 @@ impl Plane {
         let Some(budget) = budget.filter(|_| given != Some(100)) else {
             return true;
         };
-        let size = service.len() - service.copy_count();
-        let all = (self.counters.instances.get() as usize).saturating_sub(self.copy_count());
+        let size = service.len() - service.copy_count() - service.workers.extra();
+        let uncounted = self.copy_count() + self.preservation.extra_workers.load(Relaxed);
+        let all = (self.counters.instances.get() as usize).saturating_sub(uncounted);
         let key = service.key().clone();
         let of_service = &mut service.allowance;
         let mut state = self.preservation.state.lock();

@@ -3,6 +3,7 @@
 use crate::holders::Anonymous;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::collections::HashSet;
 
 use quorate_policy::router::{Availability, Capacity};
 use quorate_proto::v1::RegistryEffect;
@@ -93,7 +94,9 @@ impl Plane {
             let matching = service
                 .touched_by(&rules)
                 .filter(|one| is_counted(one))
-                .count() as u32;
+                .map(|one| one.endpoint_id())
+                .collect::<HashSet<_>>()
+                .len() as u32;
             let under = |overrides| {
                 self.routing(key)
                     .capacity(&Rules::of(overrides, key), records(service))
@@ -127,13 +130,13 @@ fn records(service: &Service) -> impl Iterator<Item = &Record> {
 
 fn effect(key: &ServiceKey, matching: u32, before: &Capacity, after: &Capacity) -> RegistryEffect {
     let serving = |one: &Capacity| {
-        (one.instances.len() - one.count(Availability::NotUp) - one.count(Availability::NoWeight))
+        (one.endpoints.len() - one.count(Availability::NotUp) - one.count(Availability::NoWeight))
             as u32
     };
     let callable = |one: &Capacity| Some(one.count(Availability::Callable) as u32);
     RegistryEffect {
         service: Some(key.into()),
-        instances: before.instances.len() as u32,
+        instances: before.endpoints.len() as u32,
         matching,
         serving_before: serving(before),
         serving_after: serving(after),

@@ -3,7 +3,7 @@
 //! A [`quorate_types::Instance`] with three metadata entries takes over 900 bytes, most of it
 //! unused room in its map. A million packed ones fit where that many would not.
 
-use std::borrow::Borrow;
+use std::borrow::{Borrow, Cow};
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use quorate_policy::{Policy, router};
 use quorate_proto::{convert, v1};
 use quorate_types::origin::{self, ORIGIN_METADATA};
+use quorate_types::worker::WorkerId;
 use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Selector, Ttl};
 
 /// An immutable version of an instance.
@@ -85,6 +86,17 @@ impl Record {
         let address = self.address();
         let port = address.iter().rposition(|byte| *byte == b':');
         (&address[..port.unwrap_or(0)], zone)
+    }
+
+    pub(crate) fn worker(&self) -> Option<WorkerId<'_>> {
+        let text = |bytes| str::from_utf8(bytes).ok();
+        let id = Some(self.id()).filter(|id| id.contains(&b'#'))?;
+        WorkerId::of(text(id)?, text(self.address())?, text(self.place().1)?)
+    }
+
+    /// As [`Instance::endpoint_id`].
+    pub(crate) fn endpoint_id(&self) -> Cow<'_, str> {
+        (self.worker()).map_or_else(|| String::from_utf8_lossy(self.id()), WorkerId::endpoint)
     }
 
     pub(crate) fn version(&self) -> &[u8] {

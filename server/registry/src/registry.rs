@@ -444,9 +444,10 @@ impl Registry {
     }
 
     /// Notes a service's ejections, and sends them to its current subscribers, in the place of unsent ones.
-    pub fn send_ejections(&self, service: &ServiceKey, event: v1::session_event::Body) {
-        if let v1::session_event::Body::Ejections(list) = &event {
+    pub fn send_ejections(&self, service: &ServiceKey, mut event: v1::session_event::Body) {
+        if let v1::session_event::Body::Ejections(list) = &mut event {
             self.plane.set_ejections(service, list);
+            self.plane.name_workers(service, list);
         }
         self.plane.audiences.send_ejections(service, event);
     }

@@ -9,7 +9,7 @@ use quorate_policy::router::{Origin, Preview};
 use quorate_policy::{Call, Policy};
 use quorate_proto::{convert, v1};
 use quorate_types::origin;
-use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey, worker};
 
 use super::{Caller, Permitted, RegistryService, ServicePolicy, Trusted};
 
@@ -45,7 +45,7 @@ impl RegistryService {
         all_services(namespace, || registry.is_listing_complete(), list).await
     }
 
-    /// A service's instances of every status, after overrides.
+    /// A service's instances of every status, after overrides, with one for the workers at an address.
     pub async fn complete_instances(
         &self,
         caller: &Caller,
@@ -200,7 +200,8 @@ fn instances_of(
     let snapshot = snapshot.filter(|snapshot| snapshot.complete);
     let snapshot = snapshot.ok_or_else(|| incomplete(&format!("service {service}")))?;
     let instances = snapshot.instances.into_iter();
-    instances.map(|one| convert::instance(Some(one))).collect()
+    let instances = instances.map(|one| convert::instance(Some(one)));
+    Ok(worker::endpoints(instances.collect::<Result<Vec<_>, _>>()?).into_owned())
 }
 
 /// Divides each destination's share of the calls among its instances, by their weights.
@@ -208,7 +209,7 @@ fn routed(service: &ServiceKey, policy: &Policy, instances: Vec<Instance>) -> Ve
     let preview = Preview::new(service, policy, Origin::default(), &instances, &[]);
     let by_id = instances
         .into_iter()
-        .map(|one| (one.id.clone(), (one, 0.0)));
+        .map(|one| (one.endpoint_id().into_owned(), (one, 0.0)));
     let mut shares: HashMap<String, (Instance, f64)> = by_id.collect();
     for destination in preview.explain(&Call::new()).destinations {
         let members = destination.instances.iter().filter_map(|id| shares.get(id));

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse};
 use quorate_auth::ServiceRight::{Discover, Register};
 use quorate_proto::{convert, v1};
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Error, ServiceKey, worker};
 
 use super::{Caller, RegistryService, audit};
 
@@ -99,7 +99,8 @@ impl RegistryService {
         for story in &mut response.stories {
             let service = convert::service_key(story.service.as_ref())?;
             let mut ejections = traffic.ejections(service).await.into_iter();
-            story.ejection = ejections.find(|ejection| ejection.id == story.id);
+            story.ejection =
+                ejections.find(|ejection| ejection.id == worker::endpoint_id(&story.id));
         }
         Ok(response)
     }

@@ -76,7 +76,7 @@ impl Registered {
     }
 
     fn placeholder_id(&self) -> Option<String> {
-        let worker = WorkerId::of(self.id(), &self.address)?;
+        let worker = WorkerId::of(self.id(), &self.address, "")?;
         (!worker.is_placeholder()).then(|| format!("{}#{PLACEHOLDER}", self.address))
     }
 

@@ -1,6 +1,9 @@
 //! The instances of a service that can take calls, for any caller, and the reason for each that cannot.
 
-use quorate_types::{Instance, InstanceStatus};
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use quorate_types::{Instance, InstanceStatus, worker};
 
 use super::Origin;
 use super::table::traits;
@@ -50,11 +53,13 @@ pub struct RouteCapacity {
     pub empty_subsets: Vec<String>,
 }
 
-/// The instances of a service under its policy.
+/// The instances of a service under its policy. In all counts, the workers at one address are one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capacity {
     /// In the order of the given instances.
     pub instances: Vec<Availability>,
+    /// The same with one entry for the workers at an address, in no order.
+    pub endpoints: Vec<Availability>,
     /// In the policy's order. The last one takes all calls that match no other.
     pub routes: Vec<RouteCapacity>,
     /// Each subset with the number of its instances that could take calls if a route gave it a weight.
@@ -62,10 +67,12 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// `instances` have their overrides applied, and `policy` its rollout's split. `ejected` has the ids that are
+    /// The `registered` instances have their overrides applied, and `policy` its rollout's split. `ejected` has the ids that are
     /// ejected for all callers.
     #[must_use]
-    pub fn of(policy: Option<&Policy>, instances: &[Instance], ejected: &[String]) -> Self {
+    pub fn of(policy: Option<&Policy>, registered: &[Instance], ejected: &[String]) -> Self {
+        let instances = worker::endpoints(registered);
+        let ejected = Vec::from_iter(ejected.iter().map(|id| worker::endpoint_id(id)));
         let default = Policy::default();
         let policy = policy.unwrap_or(&default);
         let zones = Preference::of(policy, Origin::default());
@@ -75,7 +82,7 @@ impl Capacity {
                 Availability::NotUp
             } else if instance.weight == 0 {
                 Availability::NoWeight
-            } else if ejected.contains(&instance.id) {
+            } else if ejected.contains(&worker::endpoint_id(&instance.id)) {
                 Availability::Ejected
             } else if traits(instance).lane(policy).is_some() {
                 Availability::InLane
@@ -111,7 +118,11 @@ impl Capacity {
         }
         let subsets = policy.subsets.iter().zip(&members);
         Self {
-            instances: states,
+            instances: match instances {
+                Cow::Borrowed(_) => states.clone(),
+                Cow::Owned(_) => of_workers(registered, &instances, &states),
+            },
+            endpoints: states,
             routes,
             subsets: subsets
                 .map(|(subset, members)| (subset.name.to_string(), members.len()))
@@ -122,7 +133,7 @@ impl Capacity {
     /// The number of instances with this availability.
     #[must_use]
     pub fn count(&self, availability: Availability) -> usize {
-        self.instances
+        self.endpoints
             .iter()
             .filter(|one| **one == availability)
             .count()
@@ -139,6 +150,24 @@ impl Capacity {
         let found = self.subsets.iter().find(|(subset, _)| subset == name);
         found.map_or(0, |(_, count)| *count)
     }
+}
+
+/// Gives each instance that is up the state of its endpoint.
+fn of_workers(
+    all: &[Instance],
+    endpoints: &[Instance],
+    states: &[Availability],
+) -> Vec<Availability> {
+    let states: HashMap<_, _> = endpoints
+        .iter()
+        .map(Instance::endpoint_id)
+        .zip(states)
+        .collect();
+    let state = |one: &Instance| match one.status {
+        InstanceStatus::Up => *states[&*one.endpoint_id()],
+        _ => Availability::NotUp,
+    };
+    all.iter().map(state).collect()
 }
 
 /// The positions of the instances that a route reaches, and the indexes of its empty targets.

@@ -6,6 +6,7 @@ mod live;
 mod preview;
 mod routes;
 mod rules;
+mod workers;
 mod zones;
 
 use std::collections::BTreeMap;

@@ -1,11 +1,12 @@
 //! The instances that are ejected for all callers. A slot's primary decides, and every node keeps a copy, so a new
 //! primary continues within the same budget.
 
+use std::cmp::max_by_key;
 use std::collections::{BTreeMap, HashMap};
 
 use quorate_policy::Policy;
 use quorate_proto::v1::{FleetEjection, FleetEjections, Instance, InstanceStatus};
-use quorate_types::ServiceKey;
+use quorate_types::{ServiceKey, worker};
 
 use crate::evidence::Evidence;
 use crate::name::traffic_name;
@@ -83,12 +84,18 @@ impl Ejections {
         evidence: &mut Evidence,
     ) {
         let config = policy.balancer.apply(&Default::default()).outlier;
-        let mut groups: BTreeMap<Group<'_>, Vec<&str>> = BTreeMap::new();
+        let mut endpoints = BTreeMap::new();
         for instance in instances.iter().filter(|_| policy.fleet_ejection) {
             if instance.status() == InstanceStatus::Up && instance.weight > 0 {
-                let ids = groups.entry(group(policy, instance)).or_default();
-                ids.push(&instance.id);
+                let newest = endpoints
+                    .entry(worker::endpoint_id(&instance.id))
+                    .or_insert(instance);
+                *newest = max_by_key(*newest, instance, |one| one.revision);
             }
+        }
+        let mut groups: BTreeMap<Group<'_>, Vec<&str>> = BTreeMap::new();
+        for (id, instance) in &endpoints {
+            groups.entry(group(policy, instance)).or_default().push(id);
         }
         let mut budget = Budget::new(groups.values(), config.max_ejected);
         let service = self.services.entry(key.clone()).or_default();

@@ -1,9 +1,9 @@
 //! Checks a client's report, so that nothing behind it sees an absurd number or an unbounded name.
 
-use quorate_proto::v1::{ServiceTraffic, TrafficCounts, TrafficReport};
-use quorate_types::ServiceKey;
+use quorate_proto::v1::{InstanceTraffic, ServiceTraffic, TrafficCounts, TrafficReport};
 use quorate_types::instance::MAX_ID;
 use quorate_types::service::MAX_NAME;
+use quorate_types::{ServiceKey, worker};
 
 use crate::counts::{Counts, timed};
 use crate::name::{service_key, traffic_name};
@@ -80,6 +80,7 @@ impl Report {
                 let is_valid = is_caller && fits(&instance.id, MAX_ID);
                 budget.take(1, is_valid, size(&mut instance.counts))
             });
+            merge_workers(&mut traffic.instances);
             traffic.admissions.retain_mut(|one| {
                 one.overflow |=
                     !fits(&one.caller, 2 * MAX_NAME + 1) || !fits(&one.limit, MAX_LABEL);
@@ -112,6 +113,27 @@ impl From<Report> for TrafficReport {
             services: services.chain(cut).collect(),
         }
     }
+}
+
+/// Counts the calls to a worker under its address: a caller does not know which worker has responded.
+fn merge_workers(instances: &mut Vec<InstanceTraffic>) {
+    if instances
+        .iter()
+        .all(|one| worker::endpoint_id(&one.id) == one.id)
+    {
+        return;
+    }
+    for one in instances.iter_mut() {
+        one.id = worker::endpoint_id(&one.id).into_owned();
+    }
+    instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+    instances.dedup_by(|next, first| {
+        let is_same = next.id == first.id;
+        if let Some(counts) = next.counts.as_ref().filter(|_| is_same) {
+            first.counts.get_or_insert_default().add(counts);
+        }
+        is_same
+    });
 }
 
 /// What a report may still hold. Repeating a series therefore gains nothing.

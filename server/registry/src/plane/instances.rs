@@ -286,10 +286,11 @@ impl Plane {
         if !whose(record, owner) {
             return None;
         }
+        let record = Arc::clone(record);
         if reason.is_silence()
             && (self.nodes.is_blind(moment.lease)
-                || self.may_have_missed_move(key, record, owner)
-                || !self.may_evict(service, &overrides, moment.lease))
+                || self.may_have_missed_move(key, &record, owner)
+                || !self.may_evict(service, &record, &overrides, moment.lease))
         {
             return None;
         }

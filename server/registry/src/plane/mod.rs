@@ -123,6 +123,7 @@ impl Plane {
             revisions: &self.revisions,
             limits: &self.options.limits,
             copies: &self.regions.copies,
+            extra_workers: &self.preservation.extra_workers,
         }
     }
 

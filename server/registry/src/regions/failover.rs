@@ -3,7 +3,7 @@
 //! Every protocol gets the result in the fields that it knows: the instances that take calls are up, and their weights
 //! give each side its share. Clients that know priorities also get the others, as standby instances.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use quorate_policy::{Policy, Regions};
@@ -66,10 +66,7 @@ impl Failover {
             lane.is_some_and(|lane| !lane.is_empty())
         };
         let (mut local, mut counts) = (0, BTreeMap::<Rank, u64>::new());
-        for record in records
-            .iter()
-            .filter(|it| it.takes_calls() && !is_in_lane(it))
-        {
+        for record in endpoints(records).filter(|it| !is_in_lane(it)) {
             if record.region().is_none() {
                 local += 1;
             } else if let Some(rank) = rank(&rules, record) {
@@ -99,6 +96,16 @@ impl Failover {
             active,
         }
     }
+}
+
+/// The instances that take calls, with one for the workers at an address.
+fn endpoints(records: &[Arc<Record>]) -> impl Iterator<Item = &Arc<Record>> {
+    let mut seen = HashSet::new();
+    let active = records.iter().filter(|it| it.takes_calls());
+    active.filter(move |it| {
+        it.worker()
+            .is_none_or(|worker| seen.insert(worker.endpoint()))
+    })
 }
 
 /// `None` for a local instance, and for a region that the policy excludes.
@@ -134,7 +141,7 @@ impl Shares {
             None => Some(0),
             Some(_) => self.place(record).filter(|it| *it < self.active).map(|_| 1),
         };
-        for record in records.iter() {
+        for record in endpoints(records) {
             if let Some((sum, highest)) = side(record).map(|side| &mut sides[side]) {
                 let weight = f64::from(record.weight());
                 (*sum, *highest) = (*sum + weight, highest.max(weight));

@@ -173,19 +173,18 @@ impl Plane {
             }
             // Where not all may go, the same go on every node.
             due.sort_unstable_by(|a, b| a.id().cmp(b.id()));
-            let may_go = due.iter();
-            let may_go = may_go
-                .take_while(|_| self.may_evict(service, &overrides, now))
-                .count();
-            search.has_suspects |= may_go < due.len();
-            due.truncate(may_go);
-            if due.is_empty() {
+            let before = removed.len();
+            for record in due {
+                if self.may_evict(service, &record, &overrides, now) {
+                    let gone = service.expire(record.id(), context);
+                    removed.extend(gone.map(|gone| (service.key().clone(), gone)));
+                } else {
+                    search.has_suspects = true;
+                }
+            }
+            if removed.len() == before {
                 continue;
             }
-            let key = service.key().clone();
-            let expired = due.iter();
-            let expired = expired.filter_map(|record| service.expire(record.id(), context));
-            removed.extend(expired.map(|gone| (key.clone(), gone)));
             subscribers.extend(self.changed(service));
             self.schedule_trim(service, context.moment);
         }

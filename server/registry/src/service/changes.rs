@@ -27,6 +27,8 @@ pub(crate) struct Context<'a> {
     pub(crate) limits: &'a Limits,
     /// The node's count of copies from other regions.
     pub(crate) copies: &'a AtomicUsize,
+    /// The node's count of workers beyond the first at each address.
+    pub(crate) extra_workers: &'a AtomicUsize,
 }
 
 /// Who removes an instance.
@@ -133,8 +135,8 @@ impl Service {
             .filter(|revision| newest == 0 && *revision < claim)
             .unwrap_or(claim);
         let record = Arc::new(draft.into_record(revision));
-        if previous.is_none() && record.region().is_none() {
-            self.losses.replace(record.place().1);
+        if previous.is_none() {
+            self.replace_loss(&record);
         }
         self.put(record.clone(), owner, claim, context);
         Ok(Registered {
@@ -363,6 +365,11 @@ impl Service {
         } else {
             self.was_registered = true;
             self.kept.count(owner, change);
+            if self.workers.count(record, change) {
+                context
+                    .extra_workers
+                    .fetch_add(change.cast_unsigned(), Relaxed);
+            }
             &*self.namespace_instances
         };
         total.fetch_add(change.cast_unsigned(), Relaxed);
@@ -397,10 +404,11 @@ impl Service {
         let is_local = origin::region_in_id(tombstone.id.as_bytes()).is_none();
         self.was_registered |= is_local;
         let address = record.map(Record::address).or(address);
-        if let Some(record) =
-            record.filter(|one| is_local && tombstone.reason.is_silence() && one.is_up())
-        {
-            self.losses.lose(record.place().1, context.moment.lease);
+        if let Some(record) = record.filter(|_| is_local && tombstone.reason.is_silence()) {
+            self.workers.evicted(record, context.moment.lease);
+            if record.is_up() && !self.workers.has_address_of(record) {
+                self.losses.lose(record.place().1, context.moment.lease);
+            }
         }
         let what = What::Removed(tombstone.reason);
         self.timeline.add(tombstone.at, &tombstone.id, what);
@@ -408,6 +416,13 @@ impl Service {
         self.removed.insert(order, tombstone, address);
         while self.removed.len() > context.limits.tombstones_per_service {
             self.forget_oldest();
+        }
+    }
+
+    /// Call before a new instance is put in.
+    pub(super) fn replace_loss(&mut self, record: &Record) {
+        if record.region().is_none() && !self.workers.has_address_of(record) {
+            self.losses.replace(record.place().1);
         }
     }
 

@@ -10,7 +10,7 @@
 //! without a selector then share one cut that they do not keep, and get snapshots.
 
 use crate::holders::{Charge, Holder, Pool};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::Unbounded;
 use std::sync::{Arc, Weak};
@@ -52,20 +52,20 @@ type Kind = (Option<Arc<Selector>>, bool);
 pub(super) struct Cuts {
     order: u64,
     is_overridden: Option<bool>,
-    hidden: Option<Hidden>,
+    counts: Option<Counts>,
     capacity: Counted,
     shared: HashMap<Kind, Weak<Cut>>,
     /// The cuts without a selector, if no reader keeps them; by whether they have standby instances.
     uncharged: [Option<Arc<Cut>>; 2],
 }
 
-/// The numbers of a service's instances that overrides keep from calls.
+/// The numbers of a service's local endpoints.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Hidden {
-    /// Out of service.
+pub(crate) struct Counts {
     pub(crate) all: usize,
-    /// Of these, with status `Up`.
+    /// In service, with status `Up`.
     pub(crate) up: usize,
+    pub(crate) out_of_service: usize,
 }
 
 /// What a reader wants, and has.
@@ -160,19 +160,31 @@ impl Service {
         all.filter(|record| rules.about(record).next().is_some())
     }
 
-    /// Counts the instances that the overrides in force hide, once per version of the service.
-    pub(crate) fn hidden(&mut self, rules: &Rules<'_>) -> Hidden {
-        if let Some(hidden) = self.cuts().hidden {
-            return hidden;
+    /// Counts the endpoints under the overrides in force, once per version of the service.
+    pub(crate) fn counts(&mut self, rules: &Rules<'_>) -> Counts {
+        if rules.is_empty() && self.workers.is_empty() {
+            return Counts {
+                all: self.len() - self.copy_count(),
+                up: self.up(),
+                out_of_service: 0,
+            };
         }
-        let mut hidden = Hidden::default();
-        for record in self.touched_by(rules) {
-            if rules.hides(record) && record.region().is_none() {
-                hidden.all += 1;
-                hidden.up += usize::from(record.is_up());
-            }
+        if let Some(counts) = self.cuts().counts {
+            return counts;
         }
-        *self.cuts.hidden.insert(hidden)
+        // Whether each is up; `None` if it is out of service.
+        let mut endpoints = HashMap::new();
+        for record in self.by_order.values().filter(|one| one.region().is_none()) {
+            let best = endpoints.entry(record.endpoint_id()).or_default();
+            *best = (!rules.hides(record)).then(|| record.is_up()).max(*best);
+        }
+        let count = |state| endpoints.values().filter(|one| **one == state).count();
+        let counts = Counts {
+            all: endpoints.len(),
+            up: count(Some(true)),
+            out_of_service: count(None),
+        };
+        *self.cuts.counts.insert(counts)
     }
 
     /// The capacity of this version of the service, if it was counted.
@@ -454,7 +466,7 @@ impl Service {
     }
 }
 
-/// At most `size` instances of each region and group that the policy routes to, by rendezvous hashing (Thaler and Ravishankar,
+/// At most `size` endpoints of each region and group that the policy routes to, by rendezvous hashing (Thaler and Ravishankar,
 /// 1998). So a small canary, lane or zone cannot drop out.
 fn choose(
     records: Vec<Arc<Record>>,
@@ -472,10 +484,21 @@ fn choose(
         groups.entry(group).or_default().push(record);
     }
     for group in groups.values_mut().filter(|group| group.len() > size) {
-        group.select_nth_unstable_by_key(size, |record| {
-            (!record.takes_calls(), xxh3_64_with_seed(record.id(), seed))
-        });
-        group.truncate(size);
+        let rank = |record: &Arc<Record>| {
+            let hash = xxh3_64_with_seed(record.endpoint_id().as_bytes(), seed);
+            (!record.takes_calls(), hash)
+        };
+        // The workers at an address have one rank.
+        let mut best = BTreeSet::new();
+        for rank in group.iter().map(rank) {
+            if best.len() < size || best.last() > Some(&rank) {
+                best.insert(rank);
+            }
+            if best.len() > size {
+                best.pop_last();
+            }
+        }
+        group.retain(|record| best.last() >= Some(&rank(record)));
     }
     groups.into_values().flatten().collect()
 }

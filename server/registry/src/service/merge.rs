@@ -190,8 +190,8 @@ impl Service {
             self.removed.take(id);
             self.note(id, former.is_none().then_some(What::Registered), context);
         }
-        if former.is_none() && record.region().is_none() {
-            self.losses.replace(record.place().1);
+        if former.is_none() {
+            self.replace_loss(&record);
         }
         self.put(record, owner, claim, context);
         Merged::Taken {

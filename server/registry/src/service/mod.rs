@@ -18,6 +18,7 @@ mod losses;
 mod merge;
 mod removed;
 mod timeline;
+mod workers;
 
 use crate::holders::{Charge, InstanceCount};
 use crate::lease_clock::Moment;
@@ -33,6 +34,7 @@ use self::cut::Cuts;
 use self::losses::Losses;
 use self::removed::Removed;
 use self::timeline::Timeline;
+use self::workers::Workers;
 use crate::fact::Fact;
 use crate::kept::KeptCount;
 use crate::owner::{Keeper, Lease, Owner};
@@ -86,6 +88,7 @@ pub(crate) struct Service {
     pub(crate) allowance: Allowance,
     pub(crate) timeline: Timeline,
     pub(crate) losses: Losses,
+    pub(crate) workers: Workers,
     /// Of its namespace.
     pub(crate) kept: KeptCount,
     /// Whether the sweeper will come to trim the tombstones.
@@ -137,6 +140,7 @@ impl Service {
             allowance: Allowance::default(),
             timeline: Timeline::default(),
             losses: Losses::default(),
+            workers: Workers::default(),
             kept: KeptCount::default(),
             trim_scheduled: false,
             subscribers: Arc::default(),

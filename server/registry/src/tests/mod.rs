@@ -32,6 +32,7 @@ mod stopping;
 mod unary;
 mod views;
 mod warm_up;
+mod workers;
 
 pub(crate) use clients::{FakeClock, World, instance, key, register, request, subscribe};
 

@@ -11,7 +11,7 @@ use quorate_registry::{InstancePage, InstanceQuery, InstanceState, Registry};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_base::version;
-use quorate_types::{Error, ErrorCode, ServiceKey, origin};
+use quorate_types::{Error, ErrorCode, ServiceKey, origin, worker};
 use tokio::time::timeout;
 
 use super::{ServiceCounts, TRAFFIC_TIMEOUT};
@@ -146,7 +146,13 @@ fn states_of_copies(
     };
     let found = registry.instances(key, &query).instances.into_iter();
     let copies = found.filter(|one| origin::region_in_id(one.instance.id.as_bytes()).is_some());
-    copies.map(|one| one.state).collect()
+    let mut endpoints = HashMap::new();
+    for one in copies {
+        let id = worker::endpoint_id(&one.instance.id).into_owned();
+        let best = endpoints.entry(id).or_insert(one.state);
+        *best = one.state.max(*best);
+    }
+    endpoints.into_values().collect()
 }
 
 /// The responses that arrive in time, in the order of the members' ids.

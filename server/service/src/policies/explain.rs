@@ -171,14 +171,14 @@ fn explain(
 
     let addresses: HashMap<_, _> = instances
         .iter()
-        .map(|one| (&one.id, &one.address))
+        .map(|one| (one.endpoint_id(), &one.address))
         .collect();
     let lane = way.destinations.iter().find_map(|one| one.lane.clone());
     let destinations = way.destinations.into_iter().map(|one| {
         let listed = one.instances.iter().take(MAX_ADDRESSES);
         v1::PolicyDestination {
             addresses: listed
-                .filter_map(|id| addresses.get(id).copied().cloned())
+                .filter_map(|id| addresses.get(id.as_str()).copied().cloned())
                 .collect(),
             instances: one.instances.len() as u32,
             subset: one.subset.unwrap_or_default(),

@@ -23,7 +23,7 @@ use quorate_server_catalog::policies::file::Source;
 use quorate_server_catalog::policies::{Draft, Edit, file};
 use quorate_server_node::member::Member;
 use quorate_store::Catalog;
-use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey, worker};
 
 use super::admin::Admin;
 use super::registry_admission::{ALL_NAMESPACES, scope_of};
@@ -236,7 +236,6 @@ async fn instances(admin: &Admin, service: &ServiceKey) -> Result<Vec<Instance>,
         .await
         .map_err(from_error)?;
     let all = found.snapshot.unwrap_or_default().instances.into_iter();
-    Ok(all
-        .filter_map(|one| convert::instance(Some(one)).ok())
-        .collect())
+    let all = Vec::from_iter(all.filter_map(|one| convert::instance(Some(one)).ok()));
+    Ok(worker::endpoints(all).into_owned())
 }

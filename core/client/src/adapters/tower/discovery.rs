@@ -61,7 +61,7 @@ where
     }
 
     fn take(&mut self, view: &ServiceView) {
-        let endpoints = worker::endpoints(&view.instances);
+        let endpoints = worker::endpoints(&*view.instances);
         let wanted: BTreeMap<&str, &Arc<Instance>> = endpoints
             .iter()
             .filter(|instance| instance.status == InstanceStatus::Up && instance.weight > 0)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_proto::v1::watch_service_response::Body;
 use quorate_proto::{convert, v1};
 use quorate_server_service::{FeedEvent, Permitted};
-use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
+use quorate_types::{Error, Instance, InstanceStatus, ServiceKey, worker};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -107,10 +107,10 @@ impl Instances {
             .collect();
     }
 
-    /// An ejected instance counts as down.
+    /// An ejected instance counts as down, and the workers at an address count as one.
     fn current(&self) -> Vec<Arc<Instance>> {
         let current = |(id, instance): (&String, &Arc<Instance>)| {
-            if !self.ejected.contains_key(id) {
+            if !self.ejected.contains_key(&*worker::endpoint_id(id)) {
                 return instance.clone();
             }
             Arc::new(Instance {
@@ -118,6 +118,6 @@ impl Instances {
                 ..Instance::clone(instance)
             })
         };
-        self.by_id.iter().map(current).collect()
+        worker::endpoints(Vec::from_iter(self.by_id.iter().map(current))).into_owned()
     }
 }

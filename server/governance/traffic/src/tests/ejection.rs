@@ -63,7 +63,10 @@ impl World {
     ) {
         let instances = seen.into_iter().map(|(id, counts)| InstanceTraffic {
             untrusted: false,
-            id: id.to_string(),
+            id: self
+                .instances
+                .get(id)
+                .map_or(id.to_string(), |one| one.id.clone()),
             counts: Some(counts),
         });
         let traffic = ServiceTraffic {
@@ -102,6 +105,28 @@ fn errors_that_all_instances_share_eject_nobody() {
             }
         }
     }
+}
+
+#[test]
+fn an_address_is_ejected_as_one_whatever_its_workers() {
+    let mut world = fleet(48, 0, "");
+    for (number, one) in world.instances.iter_mut().enumerate() {
+        one.id = format!("h{}:80#{}", number / 16, number + 1);
+    }
+    for caller in 0..10 {
+        let one_call = |number| TrafficCounts {
+            fail: u64::from(number < 16),
+            ok: u64::from(number >= 16),
+            ..TrafficCounts::default()
+        };
+        world.report_instances(caller, (0..48).map(|number| (number, one_call(number))));
+    }
+    world.intervals(1);
+    let ejections = world.nodes[0].replica.ejections(&key("orders"));
+    assert_eq!(
+        Vec::from_iter(ejections.iter().map(|one| &one.id)),
+        ["h0:80"]
+    );
 }
 
 #[test]

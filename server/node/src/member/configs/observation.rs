@@ -9,7 +9,7 @@ use quorate_proto::v1::{ConfigListenerState, ConfigRelease};
 use quorate_rollout::releases::{Calls, Observation};
 use quorate_server_base::clock::steady_ms;
 use quorate_traffic::Period;
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Error, ServiceKey, worker};
 
 use crate::member::Member;
 
@@ -78,7 +78,7 @@ impl Member {
                     *services
                         .entry(service)
                         .or_default()
-                        .entry(instance.id.clone())
+                        .entry(worker::endpoint_id(&instance.id).into_owned())
                         .or_default() |= has_version;
                 }
             }

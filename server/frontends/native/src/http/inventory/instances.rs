@@ -15,8 +15,8 @@ use quorate_server_service::{
 };
 use quorate_traffic::RemoteCalls;
 use quorate_traffic::view::{Ejection, Figures};
-use quorate_types::ServiceKey;
 use quorate_types::origin::{DRAINED_METADATA, STALE_METADATA, region_in_id};
+use quorate_types::{ServiceKey, worker};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -199,7 +199,7 @@ impl From<InstanceListing> for InventoryInstances {
             page,
             counts,
             problems,
-            mut ejections,
+            ejections,
             mut probe_failures,
             traffic,
         } = listing;
@@ -209,9 +209,13 @@ impl From<InstanceListing> for InventoryInstances {
         let last = page.instances.last().filter(|_| page.more);
         let next = last.map(|last| last.instance.id.clone());
         let instance = |one: InstanceDetails| InventoryInstance {
-            ejection: ejections.remove(&one.instance.id).map(Into::into),
+            ejection: ejections
+                .get(&*worker::endpoint_id(&one.instance.id))
+                .cloned()
+                .map(Into::into),
             probe_failure: probe_failures.remove(&one.instance.id).map(Into::into),
-            traffic: traffic.remove(&one.instance.id),
+            // The first worker of an address shows the calls of all.
+            traffic: traffic.remove(&*worker::endpoint_id(&one.instance.id)),
             copy: InstanceCopy::of(&one.instance),
             instance: one.instance.into(),
             state: one.state,
