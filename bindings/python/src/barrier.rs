@@ -6,17 +6,19 @@ use quorate::barrier;
 use crate::arguments::{self, Seconds, duration};
 use crate::client::Core;
 use crate::locks::Guard;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{Operation, object};
+use crate::per_process::PerProcess;
 
 /// A barrier.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Barrier(Shared<barrier::Barrier>);
+pub(crate) struct Barrier(PerProcess<barrier::Barrier>);
 
 #[pymethods]
 impl Barrier {
     #[new]
     fn new(core: &Core, name: String) -> PyResult<Self> {
-        Ok(Self(Shared::new(core.client()?.barrier(name))))
+        core.per_process(move |client| Ok(client.barrier(name.clone())))
+            .map(Self)
     }
 
     fn hold(&self, ttl: Seconds) -> PyResult<Operation> {
@@ -46,7 +48,7 @@ impl Barrier {
 
 /// A double barrier with its settings.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct DoubleBarrier(Shared<barrier::DoubleBarrier>);
+pub(crate) struct DoubleBarrier(PerProcess<barrier::DoubleBarrier>);
 
 #[pymethods]
 impl DoubleBarrier {
@@ -59,14 +61,15 @@ impl DoubleBarrier {
         timeout: Option<Seconds>,
     ) -> PyResult<Self> {
         let count = arguments::count("count", count)?;
-        let mut barrier = core
-            .client()?
-            .double_barrier(name, count)
-            .ttl(duration(ttl)?);
-        if let Some(timeout) = timeout {
-            barrier = barrier.timeout(duration(timeout)?);
-        }
-        Ok(Self(Shared::new(barrier)))
+        let (ttl, timeout) = (duration(ttl)?, timeout.map(duration).transpose()?);
+        core.per_process(move |client| {
+            let barrier = client.double_barrier(name.clone(), count).ttl(ttl);
+            Ok(match timeout {
+                Some(timeout) => barrier.timeout(timeout),
+                None => barrier,
+            })
+        })
+        .map(Self)
     }
 
     fn enter(&self) -> PyResult<Operation> {

@@ -5,22 +5,24 @@ use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use quorate::kv::RangeOptions;
 use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
-use quorate::{Client, Error, Instance};
-use quorate_bridge::Inherited;
+use quorate::{Client, ConnectionState, Error, ErrorCode, Instance};
 use quorate_types::Ttl;
 
 use crate::admission::Admission;
 use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::call::{self, Labels};
-use crate::errors::raise;
+use crate::errors::{raise, raised};
 use crate::locks::{Fence, Guard, Leadership, Lease};
 use crate::operation::{Operation, object};
+use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
 use crate::registration::Registration;
 use crate::security::Security;
@@ -28,15 +30,50 @@ use crate::stream::Stream;
 use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
 
+/// How long a pick in a forked child waits for a service's first view.
+const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A client.
 #[pyclass(frozen, module = "quorate._quorate")]
+#[derive(Clone)]
 pub(crate) struct Core {
-    client: Inherited<Arc<Client>>,
+    client: Arc<PerProcess<Arc<Client>>>,
+    /// Keeps a closed client from opening again in a child.
+    is_closed: Arc<AtomicBool>,
 }
 
 impl Core {
     pub(crate) fn client(&self) -> PyResult<&Client> {
-        Ok(self.client.get().map_err(|error| raise(&error))?)
+        Ok(self.client.get()?)
+    }
+
+    /// A handle that each process creates from its own client.
+    pub(crate) fn per_process<T>(
+        &self,
+        create: impl Fn(&Client) -> PyResult<T> + Send + Sync + 'static,
+    ) -> PyResult<PerProcess<T>> {
+        let core = self.clone();
+        PerProcess::new(move || create(core.client()?))
+    }
+
+    /// After a failed pick: whether to pick again. A child starts with an empty cache, though its
+    /// program may have discovered the service before the fork, so it waits for the first view.
+    #[cold]
+    pub(crate) fn await_first_view(&self, service: &str, error: &Error) -> PyResult<bool> {
+        if !self.client.is_inherited()
+            || error.code() != ErrorCode::NoEndpoints
+            || error.is_from_live_view()
+            || self.client()?.connection_state() == ConnectionState::Disconnected
+        {
+            return Ok(false);
+        }
+        let (client, service) = (self.client()?.clone(), service.to_owned());
+        let discover = Operation::unit(async move {
+            let _ = client.discover_within(&service, FIRST_VIEW_TIMEOUT).await;
+            Ok(())
+        });
+        Python::attach(|py| Operation::wait(&Bound::new(py, discover)?))?;
+        Ok(true)
     }
 
     fn lock_request(&self, name: String, shared: &Bound<'_, PyAny>) -> PyResult<LockRequest> {
@@ -128,18 +165,33 @@ impl Core {
             let instances = instances.into_iter().map(|instance| instance.0).collect();
             builder = builder.static_instances(service, instances);
         }
-        let runtime = runtime::handle()?;
-        let _inside = runtime.enter();
-        let client = Arc::new(builder.build().map_err(|error| raise(&error))?);
-        runtime::close_at_exit(&client);
-        Ok(Self {
-            client: Inherited::new(client),
-        })
+        let is_closed = Arc::new(AtomicBool::new(false));
+        let was_closed = Arc::clone(&is_closed);
+        let client = Arc::new(PerProcess::new(move || {
+            if was_closed.load(Ordering::Relaxed) {
+                return Err(raised(ErrorCode::Closed, "the client is closed"));
+            }
+            let runtime = runtime::handle()?;
+            Python::attach(|py| {
+                py.import("quorate._base")?
+                    .call_method0("prepare_process")
+                    .map(drop)
+            })?;
+            let _inside = runtime.enter();
+            let client = Arc::new(builder.clone().build().map_err(|error| raise(&error))?);
+            runtime::close_at_exit(&client);
+            Ok(client)
+        })?);
+        Ok(Self { client, is_closed })
     }
 
-    /// Whether this process is a child of the one that made it.
-    fn is_forked(&self) -> bool {
-        self.client.is_forked()
+    fn connection_state(&self) -> &'static str {
+        let state = match self.client.existing() {
+            Some(client) => client.connection_state(),
+            None if self.is_closed.load(Ordering::Relaxed) => ConnectionState::Closed,
+            None => ConnectionState::Idle,
+        };
+        state.name()
     }
 
     fn connected(&self) -> PyResult<Operation> {
@@ -148,7 +200,10 @@ impl Core {
     }
 
     fn close(&self) -> PyResult<Operation> {
-        let client = self.client()?.clone();
+        self.is_closed.store(true, Ordering::Relaxed);
+        let Some(client) = self.client.existing().cloned() else {
+            return Ok(Operation::unit(async { Ok(()) }));
+        };
         // A task of its own, so that cancelling the operation does not stop it.
         let closing = runtime::handle()?.spawn(async move { client.close().await });
         Ok(Operation::unit(async move {
@@ -225,19 +280,17 @@ impl Core {
     }
 
     fn watch_service(&self, service: &str) -> PyResult<Stream> {
+        let client = self.client()?;
         let _inside = runtime::handle()?.enter();
-        let watch = self
-            .client()?
+        let watch = client
             .watch_service(service)
             .map_err(|error| raise(&error))?;
         let events = watch.try_with_views();
         Ok(Stream::new(events, values::service_event))
     }
 
-    fn service(&self, service: &str) -> PyResult<Service> {
-        let _inside = runtime::handle()?.enter();
-        let handle = self.client()?.service(service);
-        Ok(Service::new(handle.map_err(|error| raise(&error))?))
+    fn service(&self, service: String) -> PyResult<Service> {
+        Service::new(self, service)
     }
 
     #[allow(clippy::too_many_arguments)]
@@ -254,9 +307,12 @@ impl Core {
     ) -> PyResult<Pick> {
         let client = self.client()?;
         let call = call::describe(method, path, labels.as_ref(), headers.as_ref(), baggage);
-        Pick::new(hash, exclude, |options| {
-            client.pick_call(service, options, &call)
-        })
+        Pick::new(
+            hash,
+            exclude,
+            |options| client.pick_call(service, options, &call),
+            |error| self.await_first_view(service, error),
+        )
     }
 
     fn may_retry(&self, service: &str) -> PyResult<bool> {

@@ -10,8 +10,8 @@
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
 //!
-//! After a fork, everything inherited answers with `ForkedClientError` and is never dropped: see
-//! [`quorate_bridge::fork`].
+//! After a fork, a client opens again in the child ([`per_process`]). Whatever the parent holds raises
+//! `ForkedClientError` there and is never dropped: see [`quorate_bridge::fork`].
 
 use pyo3::prelude::*;
 
@@ -25,21 +25,24 @@ mod completions;
 mod config;
 mod errors;
 mod holding;
+mod json_rpc;
 mod locks;
 mod logs;
 mod once;
 mod operation;
+mod per_process;
 mod pick;
 mod queue;
 mod registration;
 mod runtime;
 mod security;
+mod signals;
 mod stream;
 mod txn;
 mod values;
 mod wakeup;
 
-#[pymodule]
+#[pymodule(gil_used = false)]
 mod _quorate {
     #[pymodule_export]
     use crate::admission::{Admission, header_text, receive, refusal_mark, rejection};
@@ -58,6 +61,8 @@ mod _quorate {
     #[pymodule_export]
     use crate::errors::error_codes;
     #[pymodule_export]
+    use crate::json_rpc::{json_rpc_failed, json_rpc_labels};
+    #[pymodule_export]
     use crate::locks::{Fence, Guard, Leadership, Lease};
     #[pymodule_export]
     use crate::logs::{log_fileno, next_logs, set_log_level};
@@ -72,9 +77,14 @@ mod _quorate {
     #[pymodule_export]
     use crate::registration::{Check, Registration};
     #[pymodule_export]
-    use crate::runtime::{close_all, shut_down};
+    use crate::runtime::{close_all, close_at_c_exit, shut_down};
+    #[pymodule_export]
+    use crate::signals::{intercept_signal, is_unhandled, restore_signal, take_signal};
     #[pymodule_export]
     use crate::stream::Stream;
     #[pymodule_export]
     use crate::txn::{Compare, Op};
+
+    #[pymodule_export]
+    const MAX_INSPECTED_BYTES: usize = quorate::exchange::json_rpc::MAX_RESPONSE_BYTES;
 }

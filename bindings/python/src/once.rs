@@ -6,11 +6,12 @@ use quorate::once;
 use crate::arguments::{Seconds, Time, duration};
 use crate::client::Core;
 use crate::locks::Guard;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{Operation, object};
+use crate::per_process::PerProcess;
 
 /// One scheduled time of a job.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Once(Shared<once::Once>);
+pub(crate) struct Once(PerProcess<once::Once>);
 
 #[pymethods]
 impl Once {
@@ -22,11 +23,15 @@ impl Once {
         ttl: Seconds,
         timeout: Option<Seconds>,
     ) -> PyResult<Self> {
-        let mut once = core.client()?.once(name, scheduled.0).ttl(duration(ttl)?);
-        if let Some(timeout) = timeout {
-            once = once.timeout(duration(timeout)?);
-        }
-        Ok(Self(Shared::new(once)))
+        let (ttl, timeout) = (duration(ttl)?, timeout.map(duration).transpose()?);
+        core.per_process(move |client| {
+            let once = client.once(name.clone(), scheduled.0).ttl(ttl);
+            Ok(match timeout {
+                Some(timeout) => once.timeout(timeout),
+                None => once,
+            })
+        })
+        .map(Self)
     }
 
     fn acquire(&self) -> PyResult<Operation> {

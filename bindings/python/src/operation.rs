@@ -117,7 +117,7 @@ impl Operation {
 impl Operation {
     /// Waits until it is done. Every call of the blocking client waits here: under gevent or
     /// eventlet by yielding to other greenlets, otherwise by blocking the thread.
-    fn wait(this: &Bound<'_, Self>) -> PyResult<Py<PyAny>> {
+    pub(crate) fn wait(this: &Bound<'_, Self>) -> PyResult<Py<PyAny>> {
         static CURRENT_HUB: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         let py = this.py();
         let current_hub = CURRENT_HUB.import(py, "quorate._green", "current_hub")?;

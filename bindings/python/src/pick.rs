@@ -18,9 +18,11 @@ use quorate_bridge::Inherited;
 use crate::arguments::{Hash, duration, ids, invalid};
 use crate::attempts::{Attempts, Verdict};
 use crate::call::{self, Labels};
+use crate::client::Core;
 use crate::errors::raise;
 use crate::operation::Operation;
-use crate::values;
+use crate::per_process::PerProcess;
+use crate::{runtime, values};
 
 /// What an HTTP status says of the instance: the number of an outcome, and for how many seconds it
 /// asks to be left alone. The same for the adapters of all languages.
@@ -39,18 +41,23 @@ pub(crate) fn outcome_of(number: u8, retry_after: Option<Duration>) -> PyResult<
 /// A followed service: picks without looking it up by name.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Service {
-    handle: Inherited<ServiceHandle>,
+    handle: PerProcess<ServiceHandle>,
+    core: Core,
+    service: String,
 }
 
 impl Service {
-    pub(crate) fn new(handle: ServiceHandle) -> Self {
-        Self {
-            handle: Inherited::new(handle),
-        }
-    }
-
-    fn handle(&self) -> PyResult<&ServiceHandle> {
-        self.handle.get().map_err(|error| raise(&error))
+    pub(crate) fn new(core: &Core, service: String) -> PyResult<Self> {
+        let name = service.clone();
+        let handle = core.per_process(move |client| {
+            let _inside = runtime::handle()?.enter();
+            client.service(&name).map_err(|error| raise(&error))
+        })?;
+        Ok(Self {
+            handle,
+            core: core.clone(),
+            service,
+        })
     }
 }
 
@@ -59,13 +66,13 @@ impl Service {
     /// The service's name.
     #[getter]
     fn name(&self) -> PyResult<&str> {
-        Ok(self.handle()?.key().name())
+        Ok(self.handle.get()?.key().name())
     }
 
     /// The view of this moment, from memory; `None` while nothing is known.
     #[getter]
     fn view(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        let view = self.handle()?.view();
+        let view = self.handle.get()?.view();
         view.map(|view| values::service_view(py, view)).transpose()
     }
 
@@ -85,20 +92,25 @@ impl Service {
         baggage: Option<&str>,
         headers: Option<Labels>,
     ) -> PyResult<Pick> {
-        let handle = self.handle()?;
+        let handle = self.handle.get()?;
         let call = call::describe(method, path, labels.as_ref(), headers.as_ref(), baggage);
-        Pick::new(hash, exclude, |options| handle.pick_call(options, &call))
+        Pick::new(
+            hash,
+            exclude,
+            |options| handle.pick_call(options, &call),
+            |error| self.core.await_first_view(&self.service, error),
+        )
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.
     fn may_retry(&self) -> PyResult<bool> {
-        Ok(self.handle()?.may_retry())
+        Ok(self.handle.get()?.may_retry())
     }
 
     /// The request headers that the policy's routes read.
     #[pyo3(name = "_routing_headers")]
     fn routing_headers(&self) -> PyResult<Vec<String>> {
-        Ok(self.handle()?.routing_headers())
+        Ok(self.handle.get()?.routing_headers())
     }
 
     /// Begins the attempts of an HTTP request.
@@ -121,7 +133,7 @@ impl Service {
             headers: headers.owned(),
             ..OwnedCall::default()
         };
-        let attempts = exchange::Attempts::new(self.handle()?.clone(), call, Some(retries));
+        let attempts = exchange::Attempts::new(self.handle.get()?.clone(), call, Some(retries));
         Ok(Attempts {
             attempts: Inherited::new(attempts),
             is_idempotent,
@@ -131,14 +143,17 @@ impl Service {
     /// The service that this name means as a URL host, from memory; `None` if it must be searched.
     #[pyo3(name = "_match_host")]
     fn match_host(&self) -> PyResult<Option<String>> {
-        self.handle()?.match_host().map_err(|error| raise(&error))
+        self.handle
+            .get()?
+            .match_host()
+            .map_err(|error| raise(&error))
     }
 
     /// Searches for the service that this name means as a URL host.
     #[pyo3(name = "_find_host")]
     fn find_host(&self, timeout: Option<f64>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        let handle = self.handle()?.clone();
+        let handle = self.handle.get()?.clone();
         Ok(Operation::new(
             async move { handle.find_host(timeout).await },
             |py, name: String| name.into_py_any(py),
@@ -178,23 +193,31 @@ impl Pick {
     pub(crate) fn new(
         hash: Option<Hash>,
         exclude: Option<&Bound<'_, PyAny>>,
-        pick: impl FnOnce(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
+        pick: impl Fn(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
+        should_retry: impl FnOnce(&Error) -> PyResult<bool>,
     ) -> PyResult<Self> {
-        let hash = hash.map(|hash| hash.0);
         let exclude = ids(exclude)?;
-        let picked = if exclude.is_empty() {
-            pick(&PickOptions {
-                hash,
-                exclude_ids: &[],
-            })
-        } else {
-            let exclude: Vec<&str> = exclude.iter().map(|id: &PyBackedStr| &**id).collect();
-            pick(&PickOptions {
-                hash,
-                exclude_ids: &exclude,
-            })
+        let borrowed: Vec<&str>;
+        let options = PickOptions {
+            hash: hash.map(|hash| hash.0),
+            exclude_ids: if exclude.is_empty() {
+                &[]
+            } else {
+                borrowed = exclude.iter().map(|id: &PyBackedStr| &**id).collect();
+                &borrowed
+            },
         };
-        picked.map(Self::from).map_err(|error| raise(&error))
+        match pick(&options) {
+            Ok(picked) => Ok(Self::from(picked)),
+            Err(error) => {
+                let again = if should_retry(&error)? {
+                    pick(&options)
+                } else {
+                    Err(error)
+                };
+                again.map(Self::from).map_err(|error| raise(&error))
+            }
+        }
     }
 
     fn rules(&self) -> CallRules {

@@ -10,12 +10,13 @@ use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
 use crate::errors::raise;
 use crate::locks::Guard;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{Operation, object};
+use crate::per_process::PerProcess;
 use crate::values;
 
 /// A queue with its settings.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Queue(Shared<queue::Queue>);
+pub(crate) struct Queue(PerProcess<queue::Queue>);
 
 #[pymethods]
 impl Queue {
@@ -30,23 +31,34 @@ impl Queue {
         opens_on_item: Option<String>,
         opens_on_release: &Bound<'_, PyAny>,
     ) -> PyResult<Self> {
-        let mut queue = core.client()?.queue(name).ttl(duration(ttl)?);
-        if boolean("priority", priority)? {
-            queue = queue.priority();
-        }
-        if let Some(deliveries) = max_deliveries {
-            queue = queue.max_deliveries(count("max_deliveries", deliveries)?);
-        }
-        if let Some(size) = opens_at_size {
-            queue = queue.opens_at_size(count("opens_at_size", size)?);
-        }
-        if let Some(item) = opens_on_item {
-            queue = queue.opens_on_item(item);
-        }
-        if boolean("opens_on_release", opens_on_release)? {
-            queue = queue.opens_on_release();
-        }
-        Ok(Self(Shared::new(queue)))
+        let (ttl, priority) = (duration(ttl)?, boolean("priority", priority)?);
+        let max_deliveries = max_deliveries
+            .map(|value| count("max_deliveries", value))
+            .transpose()?;
+        let opens_at_size = opens_at_size
+            .map(|value| count("opens_at_size", value))
+            .transpose()?;
+        let opens_on_release = boolean("opens_on_release", opens_on_release)?;
+        core.per_process(move |client| {
+            let mut queue = client.queue(name.clone()).ttl(ttl);
+            if priority {
+                queue = queue.priority();
+            }
+            if let Some(deliveries) = max_deliveries {
+                queue = queue.max_deliveries(deliveries);
+            }
+            if let Some(size) = opens_at_size {
+                queue = queue.opens_at_size(size);
+            }
+            if let Some(item) = &opens_on_item {
+                queue = queue.opens_on_item(item.clone());
+            }
+            if opens_on_release {
+                queue = queue.opens_on_release();
+            }
+            Ok(queue)
+        })
+        .map(Self)
     }
 
     fn put(

@@ -1,6 +1,7 @@
 //! A registration that is kept alive.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use pyo3::prelude::*;
@@ -12,6 +13,9 @@ use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::Operation;
 use crate::stream::Stream;
+
+/// How long a stopping worker waits for the servers.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A registered instance.
 #[pyclass(frozen, module = "quorate._quorate")]
@@ -105,6 +109,21 @@ impl Registration {
         Ok(Stream::new(checks.map(Ok), |py, check| {
             Ok(Py::new(py, Check(Inherited::new(antidote::Mutex::new(Some(check)))))?.into_any())
         }))
+    }
+
+    /// Deregisters a stopping worker. With `hand_over`, its address stays listed for its successor.
+    /// Failures are ignored, because the worker stops regardless and its record then expires.
+    fn leave(&self, hand_over: bool) -> PyResult<Operation> {
+        self.holding.give_up(move |registered| async move {
+            let leave = Box::pin(async {
+                if hand_over {
+                    let _ = registered.hand_over().await;
+                }
+                registered.deregister().await
+            });
+            let _ = tokio::time::timeout(LEAVE_TIMEOUT, leave).await;
+            Ok(())
+        })
     }
 
     fn deregister(&self) -> PyResult<Operation> {

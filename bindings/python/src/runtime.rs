@@ -33,6 +33,19 @@ pub(crate) fn close_all(py: Python<'_>) {
     py.detach(|| RUNTIMES.close_all());
 }
 
+/// Runs [`close_all`] in `exit(3)`, for a host that may exit without finalizing Python.
+#[pyfunction]
+#[allow(unsafe_code)]
+pub(crate) fn close_at_c_exit() {
+    extern "C" fn close() {
+        // A signal handler may call `exit` on a thread that is inside the runtime, and cannot enter it again.
+        let closing = std::thread::Builder::new().spawn(|| RUNTIMES.close_all());
+        let _ = closing.map(std::thread::JoinHandle::join);
+    }
+    // SAFETY: Python never unloads an extension module, so the function outlives the process's exit.
+    unsafe { libc::atexit(close) };
+}
+
 /// Ends the log and the threads, for the interpreter's exit. Afterwards no client can be made.
 #[pyfunction]
 pub(crate) fn shut_down(py: Python<'_>) {

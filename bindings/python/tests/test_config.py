@@ -111,15 +111,40 @@ def test_updates_outlast_the_event_loop(server, client, name):
     assert (config["key"], config.freshness.state) == (b"value", "stale")
 
 
-def test_a_forked_child_cannot_read_values_that_no_longer_update(client, name):
+def test_a_forked_child_reads_current_values(client, name):
     with client.config(name) as config:
 
         def child():
             with config:
-                for use in (lambda: config.get("key"), config.snapshot, config.changes, lambda: config.freshness):
-                    with pytest.raises(quorate.ForkedClientError):
-                        use()
+                client.put(f"{name}/key", "first")
+                until("the key arrives", lambda: "key" in config)
+                client.put(f"{name}/key", "second")
+                assert {"key": b"second"} in config.changes()
 
         in_child(child)
-        client.put(f"{name}/key", "value")
-        until("the key arrives", lambda: "key" in config)
+        client.put(f"{name}/other", "value")
+        until("the parent's goes on", lambda: "other" in config)
+
+
+def test_a_forked_child_keeps_the_last_good_values(client, name):
+    client.put(f"{name}/key", "1")
+    with client.config(name, json=True) as config:
+        client.put(f"{name}/key", "{")
+
+        def child():
+            assert (config["key"], config.freshness.state) == (1, "stale")
+            client.put(f"{name}/key", "2")
+            until("the key arrives", lambda: config["key"] == 2)
+
+        in_child(child)
+
+
+def test_updates_do_not_end_in_silence(program, server, name):
+    source = """
+import sys, quorate
+client = quorate.Client(sys.argv[1])
+config = client.config(sys.argv[2], validator=lambda values: sys.exit() if values else None)
+client.put(sys.argv[2] + "/key", "value")
+list(config.changes())
+"""
+    assert "stopped updating (SystemExit)" in program(source, server.client, name).end()[2]

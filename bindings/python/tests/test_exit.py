@@ -55,6 +55,13 @@ ENDINGS = {
         "    await asyncio.sleep(0.1)\n"
         "asyncio.run(main())"
     ),
+    "a pool's child": (
+        "import concurrent.futures, multiprocessing\n"
+        "def hold(): quorate.Client(address).lock(name, ttl=60).acquire(keep=True)\n"
+        "import warnings; warnings.simplefilter('ignore', DeprecationWarning)\n"
+        "with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context('fork')) as pool:\n"
+        "    pool.submit(hold).result()"
+    ),
     "an exit inside a block": (
         "with client.lock(name, ttl=60):\n    print('ending', flush=True)\n    sys.exit(0)"
     ),
@@ -83,6 +90,15 @@ def test_exit_with(
     assert ended.line() == "ending"
     code, _, errors = ended.end()
     assert (code, errors) == (0, "")
+    assert_released(client, name)
+
+
+@pytest.mark.usefixtures("long_close_timeout")
+def test_exit_by_raising_sigterm_again(
+    server: Server, client: Client, name: str, program: Callable[..., Program]
+) -> None:
+    source = START + ENDINGS["a held lock"] + "\nsignal.raise_signal(signal.SIGTERM)"
+    assert program(source, server.client, name).end() == (-signal.SIGTERM, "", "")
     assert_released(client, name)
 
 

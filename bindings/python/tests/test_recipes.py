@@ -259,13 +259,13 @@ def test_ctrl_c_leaves_no_key(client, name, wait):
 
 
 def test_a_forked_child_completes_nothing(client, name):
-    queue, barrier = client.queue(f"{name}/queue"), client.barrier(f"{name}/barrier")
+    queue = client.queue(f"{name}/queue")
     double, once = client.double_barrier(f"{name}/double", 1), client.once(f"{name}/once", NOON)
     queue.put("job")
     with queue.claim() as claim, double.enter() as participant, once.acquire() as run:
 
         def child():
-            uses = [queue.claim, barrier.set, double.enter, once.acquire, claim.ack, participant.leave, run.done]
+            uses = [claim.ack, participant.leave, run.done]
             for use in [*uses, claim.txn, lambda: run.put(name, "child")]:
                 with pytest.raises(quorate.ForkedClientError):
                     use()

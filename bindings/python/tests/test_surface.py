@@ -59,11 +59,13 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
                 there[key] = parameter.replace(annotation="Callable[[], bool]")
             elif parameter.annotation == "Callable[[AsyncRun], object]":
                 there[key] = parameter.replace(annotation="Callable[[Run], object]")
+            elif parameter.annotation == "Callable[[AsyncLeadership], Awaitable[T]]":
+                there[key] = parameter.replace(annotation="Callable[[Leadership], T]")
         assert list(here.values()) == list(there.values()), f"{sync.__name__}.{name}"
 
 
 def test_whatever_waits_is_awaited() -> None:
-    never_wait = {"service", "pick", "may_retry", "metrics", "policy", "caller", "zone"}
+    never_wait = {"service", "pick", "may_retry", "metrics", "policy", "caller", "zone", "connection_state"}
     return_something_to_enter_or_iterate = {
         "lock",
         "try_lock",
@@ -116,7 +118,7 @@ def test_everything_named_is_there() -> None:
 def test_adapters_are_loaded_only_when_they_are_asked_for() -> None:
     code = (
         "import sys, quorate\n"
-        "print(*{'flask', 'httpx', 'opentelemetry', 'requests', 'starlette', 'urllib3'} & set(sys.modules))"
+        "print(*{'aiohttp', 'django', 'flask', 'httpx', 'opentelemetry', 'requests', 'starlette', 'urllib3'} & set(sys.modules))"
     )
     ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=50)
     assert (ran.returncode, ran.stdout) == (0, "\n"), ran.stderr

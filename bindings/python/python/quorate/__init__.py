@@ -3,8 +3,8 @@
 ``Client`` blocks, ``AsyncClient`` is for asyncio; they are otherwise the same. One client serves
 a whole program, from all its threads or tasks.
 
-After a fork, whatever was made before it raises ``ForkedClientError`` in the child, where it does
-not touch what the parent holds; the child opens a client of its own.
+A client can be used in a forked child, where it opens a connection of its own. Locks, registrations
+and streams stay the parent's, and raise ``ForkedClientError`` in the child.
 """
 
 from quorate._async import AsyncClient
@@ -73,6 +73,7 @@ from quorate._values import (
     CacheState,
     ConfigFreshness,
     ConfigRejection,
+    ConnectionState,
     Duration,
     Freshness,
     Instance,
@@ -129,6 +130,7 @@ __all__ = [
     "ConfigRejection",
     "ConfigSnapshot",
     "ConflictError",
+    "ConnectionState",
     "CorruptError",
     "DoubleBarrier",
     "DroppedHandleWarning",

@@ -58,8 +58,7 @@ class AsyncClient(BaseClient):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        if not self._core.is_forked():
-            await self.close()
+        await self.close()
 
     async def server_status(self) -> tuple[ServerStatus, ...]:
         """Asks every server how it is."""

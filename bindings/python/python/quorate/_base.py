@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Literal
 
-from quorate import _logging, _quorate
+from quorate import _exit, _logging, _quorate
 from quorate._errors import UnavailableError
-from quorate._values import Duration, Instance, Labels, Policy
+from quorate._values import ConnectionState, Duration, Instance, Labels, Policy
 
 Algorithm = Literal["p2c", "weighted_random", "weighted_round_robin", "maglev"]
 SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
@@ -17,6 +17,12 @@ SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
 
 def _addresses(given: str | Iterable[str] | None) -> list[str]:
     return [given] if isinstance(given, str) else list(given or ())
+
+
+def prepare_process() -> None:
+    """Called by the native module whenever a client opens, which it does again in a forked child."""
+    _logging.start()
+    _exit.install_hooks()
 
 
 def decided(admission: _quorate.Admission | None, service: str) -> _quorate.Admission:
@@ -134,7 +140,12 @@ class BaseClient:
             zone,
             ignore_policies,
         )
-        _logging.start()
+
+    @property
+    def connection_state(self) -> ConnectionState:
+        """Whether a server is reachable, from memory. It is ``idle`` until the first attempt to
+        connect has ended."""
+        return self._core.connection_state()
 
     @property
     def caller(self) -> str | None:

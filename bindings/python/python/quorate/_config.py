@@ -7,24 +7,33 @@ one dictionary lookup, and updates do not depend on any event loop.
 from __future__ import annotations
 
 import inspect
+import os
 import threading
+import time
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any
 
-from quorate import _loop, _quorate
+from quorate import _loop, _quorate, _uwsgi
 from quorate._async_handles import AsyncStream, _AsyncHeld
-from quorate._errors import FailedPreconditionError, ForkedClientError, QuorateError
+from quorate._errors import ClosedError, FailedPreconditionError, ForkedClientError, QuorateError
+from quorate._logging import notices
 from quorate._snapshot import ConfigSnapshot, decode_json
 from quorate._sync_handles import Stream, _Held
 from quorate._values import ConfigFreshness, ConfigRejection, Duration
 
 Validator = Callable[[ConfigSnapshot], object]
+#: Seconds for which the first read in a forked child waits for current values, before it returns the parent's.
+_RELOAD_TIMEOUT = 2.0
 
 
 class Updater:
     """Accepts or rejects the candidates of one configuration."""
+
+    #: The last accepted snapshot.
+    snapshot: ConfigSnapshot
 
     def __init__(
         self,
@@ -37,13 +46,28 @@ class Updater:
     ) -> None:
         if validator is not None and (not callable(validator) or inspect.iscoroutinefunction(validator)):
             raise TypeError("the validator must be a plain function that takes a snapshot")
-        #: Keeps the client open.
-        self._core = core
+        #: Also keeps the client open.
+        self._open = partial(_quorate.Config, core, prefix, document, json, validator is not None, timeout)
         self._validator = validator
         self._accepted: _quorate.Candidate | None = None
         #: The exception behind the latest rejection.
         self._cause: Exception | None = None
-        self.native = _quorate.Config(core, prefix, document, json, validator is not None, timeout)
+        self._is_stopped = False
+        self._pid = os.getpid()
+        self._reopening: dict[int, threading.RLock] = {}
+        self.native = self._open()
+
+    def here(self) -> _quorate.Config:
+        """This process's subscription. That of a forked child starts with its parent's last values."""
+        pid = os.getpid()
+        if self._pid != pid and not self._is_stopped:
+            with self._reopening.setdefault(pid, threading.RLock()):
+                if self._pid != pid:
+                    self.native, self._accepted = self._open(), None
+                    self.native.accept(self.snapshot)
+                    self._start().wait(_RELOAD_TIMEOUT)
+                    self._pid = pid
+        return self.native
 
     def load(self) -> Updater:
         """Waits for the first good snapshot, and starts the thread."""
@@ -62,6 +86,7 @@ class Updater:
         return self
 
     def stop(self) -> None:
+        self._is_stopped = True
         with suppress(ForkedClientError):
             self.native.close()
 
@@ -69,7 +94,8 @@ class Updater:
     def _loading(self) -> Iterator[None]:
         try:
             yield
-            threading.Thread(target=self._follow, name="quorate-config", daemon=True).start()
+            if not _uwsgi.is_master():
+                self._start()
         except BaseException as error:
             self.stop()
             cause, self._cause = self._cause, None
@@ -77,15 +103,31 @@ class Updater:
                 raise error from cause
             raise
 
-    def _follow(self) -> None:
+    def _start(self) -> threading.Event:
+        """Starts the thread. The event is set after its first attempt to get values."""
+        attempted = threading.Event()
+        threading.Thread(target=self._follow, args=(self.native, attempted), name="quorate-config", daemon=True).start()
+        return attempted
+
+    def _follow(self, native: _quorate.Config, attempted: threading.Event) -> None:
         try:
-            # Only a close or a fork fails it.
-            with suppress(QuorateError):
-                while True:
-                    self._consider(self.native.next_candidate().wait())
+            while True:
+                try:
+                    self._consider(native.next_candidate().wait())
+                    attempted.set()
+                except (ClosedError, ForkedClientError):
+                    return
+                except QuorateError:
+                    # Only before a child's first good snapshot. `freshness` or `rejection` has the reason.
+                    attempted.set()
+                    time.sleep(0.5)
+        except BaseException as error:
+            notices.error("configuration %s stopped updating (%s); open it again", native.prefix, type(error).__name__)
+            raise
         finally:
             # If the thread is killed, the values must not go on looking live.
-            self.stop()
+            with suppress(ForkedClientError):
+                native.close()
 
     def _consider(self, candidate: _quorate.Candidate) -> None:
         try:
@@ -95,7 +137,7 @@ class Updater:
             self._cause = error
             self.native.reject(f"{type(error).__name__}: {error}")
         else:
-            self._accepted, self._cause = candidate, None
+            self._accepted, self._cause, self.snapshot = candidate, None, snapshot
             self.native.accept(snapshot)
 
     def _decode(self, candidate: _quorate.Candidate) -> ConfigSnapshot:
@@ -119,6 +161,7 @@ class _BaseConfig:
     __iter__ = None
 
     def __init__(self, updater: Updater) -> None:
+        self._updater = updater
         self._native = updater.native
         #: With its trailing ``/``.
         self.prefix = self._native.prefix
@@ -127,27 +170,32 @@ class _BaseConfig:
 
     def get(self, key: str, default: Any = None) -> Any:
         """The current value of a key relative to the prefix, from memory."""
-        return self._native.current().get(key, default)
+        return self.snapshot().get(key, default)
 
     def __getitem__(self, key: str) -> Any:
-        return self._native.current()[key]
+        return self.snapshot()[key]
 
     def __contains__(self, key: object) -> bool:
-        return key in self._native.current()
+        return key in self.snapshot()
 
     def snapshot(self) -> ConfigSnapshot:
         """All current values, from memory. Use one snapshot to read keys that belong together."""
-        return self._native.current()
+        try:
+            return self._native.current()
+        except ForkedClientError:
+            with suppress(ClosedError):
+                self._native = self._updater.here()
+            return self._updater.snapshot
 
     @property
     def freshness(self) -> ConfigFreshness:
         """How current the values are."""
-        return self._native.freshness()
+        return self._updater.here().freshness()
 
     @property
     def rejection(self) -> ConfigRejection | None:
         """Why the newest values are not in force; ``None`` once later ones are accepted."""
-        return self._native.rejection()
+        return self._updater.here().rejection()
 
 
 class Config(_BaseConfig, _Held):
@@ -159,7 +207,7 @@ class Config(_BaseConfig, _Held):
 
     def close(self) -> None:
         """Stops the updates and ends ``changes()``. Reads return the last values."""
-        self._native.close()
+        self._updater.stop()
 
     _give_up = close
 
@@ -173,7 +221,7 @@ class AsyncConfig(_BaseConfig, _AsyncHeld):
 
     async def close(self) -> None:
         """See ``Config.close``."""
-        self._native.close()
+        self._updater.stop()
 
     _give_up = close
 
@@ -193,7 +241,7 @@ class _Cursor:
 
 class _Changes(Stream[Any]):
     def __init__(self, config: Config) -> None:
-        super().__init__(config._native.changes())
+        super().__init__(config._updater.here().changes())
         self._cursor = _Cursor(config)
 
     def __next__(self) -> ConfigSnapshot:
@@ -205,7 +253,7 @@ class _Changes(Stream[Any]):
 
 class _AsyncChanges(AsyncStream[Any]):
     def __init__(self, config: AsyncConfig) -> None:
-        super().__init__(config._native.changes())
+        super().__init__(config._updater.here().changes())
         self._cursor = _Cursor(config)
 
     async def __anext__(self) -> ConfigSnapshot:

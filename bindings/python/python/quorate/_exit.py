@@ -5,9 +5,17 @@ from __future__ import annotations
 import atexit
 import os
 import signal
+import sys
+from collections.abc import Callable
+from functools import cache
 from types import FrameType
+from typing import NoReturn
 
-from quorate import _logging, _quorate
+from quorate import _logging, _quorate, _uwsgi
+
+#: Run before the clients close.
+before_closing: list[Callable[[], None]] = []
+_imported_by = os.getpid()
 
 
 def close_on_sigterm() -> None:
@@ -31,8 +39,74 @@ def close_on_sigterm() -> None:
     signal.signal(signal.SIGTERM, handle)
 
 
+def before_signal(number: int) -> None:
+    """Closes the clients if a signal that this process is about to send itself will end it."""
+    ends = number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM) and _quorate.is_unhandled(number)
+    # The kernel drops the unhandled signals of a container's first process.
+    if ends and os.getpid() != 1:
+        _close()
+
+
+def install_hooks() -> None:
+    """Covers the orderly exits that skip ``atexit``."""
+    _hook_raise_signal()
+    if _is_child():
+        _hook_os_exit()
+
+
+@cache
+def _hook_raise_signal() -> None:
+    """After a graceful shutdown, uvicorn ends by raising SIGTERM again."""
+    original = signal.raise_signal
+
+    def raise_signal(number: int, /) -> None:
+        try:
+            before_signal(number)
+        finally:
+            original(number)
+
+    signal.raise_signal = raise_signal
+
+
+@cache
+def _hook_os_exit() -> None:
+    """The children of multiprocessing, Celery and socketserver end by ``os._exit``. The finalizers
+    of multiprocessing are no substitute: they run while threads still work, and never in Celery."""
+    original = os._exit
+
+    def _exit(status: int) -> NoReturn:
+        try:
+            _close()
+        finally:
+            original(status)
+
+    # Keeps it picklable by name.
+    _exit.__module__, _exit.__qualname__ = "os", "_exit"
+    os._exit = _exit
+
+
+def _is_child() -> bool:
+    pools = (sys.modules.get(name) for name in ("multiprocessing.process", "billiard.process"))
+    return os.getpid() != _imported_by or any(
+        getattr(pool.current_process(), "_parent_pid", None) for pool in pools if pool
+    )
+
+
+def _close() -> None:
+    try:
+        for hook in before_closing:
+            hook()
+    finally:
+        _quorate.close_all()
+
+
 @atexit.register
 def _end() -> None:
-    _quorate.close_all()
+    _close()
     _quorate.shut_down()
     _logging.join(0.2)
+
+
+# uWSGI finalizes Python neither in its master nor in a worker that it stops during a request.
+if _uwsgi.api():
+    _quorate.close_at_c_exit()

@@ -6,10 +6,11 @@ from __future__ import annotations
 import sys
 import warnings
 import weakref
+from contextlib import suppress
 from typing import Any, ClassVar, Generic, NamedTuple, Protocol, TypeVar
 
 from quorate import _quorate
-from quorate._errors import FailedPreconditionError
+from quorate._errors import FailedPreconditionError, ForkedClientError
 
 
 class DroppedHandleWarning(RuntimeWarning):
@@ -141,6 +142,9 @@ class Acquisitions(Generic[G]):
         """The owner's newest guard, or else the oldest of all: never the lock of a successor."""
         guards = sorted(self._unreleased(), key=lambda entry: entry[0].token)
         if not guards:
+            for reference in self._guards.keyrefs():
+                if inherited := reference():
+                    inherited._guard.is_released()  # Raises ForkedClientError.
             raise FailedPreconditionError(
                 f'lock "{self._name}" is not held through this object; call acquire(keep=True) before release()'
             )
@@ -154,8 +158,10 @@ class Acquisitions(Generic[G]):
             guard = reference()
             if guard is None:
                 continue
-            if guard._guard.is_released():
-                self._guards.pop(guard, None)
-            elif entry := self._guards.get(guard):
-                found.append((guard, entry[0]))
+            # A parent's guard does not count in a forked child.
+            with suppress(ForkedClientError):
+                if guard._guard.is_released():
+                    self._guards.pop(guard, None)
+                elif entry := self._guards.get(guard):
+                    found.append((guard, entry[0]))
         return found

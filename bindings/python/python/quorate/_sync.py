@@ -49,8 +49,7 @@ class Client(BaseClient):
         return self
 
     def __exit__(self, *_: object) -> None:
-        if not self._core.is_forked():
-            self.close()
+        self.close()
 
     def server_status(self) -> tuple[ServerStatus, ...]:
         """Asks every server how it is."""

@@ -10,6 +10,8 @@ from typing import Any, Literal, Protocol
 from quorate._errors import QuorateError
 
 CacheState = Literal["live", "stale", "snapshot", "static"]
+
+ConnectionState = Literal["idle", "connected", "disconnected", "closed"]
 #: A time that a program passes: seconds, text such as ``"1m30s"``, or a ``timedelta``.
 Duration = float | str | timedelta
 InstanceStatus = Literal["up", "starting", "draining", "down"]
