@@ -1,4 +1,4 @@
-"""Forks: the child is told, and touches nothing of its parent's."""
+"""Forks: the child uses inherited clients, and touches nothing of its parent's."""
 
 import asyncio
 import http.client
@@ -38,7 +38,7 @@ def in_child(what: Callable[[], None]) -> None:
     assert status == 0
 
 
-def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
+def test_the_child_is_told_by_everything_held(server: Server, name: str) -> None:
     client = Client(server.client)
     guard = client.lock(name).acquire()
     leadership = client.election(name + "e").campaign("me")
@@ -51,14 +51,6 @@ def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
     leaders = client.election(name + "e").observe()
     next(events)
     uses = [
-        lambda: client.get(name),
-        lambda: client.put(name, "x"),
-        lambda: client.pick(name),
-        lambda: client.service(name),
-        lambda: client.metrics(),
-        lambda: client.lock(name).acquire(),
-        lambda: client.watch(name),
-        lambda: client.close(),
         lambda: guard.unlock(),
         lambda: guard.is_lost,
         lambda: guard.lost.wait(0),
@@ -68,8 +60,6 @@ def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
         lambda: registration.update(weight=1),
         lambda: registration.deregister(),
         lambda: registration.revision,
-        lambda: service.pick(),
-        lambda: service.view,
         lambda: pick.report(quorate.Outcome.OK),
         lambda: next(watch),
         lambda: next(events),
@@ -86,10 +76,37 @@ def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
             raise AssertionError(f"use {number} did not notice")
 
     in_child(child)
-    for use in uses[:4]:
-        use()
     assert not guard.is_lost
     client.close()
+
+
+def test_a_client_and_its_handles_work_in_the_child(server: Server, client: Client, name: str) -> None:
+    closed, awaited = Client(server.client), AsyncClient(server.client)
+    closed.close()
+    client.register(name, "127.0.0.1:81", keep=True)
+    client.discover(name)
+    service, lock = client.service(name), client.lock(name, shared=True)
+    queue, barrier = client.queue(name + "q"), client.barrier(name + "b")
+    double, once = client.double_barrier(name + "d", 1), client.once(name + "o", 1)
+    election = client.election(name + "e")
+
+    def child() -> None:
+        assert service.pick().address == "127.0.0.1:81"
+        in_child(lambda: client.pick(name).report(quorate.Outcome.OK))
+        with lock as own, double.enter(), barrier.hold():
+            assert own.token > guard.token
+        with pytest.raises(quorate.ForkedClientError):
+            lock.release()
+        assert once.run(lambda _: election.run(lambda _: queue.put("item")))
+        asyncio.run(awaited.put(name, "child"))
+        with pytest.raises(quorate.ClosedError):
+            closed.get(name)
+        client.close()
+
+    with lock as guard:
+        in_child(child)
+        guard.put(name, "still held")
+    assert queue.status().ready == len(client.discover(name).instances) == 1
 
 
 def test_the_parent_keeps_what_it_holds(server: Server, name: str) -> None:
@@ -176,8 +193,7 @@ def test_forks_while_threads_are_busy(server: Server, name: str) -> None:
         thread.start()
 
     def child() -> None:
-        with pytest.raises(quorate.ForkedClientError):
-            client.get(name)
+        client.get(name)
         with Client(server.client) as mine:
             mine.put(name, "y")
 
@@ -196,7 +212,7 @@ def use_inherited(client: Client, name: str) -> str:
         client.get(name)
     except quorate.ForkedClientError as error:
         return error.code
-    return "not noticed"
+    return "usable"
 
 
 def use_own(address: str, name: str) -> bytes:
@@ -221,7 +237,7 @@ def test_multiprocessing_fork(server: Server, name: str) -> None:
         _inherited = client
         guard = client.lock(name).acquire()
         with multiprocessing.get_context("fork").Pool(2) as pool:
-            assert pool.apply(use_global, (name,)) == "forked"
+            assert pool.apply(use_global, (name,)) == "usable"
             assert pool.apply(use_own, (server.client, name)) == b"parent"
         assert not guard.is_lost
         guard.unlock()
@@ -277,9 +293,10 @@ def in_the_child(**_):
 def look():
     try:
         preloaded.get(name)
-        inherited = "not noticed"
+        inherited = "usable"
     except quorate.ForkedClientError as error:
         inherited = error.code
+    preloaded.lock(name + "-child", ttl=3600, shared=True).acquire(keep=True)
     return [inherited, mine.get("celery-" + name).value.decode()]
 """
 
@@ -293,6 +310,7 @@ def test_celery_prefork(
     for variable, value in {
         "SERVER": server.client,
         "NAME": name,
+        "QUORATE_TEST_CLOSE_TIMEOUT_SECONDS": "600",
         "FOLDER": str(tmp_path),
     }.items():
         monkeypatch.setenv(variable, value)
@@ -313,7 +331,7 @@ def test_celery_prefork(
         try:
             answers = [app.send_task("look") for _ in range(4)]
             for answer in answers:
-                assert answer.get(timeout=40, interval=0.05) == ["forked", "own"]
+                assert answer.get(timeout=40, interval=0.05) == ["usable", "own"]
             # The children keep their hands off the parent's lock.
             with pytest.raises(quorate.ConflictError):
                 client.try_lock(name)
@@ -322,7 +340,7 @@ def test_celery_prefork(
             code = worker.wait(40)
             print((tmp_path / "log").read_text())
         assert code == 0
-        with client.lock(name, timeout=30):
+        with client.lock(name, timeout=30), client.lock(name + "-child", timeout=30):
             pass
 
 
@@ -340,7 +358,7 @@ def post_fork(server, worker):
 def application(environ, start_response):
     try:
         preloaded.get(name)
-        inherited = "not noticed"
+        inherited = "usable"
     except quorate.ForkedClientError as error:
         inherited = error.code
     found = mine.get("preload-" + name)
@@ -382,7 +400,7 @@ def test_gunicorn_preload(server: Server, name: str, tmp_path: Path) -> None:
             connection.sock.settimeout(20)
             connection.request("GET", "/")
             answer = connection.getresponse().read().decode()
-            assert answer == "forked own", (tmp_path / "log").read_text()
+            assert answer == "usable own", (tmp_path / "log").read_text()
             connection.close()
             # The workers keep their hands off the master's lock, and it is renewed.
             time.sleep(2.5)

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
 from contextlib import suppress
+from functools import cached_property
 from types import TracebackType
 from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
+from quorate._backoff import pauses
 from quorate._errors import ForkedClientError, LockLostError, QuorateError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
-from quorate._logging import logger
+from quorate._jobs import await_job
+from quorate._logging import logger, notices
 from quorate._ownership import Acquisitions, call_site, hand_over
 from quorate._values import (
     Duration,
@@ -169,8 +172,8 @@ class _AsyncRenewed(Renewed, _AsyncHeld):
         return AsyncLostSignal(self)
 
 
-class Entering(Generic[Held]):
-    """To be awaited, or entered with ``async with``."""
+class Entering(Coroutine[Any, Any, Held], Generic[Held]):
+    """To be awaited, run as a task, or entered with ``async with``."""
 
     def __init__(self, make: Callable[[], Awaitable[Held]]) -> None:
         self._make = make
@@ -178,6 +181,19 @@ class Entering(Generic[Held]):
 
     def __await__(self) -> Generator[Any, None, Held]:
         return self._make().__await__()
+
+    @cached_property
+    def _steps(self) -> Generator[Any, None, Held]:
+        return self.__await__()
+
+    def send(self, value: None, /) -> Any:
+        return self._steps.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._steps.throw(*error)
+
+    def close(self) -> None:
+        self._steps.close()
 
     async def __aenter__(self) -> Held:
         held = await self._make()
@@ -411,6 +427,43 @@ class AsyncElection:
             return hand_over(leadership, self._core, site, keep)
 
         return Entering(make)
+
+    async def run(self, job: Callable[[AsyncLeadership], Awaitable[T]], *, value: str | bytes = "") -> T:
+        """See ``Election.run``. A loss cancels ``job``, and the next campaign begins once it has ended."""
+        while True:
+            leadership = await self._campaign_through_outages(value)
+            is_lost = True
+            try:
+                async with leadership:
+                    try:
+                        result: T = await await_job(job, leadership)
+                    except LockLostError:
+                        # It may concern another lock. An empty fenced write tells.
+                        with suppress(QuorateError):
+                            await leadership.txn()
+                            is_lost = False
+                        raise
+                    except Exception as error:
+                        if not leadership.is_lost:
+                            raise
+                        if not isinstance(error, QuorateError):
+                            notices.exception("the leader of %r failed after its loss", self.name)
+                        continue
+                    if not leadership.is_lost:
+                        return result
+            except LockLostError:
+                if not is_lost:
+                    raise
+
+    async def _campaign_through_outages(self, value: str | bytes) -> AsyncLeadership:
+        delays = pauses()
+        while True:
+            try:
+                return await self.campaign(value)
+            except QuorateError as error:
+                if not error.retryable:
+                    raise
+            await asyncio.sleep(next(delays))
 
     async def leader(self) -> Leader | None:
         """Who leads now."""

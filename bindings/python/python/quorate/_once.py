@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable
 from datetime import datetime
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncWork
+from quorate._jobs import await_job, call_job
 from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Work
 from quorate._values import Duration
@@ -51,11 +51,6 @@ class AsyncRun(AsyncWork):
         await self._give_up()
 
 
-def _reject_generator(result: object) -> None:
-    if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise TypeError("the job returned a generator, whose body has not run; pass a function without yield")
-
-
 class _BaseOnce:
     def __init__(
         self, core: _quorate.Core, name: str, scheduled: datetime | float, ttl: Duration, timeout: Duration | None
@@ -81,9 +76,7 @@ class Once(_BaseOnce):
         if run is None:
             return False
         with run:
-            if inspect.isawaitable(result := job(run)):
-                raise TypeError("an async job requires an AsyncClient")
-            _reject_generator(result)
+            call_job(job, run)
         run.done()  # The block has recorded the run, unless the job released it.
         return True
 
@@ -102,8 +95,6 @@ class AsyncOnce(_BaseOnce):
         if run is None:
             return False
         async with run:
-            if inspect.isawaitable(result := job(run)):
-                result = await result
-            _reject_generator(result)
+            await await_job(job, run)
         await run.done()  # The block has recorded the run, unless the job released it.
         return True

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import inspect
 import threading
+import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
 from typing import Generic, TypeVar
 
 from quorate import _quorate
-from quorate._errors import ForkedClientError, QuorateError
+from quorate._backoff import pauses
+from quorate._errors import ForkedClientError, LockLostError, QuorateError
 from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up, registering
-from quorate._logging import logger
+from quorate._jobs import call_job
+from quorate._logging import logger, notices
 from quorate._ownership import Acquisitions, call_site, hand_over
 from quorate._values import (
     Duration,
@@ -279,6 +282,49 @@ class Election:
         operation = self._core.campaign(self.name, value, self._ttl, timeout)
         leadership = Leadership(self._core, operation.wait())
         return hand_over(leadership, self._core, call_site(), keep)
+
+    def run(self, job: Callable[[Leadership], T], *, value: str | bytes = "") -> T:
+        """Calls ``job(leadership)`` whenever this program becomes the leader, also after outages.
+
+        A thread cannot be interrupted, so ``job`` must return once ``leadership.lost`` is set, or
+        let a fenced write's ``LockLostError`` escape. The next campaign begins only then. If it
+        returns or raises while leading, this resigns and does the same.
+        Raises ``ClosedError`` once the client is closed.
+        """
+        while True:
+            leadership = self._campaign_through_outages(value)
+            is_lost = True
+            try:
+                with leadership:
+                    try:
+                        result: T = call_job(job, leadership)
+                    except LockLostError:
+                        # It may concern another lock. An empty fenced write tells.
+                        with suppress(QuorateError):
+                            leadership.txn()
+                            is_lost = False
+                        raise
+                    except Exception as error:
+                        if not leadership.is_lost:
+                            raise
+                        if not isinstance(error, QuorateError):
+                            notices.exception("the leader of %r failed after its loss", self.name)
+                        continue
+                    if not leadership.is_lost:
+                        return result
+            except LockLostError:
+                if not is_lost:
+                    raise
+
+    def _campaign_through_outages(self, value: str | bytes) -> Leadership:
+        delays = pauses()
+        while True:
+            try:
+                return self.campaign(value)
+            except QuorateError as error:
+                if not error.retryable:
+                    raise
+            time.sleep(next(delays))
 
     def leader(self) -> Leader | None:
         """Who leads now."""
