@@ -161,7 +161,7 @@ def test_gunicorn_with_preload(
     with client.watch_service(name) as events:
         for event in events:
             ids = {instance.id for instance in event.view.instances}
-            if len(ids) == 2 and first[0].id not in ids:
+            if len(ids) == 2 and not ids & {first[0].id, f"{address}#0"}:
                 break
     gunicorn.send_signal(signal.SIGTERM)
     wait_for(client, name, 0)
@@ -233,7 +233,8 @@ register = quorate.Client.register
 def slow_register(*arguments, **options):
     registered = register(*arguments, **options)
     os.kill(os.getpid(), signal.SIGTERM)
-    registration._worker._stopping.wait()
+    while not registration._listing._records[os.getpid()]._is_leaving:
+        time.sleep(0.01)
     time.sleep(0.1)
     return registered
 

@@ -1,32 +1,42 @@
-"""Provider middleware for Starlette, FastAPI and other ASGI applications.
+"""Registration and provider middleware for Django, FastAPI and any other ASGI application.
 
+    app = quorate.asgi.register(app, client, "shop", 8080)
     app.add_middleware(quorate.asgi.Middleware, service="shop")
 
-It enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's baggage and
-trace context for the calls that the application makes through the HTTP adapters.
+The middleware enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's
+baggage and trace context for the calls that the application makes through the HTTP adapters.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, MutableMapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
 from quorate import _context, _loop, _provider
 from quorate._async import AsyncClient
 from quorate._errors import QuorateError
+from quorate._lifespan import Application as Application
+from quorate._lifespan import Message as Message
+from quorate._lifespan import Receive as Receive
+from quorate._lifespan import Registered
+from quorate._lifespan import Scope as Scope
+from quorate._lifespan import Send as Send
+from quorate._listing import Listing
 from quorate._quorate import Admission
+from quorate._sync import Client
 from quorate._values import Labels
 
-__all__ = ["Middleware"]
-
-Scope = MutableMapping[str, Any]
-Message = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
-Application = Callable[[Scope, Receive, Send], Awaitable[None]]
+__all__ = ["Middleware", "register"]
 
 _NAMES = {name.encode() for name in _provider.HEADERS}
+
+
+def register(app: Any, client: Client | AsyncClient, service: str, address: str | int, **options: Any) -> Registered:
+    """Like ``quorate.wsgi.register``. A worker is registered between the startup and the shutdown of the application's
+    lifespan, if it has one. ``check`` may be an async function. An ``AsyncClient`` is also ``request.state.quorate``.
+    """
+    return Registered(app, client, Listing(service, address, options))
 
 
 class Middleware:
@@ -45,7 +55,7 @@ class Middleware:
         trust_caller_header: bool | None = None,
         exempt: str | Iterable[str] = (),
     ) -> None:
-        """``client``: by default that of ``quorate.starlette.lifespan``. The options are those of
+        """``client``: by default that of ``register`` or ``quorate.starlette.lifespan``. The options are those of
         ``quorate.wsgi.Middleware``; their functions get the request's scope."""
         self._app = app
         self._client = client

@@ -1,9 +1,10 @@
-"""Provider middleware for Flask and other WSGI applications.
+"""Registration and provider middleware for Django, Flask and any other WSGI application.
 
-    app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, lambda: registration.client, "shop")
+    application = quorate.wsgi.Middleware(application, client, "shop")
+    application = quorate.wsgi.register(application, client, "shop", 8080)
 
-It enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's baggage and
-trace context for the calls that the application makes through the HTTP adapters.
+The middleware enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's
+baggage and trace context for the calls that the application makes through the HTTP adapters.
 """
 
 from __future__ import annotations
@@ -13,16 +14,43 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from quorate import _context, _provider
+from quorate import _context, _provider, _serving
 from quorate._errors import QuorateError
+from quorate._listing import Listing, Wrapper
 from quorate._sync import Client
 from quorate._values import Labels
 
-__all__ = ["Middleware"]
+__all__ = ["Middleware", "register"]
 
 T = TypeVar("T")
 Environ = dict[str, Any]
 Application = Callable[[Environ, Any], Iterable[bytes]]
+
+
+class Registered(Wrapper):
+    """The result of ``register``."""
+
+    def start(self) -> None:
+        """Registers this process, for a server that is neither recognized nor listens on the registered port."""
+        self._listing.start(self._client)
+
+    def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
+        self._listing.note_call(self._client)
+        body: Iterable[bytes] = self._app(environ, start_response)
+        return body
+
+
+def register(app: Application, client: Client, service: str, address: str | int, **options: Any) -> Registered:
+    """Wraps an application so that each process that serves it registers, and drains before it stops. A process that
+    only imports it does not register.
+
+    ``address`` and ``options`` are those of ``Client.register``, and:
+    ``check``: returns whether the worker is healthy; see ``Registration.check``.
+    ``check_interval``: seconds between checks, 3 by default.
+    """
+    registered = Registered(app, client, Listing(service, address, options))
+    _serving.when_serving(str(address), registered.start)
+    return registered
 
 
 class Middleware:
@@ -40,7 +68,7 @@ class Middleware:
         trust_caller_header: bool | None = None,
         exempt: str | Iterable[str] = (),
     ) -> None:
-        """``client``: the client, or a function that returns the current process's client, under a server that forks.
+        """``client``: the client, or a function that returns it.
         ``labels``: returns the labels of a request, for limits.
         ``lane``: replaces the request's lane. ``None`` leaves it, and ``""`` removes it.
         ``entry``: requests come from outsiders, so their lane and their ``quorate-caller`` header are dropped.

@@ -1,0 +1,103 @@
+"""Finds the processes that serve an application: neither a master that preloads it, nor a script that imports it."""
+
+from __future__ import annotations
+
+import _socket
+import importlib
+import os
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from quorate import _servers, _uwsgi
+from quorate._logging import notices
+
+#: Seconds after the import in which an unrecognized server is expected to open its port.
+_LISTEN_TIMEOUT = 60.0
+
+
+def when_serving(address: str, start: Callable[[], None]) -> None:
+    """Calls ``start`` in this process or its children, when they begin to serve."""
+    if _uwsgi.api():
+        _in_uwsgi_workers(start)
+        return
+    os.register_at_fork(after_in_child=lambda: _in_gunicorn_worker(start))
+    _in_gunicorn_worker(start)
+    if not _is_under_gunicorn():
+        arguments = address, start, os.getpid()
+        threading.Thread(target=_await_port, args=arguments, name="quorate-listening", daemon=True).start()
+
+
+def _in_uwsgi_workers(start: Callable[[], None]) -> None:
+    uwsgi = _uwsgi.api()
+    if not uwsgi.has_threads:
+        notices.error("uWSGI does not run background threads, so the application may not register; set enable-threads")
+    if uwsgi.worker_id():
+        start()
+        return
+    hooks = [getattr(uwsgi, "post_fork_hook", None)]
+    # Imported later, it would replace this hook. Without a master, it raises a plain Exception.
+    with suppress(Exception):
+        importlib.import_module("uwsgidecorators")
+        hooks.append(uwsgi.post_fork_hook)
+
+    def after_fork() -> None:
+        for hook in filter(None, dict.fromkeys(hooks)):
+            hook()
+        # Mules and spoolers have the id 0.
+        if uwsgi.worker_id():
+            start()
+
+    uwsgi.post_fork_hook = after_fork
+
+
+def _in_gunicorn_worker(start: Callable[[], None]) -> None:
+    server = _servers.current()
+    if not isinstance(server, _servers.Gunicorn):
+        return
+    serve = server.worker.run
+
+    # By then the worker has dropped its privileges, applied gevent's patches and loaded the application.
+    def run() -> None:
+        start()
+        serve()
+
+    server.worker.run = run
+
+
+def _is_under_gunicorn() -> bool:
+    return os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn")
+
+
+def _await_port(address: str, start: Callable[[], None], pid: int) -> None:
+    deadline = time.monotonic() + _LISTEN_TIMEOUT
+    # A greenlet survives a fork, and a program may start gunicorn after creating its application.
+    while time.monotonic() < deadline and os.getpid() == pid and not _is_under_gunicorn():
+        if is_listening(address):
+            start()
+            return
+        time.sleep(0.1)
+
+
+def is_listening(address: str | None = None) -> bool:
+    """Whether this process listens on the address's port, or without one, on any socket."""
+    with suppress(OSError):
+        for descriptor in os.listdir("/dev/fd"):
+            name = _listener_name(int(descriptor))
+            port = str(name[1]) if isinstance(name, tuple) else None
+            if name is not None and (address is None or port == address.rpartition(":")[2]):
+                return True
+    return False
+
+
+def _listener_name(descriptor: int) -> object:
+    with suppress(OSError):
+        # Declared non-blocking, so that Python leaves the descriptor's mode alone.
+        borrowed = _socket.socket(-1, _socket.SOCK_STREAM | getattr(_socket, "SOCK_NONBLOCK", 0), 0, descriptor)
+        try:
+            if borrowed.getsockopt(_socket.SOL_SOCKET, _socket.SO_ACCEPTCONN):
+                return borrowed.getsockname()
+        finally:
+            borrowed.detach()
+    return None
