@@ -754,6 +754,39 @@ typedef int32_t quorate_why_t;
 #endif // __cplusplus
 
 /**
+ * The state of a client's connection.
+ */
+enum quorate_connection_state_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+  /**
+   * No server was needed yet, or the first attempt is running.
+   */
+  QUORATE_CONNECTION_IDLE = 0,
+  /**
+   * A server is reachable.
+   */
+  QUORATE_CONNECTION_CONNECTED = 1,
+  /**
+   * No server is reachable.
+   */
+  QUORATE_CONNECTION_DISCONNECTED = 2,
+  /**
+   * The client was closed.
+   */
+  QUORATE_CONNECTION_CLOSED = 3,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_connection_state_t quorate_connection_state_t;
+#else
+typedef int32_t quorate_connection_state_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * An admitted call. It counts against concurrency limits until quorate_admission_free().
  */
 typedef struct quorate_admission_t quorate_admission_t;
@@ -2677,6 +2710,12 @@ quorate_code_t quorate_client_connected(const struct quorate_client_t *client,
                                         struct quorate_error_t **error);
 
 /**
+ * The client's quorate_connection_state_t, from memory. QUORATE_CONNECTION_CLOSED for NULL, and for
+ * an inherited client in a forked child.
+ */
+int32_t quorate_client_connection_state(const struct quorate_client_t *client);
+
+/**
  * Ends everything this client does for the program, at most within `timeout_ms` and the request
  * timeout: instances are deregistered, locks and leaderships given up, leases revoked, watches
  * ended. Afterwards every call on it and on what was made with it answers QUORATE_CLOSED. The
@@ -3516,7 +3555,10 @@ void quorate_lock_free(struct quorate_lock_t **lock);
  * Puts what the client has to say into the queue, as QUORATE_EVENT_LOG: records of this
  * quorate_log_level_t and above, of all clients of this process. At most 1024 records wait; how
  * many were dropped is in the next one. Without a queue, or with QUORATE_LOG_OFF, nothing more
- * comes, as at the start. Records go to one queue at a time.
+ * comes. Records go to one queue at a time.
+ *
+ * Notices, such as that of an outage, are warnings with the target `quorate::notice`. They go to
+ * standard error until this is called, after the queue is closed, and in a forked child.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED, QUORATE_FORKED.
  */

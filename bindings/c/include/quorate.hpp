@@ -1328,6 +1328,9 @@ class Client {
       return quorate_client_connected(handle_.get(), wait.limit_ms, wait.cancel, error);
     });
   }
+  quorate_connection_state_t connection_state() const noexcept {
+    return static_cast<quorate_connection_state_t>(quorate_client_connection_state(handle_.get()));
+  }
   void close(Wait wait = {}) {
     detail::call([&](auto error) {
       return quorate_client_close(handle_.get(), wait.limit_ms, wait.cancel, error);

@@ -5,8 +5,7 @@ use std::thread::{self, JoinHandle, ThreadId};
 
 use antidote::Mutex;
 use quorate::{Error, ErrorCode};
-
-use crate::runtime::with_signals_blocked;
+use quorate_bridge::signals::with_signals_blocked;
 
 /// Started at most once, and joined by all who close its owner.
 pub(crate) struct CallbackThread {

@@ -250,8 +250,8 @@ pub(crate) unsafe fn optional<'a>(
 ///
 /// # Safety
 /// `cancel` as [`borrow`] wants it.
-pub(crate) unsafe fn block<T>(
-    future: impl Future<Output = Result<T, Error>>,
+pub(crate) unsafe fn block<T: Send>(
+    future: impl Future<Output = Result<T, Error>> + Send,
     timeout_ms: i64,
     cancel: *const quorate_cancel_t,
 ) -> Result<T, Error> {
@@ -260,8 +260,8 @@ pub(crate) unsafe fn block<T>(
     block_for(future, timeout(timeout_ms), cancel)
 }
 
-fn block_for<T>(
-    future: impl Future<Output = Result<T, Error>>,
+fn block_for<T: Send>(
+    future: impl Future<Output = Result<T, Error>> + Send,
     at_most: Option<Duration>,
     cancel: Option<&Interrupt>,
 ) -> Result<T, Error> {

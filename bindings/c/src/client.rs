@@ -53,7 +53,7 @@ pub unsafe extern "C" fn quorate_client_open(
         entry(error, || {
             let place = place(client, "client")?;
             let builder = options::builder(options)?;
-            let runtime = runtime::start()?;
+            let runtime = runtime::handle()?;
             let _inside = runtime.enter();
             let made = Arc::new(builder.build()?);
             runtime::close_at_exit(&made);
@@ -86,6 +86,31 @@ pub unsafe extern "C" fn quorate_client_connected(
             )
         })
     }
+}
+
+/// The state of a client's connection.
+#[repr(i32)]
+pub enum quorate_connection_state_t {
+    /// No server was needed yet, or the first attempt is running.
+    QUORATE_CONNECTION_IDLE = 0,
+    /// A server is reachable.
+    QUORATE_CONNECTION_CONNECTED = 1,
+    /// No server is reachable.
+    QUORATE_CONNECTION_DISCONNECTED = 2,
+    /// The client was closed.
+    QUORATE_CONNECTION_CLOSED = 3,
+}
+
+/// The client's quorate_connection_state_t, from memory. QUORATE_CONNECTION_CLOSED for NULL, and for
+/// an inherited client in a forked child.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_client_connection_state(client: *const quorate_client_t) -> i32 {
+    let closed = quorate_connection_state_t::QUORATE_CONNECTION_CLOSED as i32;
+    plain(closed, || {
+        // SAFETY: the crate's contract for callers.
+        let client = unsafe { self::client(client) };
+        client.map_or(closed, |client| client.connection_state() as i32)
+    })
 }
 
 /// Ends everything this client does for the program, at most within `timeout_ms` and the request

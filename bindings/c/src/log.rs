@@ -1,5 +1,6 @@
 //! The client's log records on their way into a queue.
 
+use std::io::{self, Write};
 use std::ptr;
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -22,7 +23,10 @@ static TO: [Mutex<Weak<Queue>>; MAX_DEPTH] = [const { Mutex::new(Weak::new()) };
 /// Puts what the client has to say into the queue, as QUORATE_EVENT_LOG: records of this
 /// quorate_log_level_t and above, of all clients of this process. At most 1024 records wait; how
 /// many were dropped is in the next one. Without a queue, or with QUORATE_LOG_OFF, nothing more
-/// comes, as at the start. Records go to one queue at a time.
+/// comes. Records go to one queue at a time.
+///
+/// Notices, such as that of an outage, are warnings with the target `quorate::notice`. They go to
+/// standard error until this is called, after the queue is closed, and in a forked child.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED, QUORATE_FORKED.
 #[unsafe(no_mangle)]
@@ -59,13 +63,11 @@ fn send(to: Option<(Arc<Queue>, LogLevel)>) {
     let Some(place) = TO.get(depth()) else { return };
     let Some((queue, at_least)) = to else {
         *place.lock() = Weak::new();
-        if let Some(drain) = DRAIN.get() {
-            drain.stop();
-        }
+        drain().stop();
         return;
     };
-    drain().set_level(at_least);
     *place.lock() = Arc::downgrade(&queue);
+    drain().set_level(at_least);
     queue.push_logs();
 }
 
@@ -82,10 +84,19 @@ fn drain() -> &'static LogDrain {
     })
 }
 
-fn wake() {
+/// Announces the waiting records to their queue. Without one, prints the notices among them.
+pub(crate) fn wake() {
     let to = TO.get(depth()).and_then(|place| place.lock().upgrade());
-    if let Some(queue) = to {
+    if let Some(queue) = to.filter(|queue| !queue.is_closed()) {
         queue.push_logs();
+    } else if let Some(drain) = DRAIN.get() {
+        for record in drain.drain(usize::MAX) {
+            if record.target == "quorate::notice" {
+                let line = format!("quorate: warning: {}\n", record.message);
+                // Standard error may be closed.
+                let _ = io::stderr().write_all(line.as_bytes());
+            }
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use antidote::Mutex;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate::{Error, ErrorCode};
+use quorate_bridge::polling::on_capable_thread;
 use quorate_bridge::wait::timed_out;
 use quorate_bridge::{Inherited, ending};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -82,9 +83,12 @@ impl Operation {
         let (fired, queue) = (self.fired.lock().clone(), Arc::clone(&self.queue));
         let mut work = ending(limited(begin()?, at_most, fired, queue)).boxed();
         let runtime = runtime::hold()?;
-        let _inside = runtime.enter();
+        let poll = || {
+            let _inside = runtime.enter();
+            (&mut work).now_or_never()
+        };
         // As in a blocking call, the work has begun when the function returns.
-        if let Some(result) = (&mut work).now_or_never() {
+        if let Some(result) = on_capable_thread(poll) {
             return deliver(result?).map(|()| Progress::Done);
         }
         let (sender, mut receiver) = oneshot::channel();

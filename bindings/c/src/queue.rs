@@ -105,6 +105,10 @@ impl Queue {
         self.waiting.push(Some(LOGS), Waiting::Logs);
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
     pub(crate) async fn closed(&self) {
         self.closed.cancelled().await;
     }
@@ -199,6 +203,8 @@ impl Queue {
         ring(&self.bell);
         self.dispatcher.join();
         while self.waiting.pop().is_some() {}
+        // The drain announces no further record while unread ones wait.
+        log::wake();
     }
 }
 

@@ -13,6 +13,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use built::{Build, build_with, builds, compile, here, output_of, prefix, require, run};
+use quorate_tests::pki::{Pki, Tls};
 use quorate_tests::process::OwnedChild;
 use quorate_tests::server::{Server, binary};
 use rustix::process::Signal;
@@ -30,7 +31,7 @@ fn governed_server() -> Server {
     server
 }
 
-/// One program, as it is and under the sanitizers, against a server of its own.
+/// One program, on a small stack and under the sanitizers, against a server of its own.
 fn passes(name: &str) {
     for &build in builds() {
         let server = Server::start().expect("a server starts");
@@ -97,6 +98,34 @@ fn fork() {
     run(command.arg(server.address()), PATIENCE);
 }
 
+#[test]
+fn daemon() {
+    let server = Server::start().expect("a server starts");
+    let program = compile("daemon", Build::Plain);
+    for reuse in ["none", "files", "sockets"] {
+        run(
+            Command::new(&program).args([server.address(), reuse]),
+            PATIENCE,
+        );
+    }
+}
+
+#[test]
+fn tls_on_a_small_stack() {
+    let pki = Pki::new().expect("certificates");
+    let server = Server::start_tls(&pki, Tls::Mutual, &[]).expect("a server starts");
+    let mut command = Command::new(compile("closing", Build::SmallStack));
+    command.env("QUORATE_CREDENTIALS", &pki.root.credentials);
+    run(command.arg(server.url()), PATIENCE);
+}
+
+#[test]
+fn notices() {
+    let server = Server::start().expect("a server starts");
+    let mut command = Command::new(compile("notices", Build::Plain));
+    run(command.arg(server.address()), PATIENCE);
+}
+
 /// Leaves with everything open under this name.
 fn leave(program: &Path, server: &Server, how: &str, name: &str) {
     let mut command = Command::new(program);
@@ -117,7 +146,9 @@ fn exit() {
     let server = Server::start().expect("a server starts");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let program = compile("exit", Build::Plain);
-    for how in ["return", "thread", "callback", "waiting", "late"] {
+    for how in [
+        "return", "thread", "callback", "waiting", "late", "early", "freed", "sigwait",
+    ] {
         let name = how.to_owned();
         leave(&program, &server, how, &name);
         runtime.block_on(async {

@@ -5,12 +5,12 @@
 //! empty list and a lock of its own. A binding only supplies its host's exit hook.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::Client;
+use quorate::{Client, WeakClient};
 use tokio_util::task::TaskTracker;
 
 use crate::runtime::Runtimes;
@@ -32,7 +32,7 @@ pub struct ClientId(u64);
 
 #[derive(Debug)]
 enum Entry {
-    Tracked(Weak<Client>),
+    Tracked(WeakClient),
     Kept { environment: u64, client: Client },
 }
 
@@ -46,25 +46,25 @@ impl ClientId {
 impl Entry {
     fn client(&self) -> Option<Client> {
         match self {
-            Self::Tracked(client) => client.upgrade().as_deref().cloned(),
+            Self::Tracked(client) => client.upgrade(),
             Self::Kept { client, .. } => Some(client.clone()),
         }
     }
 }
 
 impl Runtimes {
-    /// Has [`close_all`](Self::close_all) close this client, without keeping it alive. If it was
-    /// dropped before, `close_all` still waits until it has released what it held.
+    /// Has [`close_all`](Self::close_all) close this client, without keeping it alive. If it and
+    /// all its handles were dropped, `close_all` still waits until it has released what it held.
     ///
     /// For hosts that free objects at a predictable time (C, Python).
-    pub fn track(&self, client: &Arc<Client>) {
+    pub fn track(&self, client: &Client) {
         self.if_running(|runtime, open| {
             open.background.spawn_on(client.ended(), runtime.handle());
             open.entries.retain(|_, entry| match entry {
-                Entry::Tracked(client) => client.strong_count() > 0,
+                Entry::Tracked(client) => client.upgrade().is_some(),
                 Entry::Kept { .. } => true,
             });
-            let entry = Entry::Tracked(Arc::downgrade(client));
+            let entry = Entry::Tracked(client.downgrade());
             open.entries.insert(ClientId::next(), entry);
         });
     }

@@ -4,8 +4,10 @@
 //! process is here, once:
 //! - [`fork`]: noticing that this process is a forked child, and keeping it off what it inherited;
 //! - [`runtime`]: the threads the client works on, made at first use, stopped within a bound;
+//! - [`signals`]: keeping the program's signals off those threads;
 //! - [`exit`]: closing the open clients when the process or one of its environments ends;
 //! - [`wait`]: blocking on a future with a deadline, while the host can still be interrupted;
+//! - [`polling`]: polling for a thread that has a small stack, or is exiting;
 //! - [`holding`]: what is held until it is given up, once;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
 //! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
@@ -19,7 +21,10 @@ pub mod failure;
 pub mod fork;
 pub mod holding;
 pub mod logs;
+pub mod polling;
 pub mod runtime;
+mod signal_pipe;
+pub mod signals;
 pub mod stream;
 pub mod tickets;
 pub mod wait;

@@ -9,6 +9,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::exit::OpenClients;
 use crate::fork::{self, MAX_DEPTH};
+use crate::{signal_pipe, signals};
 
 /// Heartbeats and streams are little work; a second thread keeps one slow task from delaying
 /// them. Not one per core: we are a guest in this process.
@@ -57,17 +58,12 @@ impl Runtimes {
     pub fn hold(&self) -> Result<Arc<Runtime>, Error> {
         let mut state = self.state()?.lock();
         if let State::Unused = *state {
-            let runtime = Builder::new_multi_thread()
-                .worker_threads(WORKERS)
-                .thread_name("quorate")
-                .enable_all()
-                .build()
-                .map_err(|error| {
-                    Error::new(
-                        ErrorCode::Internal,
-                        format!("cannot start the client's threads: {error}"),
-                    )
-                })?;
+            let runtime = signals::with_signals_blocked(start).map_err(|error| {
+                Error::new(
+                    ErrorCode::Internal,
+                    format!("cannot start the client's threads: {error}"),
+                )
+            })?;
             *state = State::Running(Arc::new(runtime), OpenClients::default());
         }
         match &*state {
@@ -117,6 +113,19 @@ impl Runtimes {
         })?;
         Ok(cell.get_or_init(Mutex::default))
     }
+}
+
+fn start() -> std::io::Result<Runtime> {
+    let _pipe = signal_pipe::reserve()?;
+    Builder::new_multi_thread()
+        .worker_threads(WORKERS)
+        .thread_name("quorate")
+        // A blocking call can start a thread for file access, which inherits the caller's mask.
+        .on_thread_start(|| {
+            signals::block();
+        })
+        .enable_all()
+        .build()
 }
 
 #[cfg(test)]
@@ -174,6 +183,27 @@ mod tests {
             });
         assert_eq!(waited.unwrap_err().code(), ErrorCode::Timeout);
         assert_eq!(runtimes.hold().unwrap_err().code(), ErrorCode::Closed);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn our_threads_block_signals_and_the_callers_does_not() {
+        fn blocked() -> [bool; 3] {
+            let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
+            let mask = status.lines().find_map(|line| line.strip_prefix("SigBlk:"));
+            let mask = u64::from_str_radix(mask.unwrap().trim(), 16).unwrap();
+            [libc::SIGTERM, libc::SIGPIPE, libc::SIGSEGV]
+                .map(|signal| mask & (1 << (signal - 1)) != 0)
+        }
+        let runtimes = Runtimes::new();
+        let handle = runtimes.handle().unwrap();
+        for task in [
+            handle.spawn(async { blocked() }),
+            handle.spawn_blocking(blocked),
+        ] {
+            assert_eq!(handle.block_on(task).unwrap(), [true, true, false]);
+        }
+        assert_eq!(blocked(), [false; 3]);
     }
 
     #[test]

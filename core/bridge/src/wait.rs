@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use quorate_types::{Error, ErrorCode};
 use tokio::runtime::Handle;
 
+use crate::polling::on_capable_thread;
+
 /// How often a blocked call looks whether the host wants it to stop: what a person at a
 /// terminal takes for at once.
 pub const SLICE: Duration = Duration::from_millis(100);
@@ -18,9 +20,9 @@ pub const SLICE: Duration = Duration::from_millis(100);
 /// # Errors
 /// What the future gives; [`ErrorCode::Timeout`] at the deadline; [`ErrorCode::Cancelled`] when
 /// interrupted.
-pub fn wait<T>(
+pub fn wait<T: Send>(
     runtime: &Handle,
-    future: impl Future<Output = Result<T, Error>>,
+    future: impl Future<Output = Result<T, Error>> + Send,
     at_most: Option<Duration>,
     mut interrupted: impl FnMut() -> bool,
 ) -> Result<T, Error> {
@@ -31,7 +33,9 @@ pub fn wait<T>(
         let slice = deadline.map_or(SLICE, |deadline| {
             SLICE.min(deadline.saturating_duration_since(Instant::now()))
         });
-        let sliced = runtime.block_on(async { tokio::time::timeout(slice, &mut future).await });
+        let sliced = on_capable_thread(|| {
+            runtime.block_on(async { tokio::time::timeout(slice, &mut future).await })
+        });
         if let Ok(done) = sliced {
             return done;
         }

@@ -13,6 +13,8 @@ use quorate_tests::process::OwnedChild;
 pub(crate) enum Build {
     /// As anybody would.
     Plain,
+    /// With `main` on a 128 KiB stack.
+    SmallStack,
     /// With the address and undefined-behaviour sanitizers.
     Sanitized,
     /// With the static library.
@@ -64,9 +66,9 @@ pub(crate) fn compile(name: &str, build: Build) -> PathBuf {
     build_with("gcc", &source, name, build, &["-std=c11"])
 }
 
-/// As a program is tested: as it is, and with the sanitizers.
+/// As a program is tested: on a small stack, and with the sanitizers.
 pub(crate) fn builds() -> &'static [Build] {
-    &[Build::Plain, Build::Sanitized]
+    &[Build::SmallStack, Build::Sanitized]
 }
 
 /// Builds a source with this compiler.
@@ -91,6 +93,9 @@ pub(crate) fn build_with(
         .arg(&program);
     if build == Build::Sanitized {
         command.args(["-fsanitize=address,undefined", "-fno-sanitize-recover=all"]);
+    }
+    if build == Build::SmallStack {
+        command.args([&here("tests/programs/small_stack.c"), "-Wl,--wrap=main"]);
     }
     let library = prefix.join("lib");
     if build == Build::Static {

@@ -4,6 +4,7 @@
 #include "check.h"
 
 #include <pthread.h>
+#include <signal.h>
 #include <unistd.h>
 
 static quorate_client_t *client;
@@ -25,6 +26,13 @@ static void late(void) {
   quorate_watch_free(&watch);
   quorate_client_free(&client);
   quorate_queue_free(&queue);
+}
+
+/* Runs before the library's own end, on a thread that has lost its thread-local storage. */
+static void early(void) {
+  OK(quorate_lock_unlock(held, SOON, NULL, &error));
+  OK(quorate_registration_deregister(registration, SOON, NULL, &error));
+  close_client(&client);
 }
 
 static void *leave(void *unused) {
@@ -73,6 +81,18 @@ int main(int argc, char **argv) {
     OK(quorate_queue_dispatch(queue, leave_by_callback, NULL, &error));
   }
   OK(quorate_watch_service(client, name, queue, NULL, &watch, &error));
+  if (strcmp(how, "early") == 0) CHECK(atexit(early) == 0);
+  if (strcmp(how, "freed") == 0) quorate_client_free(&client);
+  if (strcmp(how, "sigwait") == 0) {
+    /* A thread of the library that accepted these signals would end the process. */
+    for (const int *number = (int[]){SIGTERM, SIGPIPE, 0}; *number; number++) {
+      sigset_t set;
+      int received;
+      CHECK(sigemptyset(&set) == 0 && sigaddset(&set, *number) == 0);
+      CHECK(pthread_sigmask(SIG_BLOCK, &set, NULL) == 0 && kill(getpid(), *number) == 0);
+      CHECK(sigwait(&set, &received) == 0 && received == *number);
+    }
+  }
   pthread_t thread;
   if (strcmp(how, "thread") == 0) {
     CHECK(pthread_create(&thread, NULL, leave, NULL) == 0);

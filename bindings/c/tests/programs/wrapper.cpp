@@ -258,7 +258,9 @@ int main(int argc, char **argv) {
   guards(client);
   work_queues(client);
   configuration(client);
+  CHECK(client.connection_state() == QUORATE_CONNECTION_CONNECTED);
   client.close();
+  CHECK(client.connection_state() == QUORATE_CONNECTION_CLOSED);
   fails(QUORATE_CLOSED, [&] { client.put("k", "v"); });
   options.balancer = {{"no such thing", 1}};
   fails(QUORATE_INVALID_ARGUMENT, [&] { quorate::Client wrong(options); });
