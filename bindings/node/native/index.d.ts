@@ -7,6 +7,8 @@ export type Algorithm = 'p2c' | 'weighted_random' | 'weighted_round_robin' | 'ma
 export type InstanceStatus = 'up' | 'starting' | 'draining' | 'down';
 /** Where the knowledge of a service comes from. */
 export type CacheState = 'live' | 'stale' | 'snapshot' | 'static';
+/** Whether a server is reachable. `idle`: none was needed yet, or the first attempt is running. */
+export type ConnectionState = 'idle' | 'connected' | 'disconnected' | 'closed';
 /** Why an instance went. */
 export type RemovalReason =
   | 'deregistered'
@@ -171,6 +173,8 @@ export declare class Core {
   connected(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Ends everything this client does. */
   close(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** The state of the connection, from memory. */
+  connectionState(): ConnectionState
   /** What this client has counted so far. */
   metrics(): Record<string, number>
   /** Asks every server how it is. */
@@ -370,6 +374,12 @@ export interface Claimed {
   /** The item. */
   item: QueueItem
 }
+
+/**
+ * Has each termination signal that nothing handles close all clients before it ends the process.
+ * A later listener takes the signal over.
+ */
+export declare function closeAtFatalSignals(): void
 
 /** One of the stable codes. */
 export interface CodeInfo {
@@ -596,6 +606,12 @@ export interface ItemDescription {
   idempotencyKey?: string
 }
 
+/** Whether a response carries a server's error. */
+export declare function jsonRpcFailed(body: Uint8Array): boolean
+
+/** The labels of a request: its method, if the body is JSON-RPC. */
+export declare function jsonRpcLabels(body: Uint8Array): Record<string, string>
+
 /** A change of one key. */
 export interface KeyEvent {
   /** What happened. */
@@ -672,6 +688,9 @@ export interface LogRecord {
   /** What happened, and behind it fields as `name=value`. */
   message: string
 }
+
+/** The largest response body that an adapter inspects. */
+export declare const MAX_INSPECTED_BYTES: number
 
 /** The members of two `baggage` headers; those of `own` win. */
 export declare function mergeBaggage(own: string, inherited: string): string
@@ -879,6 +898,9 @@ export interface Removed {
 /** Hands records to nobody any more, if they went here. */
 export declare function removeLogger(): void
 
+/** Whether other processes can listen on this socket's port, through `SO_REUSEPORT`. */
+export declare function reusesPort(descriptor: number): boolean
+
 /** What a policy decided for a pick. */
 export interface Routing {
   /** The route that matched. */
@@ -1030,7 +1052,3 @@ export interface WatchBatch {
 
 /** A `baggage` header with this lane, or without a lane. */
 export declare function withLane(header: string, lane?: string | null): string
-
-export declare const MAX_INSPECTED_BYTES: number
-export declare function jsonRpcLabels(body: Uint8Array): Record<string, string>
-export declare function jsonRpcFailed(body: Uint8Array): boolean

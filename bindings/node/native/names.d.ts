@@ -7,6 +7,8 @@ export type Algorithm = 'p2c' | 'weighted_random' | 'weighted_round_robin' | 'ma
 export type InstanceStatus = 'up' | 'starting' | 'draining' | 'down';
 /** Where the knowledge of a service comes from. */
 export type CacheState = 'live' | 'stale' | 'snapshot' | 'static';
+/** Whether a server is reachable. `idle`: none was needed yet, or the first attempt is running. */
+export type ConnectionState = 'idle' | 'connected' | 'disconnected' | 'closed';
 /** Why an instance went. */
 export type RemovalReason =
   | 'deregistered'

@@ -7,7 +7,7 @@
 //! The wake-up is a thread-safe function without a function. It is weak, so that it does not keep
 //! the process alive, except while a promise is pending that should: see [`Pending`].
 //!
-//! The room's only `unsafe` that is not about arguments: Node-API for promises and wake-ups, which
+//! The `unsafe` here is Node-API for promises and wake-ups, which
 //! napi-rs offers only as one wake-up per promise, and those always keep the process alive.
 
 use std::cell::{Cell, RefCell};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use antidote::Mutex;
-use napi::bindgen_prelude::{JsValue, PromiseRaw, ToNapiValue};
+use napi::bindgen_prelude::{JsValue, Object, PromiseRaw, ToNapiValue};
 use napi::{Env, JsError, check_status, sys};
 use napi_derive::napi;
 use quorate::{Error, ErrorCode};
@@ -327,7 +327,7 @@ impl Cancel {
 
 /// Makes the environment's deliveries; runs once in each, when the addon is loaded there.
 #[napi(module_exports)]
-pub fn start(_exports: napi::bindgen_prelude::Object<'_>, env: Env) -> napi::Result<()> {
+pub fn start(_exports: Object<'_>, env: Env) -> napi::Result<()> {
     static ENVIRONMENTS: AtomicU64 = AtomicU64::new(0);
     let bell = Arc::new(Bell(Mutex::new(None)));
     let wake = Arc::clone(&bell);
@@ -349,15 +349,22 @@ pub fn start(_exports: napi::bindgen_prelude::Object<'_>, env: Env) -> napi::Res
 /// A weak thread-safe function that delivers.
 fn wake_up(env: &Env, deliveries: &Rc<Deliveries>) -> napi::Result<Function> {
     let name = env.create_string("quorate")?.raw();
+    // Tools such as `jest --detectOpenHandles` report every async resource that lacks `hasRef`.
+    let weak = Rc::downgrade(deliveries);
+    let has_ref = env.create_function_from_closure::<(), _, _>("hasRef", move |_| {
+        Ok(weak.upgrade().is_some_and(|all| all.keeping.get() > 0))
+    })?;
+    let mut resource = Object::new(env)?;
+    resource.set("hasRef", has_ref)?;
     let context = Rc::into_raw(Rc::clone(deliveries)).cast_mut().cast();
     let mut function = ptr::null_mut();
-    // SAFETY: the environment is live and `name` one of its values. Node calls `on_wake` with
+    // SAFETY: the environment is live and owns `name` and `resource`. Node calls `on_wake` with
     // `context`, which stays until `on_end` takes it back.
     unsafe {
         check_status!(sys::napi_create_threadsafe_function(
             env.raw(),
             ptr::null_mut(),
-            ptr::null_mut(),
+            resource.raw(),
             name,
             0,
             1,

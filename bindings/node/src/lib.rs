@@ -9,7 +9,7 @@
 //! - [`pick`]: the hot path;
 //! - [`policy`]: routing decisions, admission and baggage;
 //! - [`arguments`], [`options`], [`txn`], [`values`], [`errors`]: translation in both directions;
-//! - [`runtime`], [`logs`]: the client's threads, their end, and what they have to say.
+//! - [`runtime`], [`signals`], [`logs`]: the client's threads, their end, and what they have to say.
 //!
 //! Revisions, fencing tokens, versions and counts are JavaScript numbers: they count up from 1, a
 //! million writes a second reach the last exact one, 2^53, after 285 years, and a number can be
@@ -36,6 +36,8 @@ mod policy;
 mod queue;
 mod registration;
 mod runtime;
+mod signals;
+mod socket;
 mod stream;
 mod txn;
 mod values;

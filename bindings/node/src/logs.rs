@@ -2,6 +2,8 @@
 //!
 //! They belong to the process, so one function gets them: that of the environment which asked last.
 
+use std::fmt::Debug;
+use std::io::Write;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
@@ -11,8 +13,10 @@ use napi::Env;
 use napi::bindgen_prelude::{Function, FunctionRef};
 use napi_derive::napi;
 use quorate_bridge::{LogDrain, LogLevel};
+use tracing::field::Field;
+use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use crate::arguments::Text;
 use crate::delivery::{Bell, Deliveries};
@@ -49,12 +53,27 @@ fn ring() {
     }
 }
 
+/// Prints the core's notices after a logger was removed. The core does so only without a subscriber.
+struct Notices;
+
+impl<S: Subscriber> Layer<S> for Notices {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if event.metadata().target() == "quorate::notice" && LISTENER.lock().is_none() {
+            event.record(&mut |_: &Field, message: &dyn Debug| {
+                let line = format!("quorate: warning: {message:?}\n");
+                let _ = std::io::stderr().write_all(line.as_bytes());
+            });
+        }
+    }
+}
+
 fn drain() -> &'static LogDrain {
     DRAIN.get_or_init(|| {
         let drain = LogDrain::new(LogLevel::Warn, ring);
         let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
         let subscriber = tracing_subscriber::registry()
             .with(ours)
+            .with(Notices)
             .with(drain.clone());
         // This library's own copy of `tracing` has no other subscriber.
         let _ = tracing::subscriber::set_global_default(subscriber);

@@ -100,6 +100,25 @@ for (const [what, code] of Object.entries(ABRUPT)) {
   });
 }
 
+const SIGNALLED = {
+  SIGTERM: `setInterval(() => {}, 1000); console.log('ready');`,
+  SIGINT: `console.log('ready'); for (;;);`,
+  SIGHUP: `
+    process.once('SIGHUP', () => process.kill(process.pid, 'SIGHUP'));
+    setInterval(() => {}, 1000); console.log('ready');`,
+};
+
+for (const [signal, code] of Object.entries(SIGNALLED)) {
+  test(`${signal} ends a process, idle, busy or raising it again, and leaves nothing`, async () => {
+    const held = name();
+    const program = new Program(`${START}${ENDINGS['a held lock']}${ENDINGS['a registration']}${code}`, address, held);
+    await program.line();
+    program.process.kill(signal);
+    assert.equal(await program.end(), signal, program.errors);
+    await gone(held);
+  });
+}
+
 test('for await keeps the process alive', async () => {
   const key = name();
   const program = new Program(

@@ -36,7 +36,7 @@ test('every error code has its class', () => {
 test('the declared addon is the real one', () => {
   const native = require('../native/index.js');
   const declared = readFileSync(join(HERE, 'native/index.d.ts'), 'utf8');
-  const names = Array.from(declared.matchAll(/^export declare (?:class|function) (\w+)/gm), ([, name]) => name);
+  const names = Array.from(declared.matchAll(/^export declare (?:class|function|const) (\w+)/gm), ([, name]) => name);
   assert.deepEqual(Object.keys(native).sort(), names.sort());
 });
 

@@ -103,6 +103,12 @@ impl Core {
         })
     }
 
+    /// The state of the connection, from memory.
+    #[napi(ts_return_type = "ConnectionState")]
+    pub fn connection_state(&self) -> &'static str {
+        self.client.connection_state().name()
+    }
+
     /// What this client has counted so far.
     #[napi]
     pub fn metrics(&self) -> HashMap<String, f64> {
