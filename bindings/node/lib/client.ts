@@ -2,9 +2,9 @@
 
 import type {
   Algorithm,
+  ConnectionState,
   InstanceDescription,
   KeyValue,
-  Leader,
   LeaseInfo,
   Policy,
   PutResult,
@@ -22,9 +22,10 @@ import { Barrier, DoubleBarrier } from './barrier.js';
 import { describe } from './call.js';
 import { Config } from './config.js';
 import type { ConfigOptions } from './config.js';
+import { Election } from './election.js';
 import { fromNative } from './errors.js';
 import { closed, opened } from './exit.js';
-import { Leadership, LockGuard } from './guards.js';
+import { LockGuard } from './guards.js';
 import { Lease } from './held.js';
 import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
@@ -207,6 +208,11 @@ export class Client implements AsyncDisposable {
   async connected(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
     await run((cancel) => this.#core.connected(cancel), signal);
+  }
+
+  /** Whether a server is reachable, from memory. */
+  get connectionState(): ConnectionState {
+    return this.#core.connectionState();
   }
 
   /** Ends everything this client does for the program: instances are deregistered, locks released,
@@ -460,43 +466,5 @@ export class Client implements AsyncDisposable {
       'signal',
     ]);
     return new Stream(call(() => this.#core.watch(key, prefix, startRevision, previous)), signal);
-  }
-}
-
-/** One leader at a time, known to all who ask. */
-export class Election {
-  readonly #core: native.Core;
-  readonly #keeper: Keeper;
-  readonly #ttlMs: number | undefined;
-  readonly name: string;
-
-  /** @internal */
-  constructor(core: native.Core, keeper: Keeper, name: string, ttlMs: number | undefined) {
-    this.#core = core;
-    this.#keeper = keeper;
-    this.name = name;
-    this.#ttlMs = ttlMs;
-  }
-
-  /** Waits to become the leader, in the order of arrival; others then see `value`. */
-  async campaign(value: Bytes, options?: Timeout): Promise<Leadership> {
-    const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    const leadership = await run(
-      (cancel) => this.#core.campaign(this.name, value, this.#ttlMs, timeoutMs, cancel),
-      signal,
-    );
-    return new Leadership(leadership, this.#keeper);
-  }
-
-  /** Who leads now; `null` if nobody does. */
-  async leader(options?: Waiting): Promise<Leader | null> {
-    const { signal } = known(options, ['signal']);
-    return (await run((cancel) => this.#core.leader(this.name, cancel), signal)) ?? null;
-  }
-
-  /** The leader there is, then every new leader and every new value. */
-  observe(options?: Waiting): Stream<Leader> {
-    const { signal } = known(options, ['signal']);
-    return new Stream(call(() => this.#core.observe(this.name)), signal);
   }
 }

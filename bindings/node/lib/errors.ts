@@ -96,9 +96,21 @@ for (const info of errorCodes()) {
   }
 }
 
+/** Also recognizes the errors of another `node:vm` context: under Jest, those of the addon and of Node itself. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || /^\[object (Error|DOMException)]$/.test(Object.prototype.toString.call(value));
+}
+
+/** An error and its first three causes. */
+export function causes(error: unknown): Error[] {
+  const chain: Error[] = [];
+  for (let at = error; isError(at) && chain.length < 4; at = at.cause) chain.push(at);
+  return chain;
+}
+
 /** The error of our classes for one that the native addon threw. */
 export function fromNative(error: unknown, signal?: AbortSignal): unknown {
-  if (!(error instanceof Error) || error instanceof QuorateError) return error;
+  if (!isError(error) || error instanceof QuorateError) return error;
   const { code } = error as NodeJS.ErrnoException;
   if (code === 'cancelled') return new CancelledError(error.message, { cause: signal?.reason });
   if (code !== undefined) {

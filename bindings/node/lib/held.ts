@@ -114,6 +114,12 @@ export abstract class Held extends Kept<HeldEvents> {
     return run((cancel) => this.#losable.waitLost(timeoutMs, false, cancel), signal);
   }
 
+  /** @internal Aborts `signal` although it is still held. */
+  interrupt(reason: unknown): void {
+    this.#abort ??= new AbortController();
+    this.#abort.abort(reason);
+  }
+
   protected override gone(): void {
     const error = this.lostError();
     this.#abort?.abort(error);
@@ -149,6 +155,11 @@ export class Lease extends Held implements AsyncDisposable {
   async timeToLive(options?: Waiting): Promise<LeaseInfo | null> {
     const { signal } = known(options, ['signal']);
     return (await run((cancel) => this.#core.leaseTimeToLive(this.id, cancel), signal)) ?? null;
+  }
+
+  /** For `JSON.stringify`: the id is a decimal string. */
+  toJSON(): { id: string; ttlMs: number } {
+    return { id: String(this.id), ttlMs: this.ttlMs };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -10,7 +10,7 @@ export { Admission } from './admission.js';
 export type { AdmitOptions } from './admission.js';
 export { Barrier, DoubleBarrier, Participant } from './barrier.js';
 export type { CallOptions, Labels } from './call.js';
-export { Client, Election } from './client.js';
+export { Client } from './client.js';
 export type {
   ClientOptions,
   GetOptions,
@@ -21,6 +21,8 @@ export { Config, ConfigSnapshot } from './config.js';
 export type { ConfigFreshness, ConfigOptions } from './config.js';
 export { callContext, currentBaggage, currentLane, laneOf, withLane } from './context.js';
 export type { CallContext } from './context.js';
+export { Election } from './election.js';
+export type { LeadOptions } from './election.js';
 export {
   CancelledError,
   ClosedError,
@@ -65,6 +67,7 @@ export type {
   Algorithm,
   CacheState,
   ConfigRejection,
+  ConnectionState,
   Fallback,
   Freshness,
   Instance,

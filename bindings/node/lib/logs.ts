@@ -3,6 +3,11 @@
 import type { LogLevel, LogRecord } from '../native/index.js';
 import { call, native } from './native.js';
 
+/** Prints a warning with no logging set-up. */
+export function warn(message: string): void {
+  process.emitWarning(message, { type: 'QuorateWarning' });
+}
+
 /**
  * Hands the client's log records of this level and above to a function from now on; `null` ends it.
  * The records are those of the whole process, of all its clients and workers: one function gets

@@ -2,6 +2,7 @@
 
 import * as native from '../native/index.js';
 import { CancelledError, fromNative } from './errors.js';
+import { serializable } from './json.js';
 import type { Duration } from './options.js';
 
 export { native };
@@ -31,7 +32,7 @@ export async function run<T>(
 ): Promise<T> {
   if (signal === undefined) {
     try {
-      return await start(undefined);
+      return serializable(await start(undefined));
     } catch (error) {
       throw fromNative(error);
     }
@@ -41,7 +42,7 @@ export async function run<T>(
   const abort = (): void => cancel.cancel();
   signal.addEventListener('abort', abort, { once: true });
   try {
-    return await start(cancel);
+    return serializable(await start(cancel));
   } catch (error) {
     throw fromNative(error, signal);
   } finally {

@@ -3,7 +3,7 @@
 import type { CacheState, Fallback, Instance, Outcome, ServiceView, Why } from '../native/index.js';
 import { describe } from './call.js';
 import type { CallOptions } from './call.js';
-import { fromNative, InvalidArgumentError } from './errors.js';
+import { causes, fromNative, InvalidArgumentError, isError } from './errors.js';
 import { call, native, run } from './native.js';
 import { known } from './options.js';
 
@@ -183,8 +183,7 @@ const TIMEOUT = new Set(['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_T
 
 /** What an error of a call says of the instance. `fetch` hides the reason in `cause`. */
 export function outcomeOf(error: unknown): Outcome {
-  const chain: Error[] = [];
-  for (let at = error; at instanceof Error && chain.length < 4; at = at.cause) chain.push(at);
+  const chain = causes(error);
   const has = (codes: Set<string>): boolean =>
     chain.some((at) => codes.has(String((at as NodeJS.ErrnoException).code)));
   if (chain.some((at) => at.name === 'TimeoutError') || has(TIMEOUT)) return 'timeout';
@@ -197,7 +196,7 @@ export function outcomeOf(error: unknown): Outcome {
 
 /** What it says of the instance that a signal ended the call: whose time was up waited in vain. */
 export function outcomeOfAbort(reason: unknown): Outcome {
-  return reason instanceof Error && reason.name === 'TimeoutError' ? 'timeout' : 'cancelled';
+  return isError(reason) && reason.name === 'TimeoutError' ? 'timeout' : 'cancelled';
 }
 
 /** Makes picks of the numbers that cross the border; see `bindings/node/src/pick.rs`. */

@@ -3,11 +3,13 @@
 import type { InstanceDescription, InstanceStatus, RemovalReason } from '../native/index.js';
 import { Kept } from './held.js';
 import type { Keeper } from './held.js';
+import { warn } from './logs.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { callable, known } from './options.js';
 import type { Duration } from './options.js';
 import { Stream } from './stream.js';
+import { atMost } from './waiting.js';
 
 /** The events of a registration. */
 export interface RegistrationEvents {
@@ -34,6 +36,15 @@ export async function register(
   const text = typeof address === 'number' ? String(address) : address;
   const registration = await run((cancel) => registrar.register(service, { ...instance, address: text }, cancel), signal);
   return new Registration(registration, keeper);
+}
+
+/** Whether a health check succeeds in time. */
+export async function passes(healthy: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean> {
+  try {
+    return Boolean(await atMost(timeoutMs, Promise.resolve(healthy())));
+  } catch {
+    return false;
+  }
 }
 
 /** What of a registered instance changes. */
@@ -69,7 +80,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
     super(registration, keeper, 'evicted');
     this.#native = registration;
     ({ id: this.id, namespace: this.namespace, service: this.service, address: this.address } = registration);
-    if (registration.warning !== null) process.emitWarning(registration.warning, { type: 'QuorateWarning' });
+    if (registration.warning !== null) warn(registration.warning);
   }
 
   /** Of the record, as the server last said; 0 once deregistered. */
@@ -98,14 +109,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
     callable('health check', healthy);
     const questions = call(() => this.#native.checks(intervalMs));
     new Stream<native.Check>(questions, undefined).on('data', async (question) => {
-      // A promise that never settles must not hold up the next check.
-      const deadline = setTimeout(() => question.report(false), question.patienceMs()).unref();
-      try {
-        question.report(Boolean(await healthy()));
-      } catch {
-        question.report(false);
-      }
-      clearTimeout(deadline);
+      question.report(await passes(healthy, question.patienceMs()));
     });
   }
 

@@ -20,7 +20,7 @@ export interface StreamEvents<T> {
  * With a listener of `data` it is read in the background, and the process may exit meanwhile: then
  * `end` tells of the end, and `error` of a failure. Each item goes to one reader only.
  */
-export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIterableIterator<T, undefined> {
+export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIterableIterator<T> {
   readonly #native: native.Stream;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = (): void => this.close();
@@ -74,7 +74,12 @@ export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIte
         return;
       }
       if (read.done) break;
-      this.emit('data', read.value);
+      try {
+        this.emit('data', read.value);
+      } catch (error) {
+        // An unhandled rejection, like that of an async listener. A program that survives it gets the next item.
+        void Promise.reject(error);
+      }
     }
     this.emit('end');
   }
