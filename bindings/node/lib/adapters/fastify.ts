@@ -3,49 +3,47 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Client } from '../client.js';
 import { InvalidArgumentError } from '../errors.js';
+import { warn } from '../logs.js';
 import { receiver } from './middleware.js';
 import type { MiddlewareOptions } from './provider.js';
-import { Registering } from './registering.js';
-import type { ServeOptions } from './registering.js';
+import { checked, OPTIONS, Serving, whenListening } from './serving.js';
+import type { ServingOptions } from './serving.js';
 
 export type { MiddlewareOptions } from './provider.js';
 export type { ServeOptions } from './registering.js';
 
 /** How an application is registered. */
-export interface FastifyOptions extends ServeOptions {
+export interface FastifyOptions extends ServingOptions {
   client: Client;
   /** As what. */
   service: string;
-  /** Signals at which the application is closed; `['SIGTERM']` by default. */
-  signals?: readonly NodeJS.Signals[] | undefined;
 }
 
 /**
  * A plugin: `app.register(quorate, { client, service: 'shop' })`. The application is registered when it
- * listens, at the port it listens at. At a signal it is deregistered first and closed then; `app.close()`
- * by itself begins by refusing requests, and deregisters next. While no server of Quorate answers, it
- * works all the same, and is registered later.
+ * listens, at the port it listens at. At a signal or `app.close()`, it is deregistered and drained before it
+ * closes. While no server of Quorate answers, it works all the same, and is registered later.
  */
 export async function quorate(app: FastifyInstance, options: FastifyOptions): Promise<void> {
-  const { client, service, signals = ['SIGTERM'], ...given } = options;
+  const { client, service } = options;
   if (client === undefined || service === undefined) {
     throw new InvalidArgumentError('the plugin requires the client and service options');
   }
   // Fastify passes options of its own along.
-  const { address, id, weight, zone, version, metadata, status, ttlMs } = given;
-  const register = { address, id, weight, zone, version, metadata, status, ttlMs };
-  let registering: Registering | undefined;
-  const close = (): void => {
-    Promise.resolve(registering?.end()).finally(() => app.close());
+  const given = Object.fromEntries(OPTIONS.map((name) => [name, options[name]]));
+  const start = (): void => {
+    try {
+      const serving = new Serving(app.server, client, service, checked(given), () => app.close());
+      // Fastify responds with 503 before its `preClose` hook. Close handlers run last in, first out, and only
+      // avvio's `onClose` can add one after Fastify's own.
+      (app as unknown as { onClose(handler: () => Promise<void>): void }).onClose(() => serving.drain());
+    } catch (error) {
+      warn(`the server is not registered: ${String(error)}`);
+    }
   };
-  app.addHook('onListen', async () => {
-    registering = new Registering(client, service, app.server.address(), register);
-    for (const signal of signals) process.once(signal, close);
-  });
-  app.addHook('preClose', async () => {
-    for (const signal of signals) process.off(signal, close);
-    await registering?.end();
-  });
+  // The hook is too late for a worker, but a server from `serverFactory` may listen before the application is ready.
+  if (app.server.listening) app.addHook('onListen', async () => start());
+  else whenListening(app.server, start);
 }
 
 /**

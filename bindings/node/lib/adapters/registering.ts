@@ -4,18 +4,25 @@ import { isIPv6 } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import type { Client } from '../client.js';
 import { InvalidArgumentError, QuorateError } from '../errors.js';
+import { warn } from '../logs.js';
+import type { Duration } from '../options.js';
+import { passes } from '../registration.js';
 import type { RegisterOptions, Registration } from '../registration.js';
+import { retry } from '../retry.js';
 
 /** How a server is registered: what `Client.register` takes, and where it is reached. */
 export interface ServeOptions extends Omit<RegisterOptions, 'signal'> {
   /** `host` or `host:port`, where others reach it. By default what it listens at; for a server that
    * listens on all interfaces, the local address of the connection to Quorate. */
   address?: string | undefined;
+  /** A health check, as `Registration.check` takes it. The instance is `starting` until it first passes. */
+  check?: (() => boolean | Promise<boolean>) | undefined;
+  /** Milliseconds between health checks; 3,000 by default. */
+  checkIntervalMs?: Duration | undefined;
 }
 
-/** Milliseconds before another attempt to register. */
-const SHORTEST_PAUSE = 500;
-const LONGEST_PAUSE = 10_000;
+/** How long the registration waits for the first health check. */
+const FIRST_CHECK_MS = 1_000;
 
 /** A server that is registered as soon as a server of Quorate answers, until it is ended. */
 export class Registering implements AsyncDisposable {
@@ -23,12 +30,22 @@ export class Registering implements AsyncDisposable {
   readonly #registered: Promise<Registration | null>;
   #ending: Promise<void> | undefined;
 
-  constructor(client: Client, service: string, listening: AddressInfo | string | null, options: ServeOptions) {
-    const { address, ...register } = options;
+  /** `worker` tells the servers that share a port apart. */
+  constructor(client: Client, service: string, listening: AddressInfo | string | null, options: ServeOptions, worker?: number) {
+    const { address, check, checkIntervalMs, ...register } = options;
     const reached = reachedAt(address, listening);
-    this.#registered = this.#register(() => {
-      const signal = this.#ended.signal;
-      return client.register(service, reached, { ...register, signal });
+    if (worker !== undefined) register.id ??= `${reached}#${worker}`;
+    this.#registered = this.#register(client, service, async (signal) => {
+      // Checked beforehand, so that a worker is up by the time it replaces another.
+      if (check) register.status = options.status ?? ((await passes(check, FIRST_CHECK_MS)) ? 'up' : 'starting');
+      const registration = await client.register(service, reached, { ...register, signal });
+      try {
+        if (check) registration.check(check, { intervalMs: checkIntervalMs });
+      } catch (error) {
+        await registration.deregister();
+        throw error;
+      }
+      return registration;
     });
   }
 
@@ -58,33 +75,25 @@ export class Registering implements AsyncDisposable {
     await this.end();
   }
 
-  async #register(register: () => Promise<Registration>): Promise<Registration | null> {
-    for (let pause = SHORTEST_PAUSE; ; pause = Math.min(pause * 2, LONGEST_PAUSE)) {
-      try {
-        return await register();
-      } catch (error) {
-        if (this.#ended.signal.aborted) return null;
-        if (!(error instanceof QuorateError) || !error.retryable) {
-          process.emitWarning(`the server is not registered: ${String(error)}`, { type: 'QuorateWarning' });
-          return null;
-        }
+  async #register(client: Client, service: string, register: (signal: AbortSignal) => Promise<Registration>): Promise<Registration | null> {
+    const { signal } = this.#ended;
+    let hasWarned = false;
+    const report = (error: unknown): never => {
+      // The core reports an outage itself.
+      if (!hasWarned && error instanceof QuorateError && error.retryable && client.connectionState === 'connected') {
+        hasWarned = true;
+        warn(`${service} is not registered yet, retrying: ${String(error)}`);
       }
-      await this.#pause(pause);
-      if (this.#ended.signal.aborted) return null;
+      throw error;
+    };
+    try {
+      const registration = await retry(() => register(signal).catch(report), { signal, ref: false });
+      if (hasWarned) warn(`${service} is registered at ${registration.address}`);
+      return registration;
+    } catch (error) {
+      if (!signal.aborted) warn(`the server is not registered: ${String(error)}`);
+      return null;
     }
-  }
-
-  /** Does not keep the process alive: the server does. */
-  #pause(milliseconds: number): Promise<void> {
-    return new Promise((resolve) => {
-      const done = (): void => {
-        clearTimeout(timer);
-        this.#ended.signal.removeEventListener('abort', done);
-        resolve();
-      };
-      const timer = setTimeout(done, milliseconds).unref();
-      this.#ended.signal.addEventListener('abort', done);
-    });
   }
 }
 
