@@ -6,10 +6,13 @@ import itertools
 import json
 import socket
 import threading
+from types import SimpleNamespace
 
+import aiohttp
 import httpx
 import pytest
 import quorate
+import quorate.aiohttp
 import quorate.httpx
 import quorate.requests
 import requests
@@ -21,7 +24,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from servers import TIMEOUT, until
 
-ADAPTERS = ["httpx", "httpx async", "requests"]
+ADAPTERS = ["httpx", "httpx async", "requests", "aiohttp"]
 TRACE_ID = "4bf92f3577b34da6a3ce929d0e0e4736"
 TRACEPARENT = f"00-{TRACE_ID}-00f067aa0ba902b7-01"
 
@@ -96,7 +99,13 @@ class Site(contextlib.ExitStack):
             async with httpx.AsyncClient(transport=transport, timeout=None) as http:
                 return await http.request(*arguments, **more)
 
-        return lambda *arguments, **more: asyncio.run(request(*arguments, **more))
+        async def aiohttp_request(method, url, content=None, **more):
+            async with aiohttp.ClientSession(middlewares=[quorate.aiohttp.Middleware(client, **options)]) as http:
+                response = await http.request(method, url, data=content, **more)
+                return SimpleNamespace(content=await response.read(), text=await response.text())
+
+        send = aiohttp_request if how == "aiohttp" else request
+        return lambda *arguments, **more: asyncio.run(send(*arguments, **more))
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""The httpx and requests adapters under a policy: routing, headers, timeouts, retries and spans."""
+"""The HTTP adapters under a policy: routing, headers, timeouts, retries and spans."""
 
 import asyncio
 import contextlib
@@ -8,6 +8,7 @@ import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import aiohttp
 import httpx
 import pytest
 import quorate
@@ -26,7 +27,7 @@ from servers import TIMEOUT, run, until
 
 __all__ = ["server", "site", "spans"]
 
-TIMED_OUT = (httpx.TimeoutException, requests.Timeout)
+TIMED_OUT = (httpx.TimeoutException, requests.Timeout, aiohttp.ServerTimeoutError)
 each_adapter = pytest.mark.parametrize("how", ADAPTERS)
 
 
@@ -129,7 +130,7 @@ def test_the_added_headers_follow_a_redirect_only_to_a_service(site, request, ho
         request.getfixturevalue("spans")
     seen = backends(site, "1")
     call = site.adapter(how, "web")
-    options = {} if how == "requests" else {"follow_redirects": True}
+    options = {"follow_redirects": True} if "httpx" in how else {}
     url = f"http://shop/307?http://shop/307?http://{site.registrar.discover('shop').instances[0].address}/"
     app = quorate.wsgi.Middleware(lambda *_: [call("GET", url, **options).content], site.client(), "web")
     incoming = {"HTTP_TRACEPARENT": TRACEPARENT, "HTTP_TRACESTATE": "a=b", "HTTP_BAGGAGE": "k=v"}
@@ -149,7 +150,7 @@ def test_a_call_to_an_empty_route_is_picked_once(site, how, monkeypatch):
     # Each failed pick counts as `no_endpoints` in the traffic reports.
     monkeypatch.setattr(quorate.Service, "_attempts", lambda *arguments: picks.append(1) or begin(*arguments))
     for calls in (1, 2):
-        with pytest.raises((httpx.ConnectError, requests.ConnectionError), match="main"):
+        with pytest.raises((httpx.ConnectError, requests.ConnectionError, aiohttp.ClientConnectorError), match="main"):
             call("GET", "http://shop/")
         assert len(picks) == calls
 
@@ -187,7 +188,7 @@ def test_the_policy_decides_on_retries(site, how):
     assert attempts("GET", "/429") == 1
     assert attempts("POST", "/500", content=b"order") == 1
     assert attempts("POST", "/502", content=b"order") == 3
-    once = parts() if how == "httpx async" else iter([b"once"])
+    once = parts() if how in ("httpx async", "aiohttp") else iter([b"once"])
     assert attempts("PUT", "/500", content=once) == 1
 
 
@@ -207,7 +208,8 @@ def test_timeouts_end_attempts_and_calls(site, how):
     site.apply("shop", call={"timeout": "60s", "try_timeout": "50ms", **retries})
     attempts("/silent", 2, timeout=TIMEOUT)
     site.apply("shop", call={"timeout": "60s", "try_timeout": "30s", **retries})
-    attempts("/silent", 1, timeout=(TIMEOUT, 0.05) if how == "requests" else httpx.Timeout(TIMEOUT, read=0.05))
+    own = {"requests": (TIMEOUT, 0.05), "aiohttp": aiohttp.ClientTimeout(sock_read=0.05)}
+    attempts("/silent", 1, timeout=own.get(how, httpx.Timeout(TIMEOUT, read=0.05)))
     site.apply("shop", call={"timeout": "100ms", **retries})
     for path in ("/silent", "/endless", "/endless-unframed"):
         attempts(path, 1)
@@ -217,12 +219,12 @@ def test_timeouts_end_attempts_and_calls(site, how):
             yield b"."
             await asyncio.sleep(0.01)
 
-    upload = endless() if how == "httpx async" else iter(lambda: time.sleep(0.01) or b".", None)
+    upload = endless() if how in ("httpx async", "aiohttp") else iter(lambda: time.sleep(0.01) or b".", None)
     with pytest.raises(TIMED_OUT):
         call("PUT", "http://shop/silent", content=upload)
 
 
-@pytest.mark.parametrize("how", ["httpx", "requests"])
+@pytest.mark.parametrize("how", ["httpx", "requests", "aiohttp"])
 def test_the_try_timeout_does_not_apply_to_the_body(site, how):
     backends(site, "1", "1", "1")
     site.apply("shop", call={"try_timeout": "500ms", "attempts": 3, "retry_on": ["timeout"]})
@@ -243,9 +245,11 @@ def test_each_attempt_has_a_span(site, spans, how):
     assert "http.request.resend_count" not in first.attributes
     port = second.attributes["network.peer.port"]
     assert port != first.attributes["network.peer.port"]
+    # aiohttp has moved them into a header.
+    credentials = "" if how == "aiohttp" else "REDACTED:REDACTED@"
     assert second.attributes == {
         "http.request.method": "GET",
-        "url.full": "http://REDACTED:REDACTED@shop/500?sig=REDACTED&page=2",
+        "url.full": f"http://{credentials}shop/500?sig=REDACTED&page=2",
         "server.address": "shop",
         "server.port": 80,
         "network.peer.address": "127.0.0.1",
@@ -260,7 +264,7 @@ def test_each_attempt_has_a_span(site, spans, how):
     }
 
 
-@each_adapter
+@pytest.mark.parametrize("how", ["httpx", "httpx async", "requests"])
 def test_the_usual_instrumentation_adds_no_second_span(site, spans, how):
     seen = backends(site, "1", metadata={"lane": "blue"})
     site.apply("shop", lanes={"label": "lane"})

@@ -1,4 +1,4 @@
-"""httpx and requests call services by name: real servers, some of which misbehave."""
+"""The HTTP adapters call services by name: real servers, some of which misbehave."""
 
 from __future__ import annotations
 
@@ -14,11 +14,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Protocol, cast
 
+import aiohttp
 import httpx
 import pytest
 import quorate.httpx
 import quorate.requests
 import requests
+from http_support import Aiohttp
 from servers import Server
 from quorate import AsyncClient, Client, NoEndpointsError, Outcome
 from quorate._http import Attempts, host_and_port, is_service, of_status
@@ -108,6 +110,10 @@ class Caller:
     def __init__(self, how: str, server: Server, **options: Any) -> None:
         self.how = how
         self.failed: type[Exception] = httpx.TransportError
+        if how == "aiohttp":
+            self.aiohttp, self.failed = Aiohttp(server, **options), aiohttp.ClientError
+            self.quorate = self.aiohttp.client
+            return
         if how == "httpx async":
             self.loop = asyncio.new_event_loop()
             self.async_client = AsyncClient(server.client)
@@ -127,6 +133,9 @@ class Caller:
 
     def call(self, method: str, url: str, content: Any = None, timeout: Any = (30, 30)) -> Answer:
         """``timeout``: seconds to connect, and to read."""
+        if self.how == "aiohttp":
+            got = self.aiohttp.call(method, url, content=content, timeout=timeout[1])
+            return SimpleNamespace(status_code=got.status, text=got.body.decode())
         if self.how == "requests":
             return self.session.request(method, url, data=content, timeout=timeout)
         limits = httpx.Timeout(timeout[1], connect=timeout[0])
@@ -137,6 +146,9 @@ class Caller:
         )
 
     def close(self) -> None:
+        if self.how == "aiohttp":
+            self.aiohttp.close()
+            return
         if self.how == "httpx async":
             self.loop.run_until_complete(self.async_http.aclose())
             self.loop.run_until_complete(self.async_client.close())
@@ -150,7 +162,7 @@ class Caller:
             self.session.close()
 
 
-@pytest.fixture(params=["httpx", "httpx async", "requests"])
+@pytest.fixture(params=["httpx", "httpx async", "requests", "aiohttp"])
 def caller(request: pytest.FixtureRequest, server: Server) -> Iterator[Caller]:
     caller = Caller(request.param, server)
     yield caller
@@ -214,7 +226,7 @@ def test_only_what_is_idempotent_and_can_be_sent_again_is_repeated(
         assert seen() == 2, "each instance once"
         assert caller.call("POST", f"http://{name}/", b"x").status_code == 502
         assert seen() == 3
-        if caller.how != "httpx async":
+        if caller.how in ("httpx", "requests"):
             assert caller.call("PUT", f"http://{name}/", iter([b"x"])).status_code == 502
             assert seen() == 4
 
@@ -249,7 +261,7 @@ def test_a_read_timeout_ends_the_request(caller: Caller, client: Client, name: s
         socket.create_server(("127.0.0.1", 0)) as silent,
         client.register(name, f"127.0.0.1:{silent.getsockname()[1]}", id="a"),
         client.register(name, f"127.0.0.1:{silent.getsockname()[1]}", id="b"),
-        pytest.raises((httpx.ReadTimeout, requests.ReadTimeout)),
+        pytest.raises((httpx.ReadTimeout, requests.ReadTimeout, aiohttp.SocketTimeoutError)),
     ):
         caller.call("GET", f"http://{name}/", timeout=(30, 0.05))
     assert caller.quorate.metrics()["picks"] == 1
@@ -265,7 +277,7 @@ def test_the_connect_timeout_covers_discovery(how: str, name: str) -> None:
     caller.close()
 
 
-@pytest.mark.parametrize("how", ["httpx", "httpx async", "requests"])
+@pytest.mark.parametrize("how", ["httpx", "httpx async", "requests", "aiohttp"])
 @pytest.mark.parametrize("exempt", ["nothing", "service", "instance"])
 def test_the_proxy_variables_apply(
     how: str,
@@ -300,7 +312,8 @@ def test_what_is_no_service_goes_where_it_says(
 def test_a_service_without_instances_is_a_failed_connection(caller: Caller, name: str) -> None:
     with pytest.raises(caller.failed, match=name) as raised:
         caller.call("GET", f"http://{name}/")
-    assert isinstance(raised.value, (httpx.ConnectError, requests.ConnectionError))
+    kinds = (httpx.ConnectError, requests.ConnectionError, aiohttp.ClientConnectorError)
+    assert isinstance(raised.value, kinds)
     assert isinstance(raised.value.__cause__, quorate.NoEndpointsError)
 
 
@@ -320,7 +333,9 @@ def test_an_answer_that_breaks_off_counts_against_the_instance(
 
 
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl makes the certificate")
-def test_a_certificate_is_the_services(client: Client, name: str, tmp_path: Path) -> None:
+def test_a_certificate_is_the_services(
+    client: Client, server: Server, name: str, tmp_path: Path
+) -> None:
     key, certificate = str(tmp_path / "key.pem"), str(tmp_path / "certificate.pem")
     subprocess.run(
         [
@@ -345,6 +360,14 @@ def test_a_certificate_is_the_services(client: Client, name: str, tmp_path: Path
         assert get(name) == backend.address
         with pytest.raises(httpx.ConnectError, match="CERTIFICATE"):
             get(name + "x")
+        with (
+            client.register(name, backend.address),
+            client.register(name + "x", backend.address),
+            Aiohttp(server) as session,
+        ):
+            assert session.call("GET", f"https://{name}/", ssl=trusting).status == 200
+            with pytest.raises(aiohttp.ClientConnectorCertificateError):
+                session.call("GET", f"https://{name}x/", ssl=trusting)
     finally:
         backend.close()
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from quorate import _context, _http, _quorate
+from quorate import _context, _http, _loop, _quorate
+from quorate._async import AsyncClient
 from quorate._base import BaseClient
+from quorate._body import Body
 from quorate._deadline import Deadline
+from quorate._sync import Client
 from quorate._values import Labels, Outcome
 
 try:
@@ -21,25 +24,62 @@ else:
     _CAN_TRACE = True
 
 
-class Exchange:
-    """Create it in the caller's thread or task, whose context it reads."""
+class Options(NamedTuple):
+    """The options that all adapters have."""
 
-    def __init__(
-        self,
-        client: BaseClient,
-        service: str,
-        method: str,
-        url: str,
-        headers: Mapping[str, str],
-        labels: Labels | None,
-        retries: int,
-        repeatable: bool,
-        instrumented: bool = False,
-    ) -> None:
-        """``headers``: the request's own, with case-insensitive names. ``repeatable``: its body can be sent again.
-        ``instrumented``: the transport that sends it starts a span of its own."""
-        self._instrumented = instrumented
-        self._service, self._method, self._url = service, method, url
+    retries: int
+    labels: Labels | Callable[[Any], Labels] | None
+    json_rpc: bool
+    classify: _http.Classify | None
+
+
+class Request(NamedTuple):
+    #: The library's object, for the ``labels`` function.
+    original: object
+    method: str
+    url: str
+    #: With case-insensitive names.
+    headers: Mapping[str, str]
+    #: The encoding in which the library sends the headers.
+    encoding: str
+    #: The source for a ``Body``.
+    body: object
+
+    def header_text(self, name: str) -> str:
+        sent = self.headers.get(name, "").encode(self.encoding, "replace")
+        return _quorate.header_text(sent.decode("latin-1"))
+
+
+class Exchange:
+    """Begin it in the caller's thread or task, whose context it reads."""
+
+    def __init__(self, options: Options, request: Request, instrumented: bool = False) -> None:
+        """``instrumented``: the transport that sends the request starts a span of its own."""
+        self._options, self._request, self._instrumented = options, request, instrumented
+        self._body = Body(request.body)
+        self._can_retry = self._body.is_in_memory
+        self._made = 0
+
+    def begin(self, client: Client, host: str, timeout: float | None) -> Attempt:
+        """Finds the service that ``host`` names, and returns the first attempt. Raises ``QuorateError``."""
+        handle = client.service(host)
+        self._prepare(client, handle._match_host() or handle._find_host(timeout).wait())
+        while (attempt := self._attempt(self._attempts.first())) is None:
+            client.discover(self._service, timeout=timeout)
+        return attempt
+
+    async def begin_async(self, client: AsyncClient, host: str, timeout: float | None) -> Attempt:
+        """As ``begin``."""
+        handle = client.service(host)
+        service: str = handle._match_host() or ""
+        self._prepare(client, service or await _loop.run(handle._find_host(timeout)))
+        while (attempt := self._attempt(self._attempts.first())) is None:
+            await client.discover(self._service, timeout=timeout)
+        return attempt
+
+    def _prepare(self, client: BaseClient, service: str) -> None:
+        self._service = service
+        options, request, headers = self._options, self._request, self._request.headers
         context = _context.current()
         own, inherited = headers.get(_context.BAGGAGE, ""), _context.current_baggage()
         baggage = _quorate.merge_baggage(own, inherited) if inherited else own
@@ -48,35 +88,55 @@ class Exchange:
         propagated = {name: value for name, value in context.propagated.items() if name not in headers}
         added = {**propagated, _context.BAGGAGE: inherited and baggage, _context.CALLER: client.caller}
         self._headers = {name: value for name, value in added.items() if value}
-        self._repeatable = repeatable
-        call = method, urlsplit(url).path or "/", {**context.labels, **(labels or {})}, baggage
+        rpc = _quorate.json_rpc_labels(self._body.content()) if options.json_rpc else {}
+        labels = options.labels(request.original) if callable(options.labels) else options.labels
         self._attempts = _http.Attempts(
-            client.service(service), call, lambda name: propagated.get(name) or _text_of(headers, name), retries
+            client.service(service),
+            (request.method, urlsplit(request.url).path or "/", {**context.labels, **rpc, **(labels or {})}, baggage),
+            lambda name: propagated.get(name) or request.header_text(name),
+            options.retries,
         )
         self._refusals = context.refusals
-        self._made = 0
-
-    def first(self) -> Attempt | None:
-        """As ``Attempts.first``."""
-        return self._attempt(self._attempts.first())
 
     def after_error(self, attempt: Attempt, error: BaseException, outcome: Outcome) -> Attempt | None:
-        """Ends an attempt that got no response, and returns the retry, if there is one."""
+        """Ends an attempt that raised an exception, and returns the retry, if there is one."""
         attempt.fail(error, outcome)
         return self._attempt(self._retry(attempt, _http.Verdict(outcome)))
 
-    def after_response(self, attempt: Attempt, status: int, headers: Mapping[str, str]) -> Attempt | None:
+    def inspects(self, attempt: Attempt) -> bool:
+        """Whether the adapter must read the response's body ahead, for ``after_response``."""
+        if not (self._options.classify or (self._options.json_rpc and attempt.verdict.outcome == Outcome.OK)):
+            return False
+        status, headers = attempt.head
+        return status != 101 and not headers.get("content-type", "").lower().startswith("text/event-stream")
+
+    def after_response(self, attempt: Attempt, body: bytes | None) -> Attempt | None:
         """Returns the retry, if there is one. Otherwise the attempt goes on until its ``finish`` or ``fail``."""
-        verdict = attempt.responded(status, headers)
-        if self._refusals and verdict.is_marked and _quorate.refusal_mark(status):
+        verdict = attempt.verdict = attempt.verdict._replace(outcome=self._outcome(attempt, body))
+        if self._refusals and verdict.is_marked and _quorate.refusal_mark(attempt.head[0]):
             self._refusals.seen = True
         pick = self._retry(attempt, verdict)
         if pick is not None:
             attempt.finish()
         return self._attempt(pick)
 
+    def _outcome(self, attempt: Attempt, body: bytes | None) -> Outcome:
+        classify, default = self._options.classify, attempt.verdict.outcome
+        try:
+            if classify and (outcome := classify(_http.HttpResponse(*attempt.head, body))) is not None:
+                if isinstance(outcome, Outcome):
+                    return outcome
+                raise TypeError(f"classify returned a {type(outcome).__name__}; return a quorate.Outcome or None")
+        except BaseException as error:
+            # The program's own error, even if it has the type of a network error.
+            attempt.fail(error, Outcome.CANCELLED)
+            self._can_retry = False
+            raise
+        has_failed = self._options.json_rpc and default == Outcome.OK and body and _quorate.json_rpc_failed(body)
+        return Outcome.FAIL if has_failed else default
+
     def _retry(self, attempt: Attempt, verdict: _http.Verdict) -> _quorate.Pick | None:
-        if not self._repeatable:
+        if not self._can_retry:
             return None
         return self._attempts.retry(attempt.instance, verdict, attempt.head_deadline.expired())
 
@@ -87,16 +147,11 @@ class Exchange:
         if _CAN_TRACE:
             span = ClientSpan(self._service, pick, self._made, self._own, self._trace)
             if not self._instrumented:
-                span.start(self._method, self._url)
+                span.start(self._request.method, self._request.url)
             trace = span.headers()
         self._made += 1
+        self._body.rewind()
         return Attempt(pick, {**self._headers, **trace}, span, *self._attempts.deadlines())
-
-
-def _text_of(headers: Mapping[str, str], name: str) -> str:
-    # httpx guesses the encoding of its headers. Other libraries use Latin-1.
-    sent = headers.get(name, "").encode(getattr(headers, "encoding", "latin-1"), "replace")
-    return _quorate.header_text(sent.decode("latin-1"))
 
 
 class Attempt:
@@ -125,7 +180,8 @@ class Attempt:
     def set_headers(self, headers: MutableMapping[str, Any]) -> None:
         """``headers``: those of a copy of the request, because a redirect to any host reuses the original's."""
         # A gateway may have copied it from the request that it serves.
-        headers.pop(_context.CALLER, None)
+        if _context.CALLER in headers:
+            del headers[_context.CALLER]
         headers.update(self._headers)
         traceparent = headers.get("traceparent", "")
         self._traceparent = traceparent.decode("latin-1") if isinstance(traceparent, bytes) else traceparent
@@ -139,19 +195,18 @@ class Attempt:
         """The context in which to send the request."""
         return self._span.current() if self._span else nullcontext()
 
-    def responded(self, status: int, headers: Mapping[str, str]) -> _http.Verdict:
-        self._status = status
+    def responded(self, status: int, headers: Mapping[str, str]) -> None:
+        self._status, self.head = status, (status, headers)
         self._latency = time.monotonic() - self._began
-        self._verdict = _http.of_status(status, headers.get("retry-after"), _http.REFUSED in headers)
-        return self._verdict
+        self.verdict = _http.of_status(status, headers.get("retry-after"), _http.REFUSED in headers)
 
     def finish(self) -> None:
         """Reports the response, with the latency of its head."""
-        self._pick._finish(self._verdict, self._latency, self._traceparent)
+        self._pick._finish(self.verdict, self._latency, self._traceparent)
         if self._span:
-            self._span.end(self._status, None)
+            self._span.end(self._status, None, self.verdict.outcome)
 
     def fail(self, error: BaseException, outcome: Outcome) -> None:
         self._pick._finish(_http.Verdict(outcome), None, self._traceparent)
         if self._span:
-            self._span.end(self._status, error)
+            self._span.end(self._status, error, outcome)

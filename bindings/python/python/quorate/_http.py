@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import NamedTuple
 
@@ -19,6 +22,47 @@ REFUSED = "quorate-refused"
 RETRIES = 5
 
 IsService = Callable[[str], bool]
+
+
+@dataclass(frozen=True, slots=True)
+class HttpResponse:
+    """A response, as an adapter passes it to ``classify``."""
+
+    status: int
+    #: With case-insensitive names. The values of a repeated header are joined by commas.
+    headers: Mapping[str, str]
+    #: Decompressed; ``None`` for an event stream, or a body of more than 64 KiB.
+    body: bytes | None
+
+
+Classify = Callable[[HttpResponse], Outcome | None]
+
+
+def inspected(parts: Iterable[bytes]) -> bytes | None:
+    """Joins the parts of a body, or stops with ``None`` once it is too large to inspect."""
+    body = bytearray()
+    for part in parts:
+        if len(body) + len(part) > _quorate.MAX_INSPECTED_BYTES:
+            return None
+        body += part
+    return bytes(body)
+
+
+class PoolOwner:
+    """The process that owns a connection pool. Workers that shared their parent's connections
+    would read each other's responses."""
+
+    def __init__(self) -> None:
+        self._pid = os.getpid()
+        self._lock = threading.Lock()
+
+    def claim(self, clear: Callable[[], None]) -> None:
+        """Calls ``clear`` at the first use after a fork."""
+        if self._pid != os.getpid():
+            with self._lock:
+                if self._pid != os.getpid():
+                    clear()
+                    self._pid = os.getpid()
 
 
 class Verdict(NamedTuple):

@@ -20,6 +20,7 @@ from opentelemetry.context import _SUPPRESS_HTTP_INSTRUMENTATION_KEY, _SUPPRESS_
 from quorate._context import BAGGAGE
 from quorate._http import host_and_port
 from quorate._quorate import Pick
+from quorate._values import Outcome
 
 _KNOWN_METHODS = frozenset({"CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "QUERY", "TRACE"})
 #: Query parameters whose values the semantic conventions keep out of ``url.full``.
@@ -104,7 +105,7 @@ class ClientSpan:
         finally:
             context.detach(token)
 
-    def end(self, status: int | None, error: BaseException | None) -> None:
+    def end(self, status: int | None, error: BaseException | None, outcome: Outcome) -> None:
         """``error``: the exception that ended the attempt. A cancellation is not an error."""
         span, self._span = self._span, None
         if span is None:
@@ -116,6 +117,8 @@ class ClientSpan:
             result["error.type"] = f"{type(error).__module__}.{type(error).__qualname__}"
         elif status is not None and status >= 400:
             result["error.type"] = str(status)
+        elif outcome not in (Outcome.OK, Outcome.CANCELLED):
+            result["error.type"] = outcome.name.lower()
         if "error.type" in result:
             span.set_status(trace.StatusCode.ERROR)
         span.set_attributes(result)

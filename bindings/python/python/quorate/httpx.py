@@ -25,13 +25,17 @@ from typing import Any, TypeVar
 
 import anyio
 import httpx
+from httpx._content import IteratorByteStream
+from httpx._multipart import FileField, MultipartStream
 
-from quorate import _http, _loop
+from quorate import _http
 from quorate._async import AsyncClient
+from quorate._body import is_in_memory
 from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._exchange import Attempt, Exchange
-from quorate._http import IsService
+from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._http import Classify, IsService
+from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
 from quorate._values import Labels, Outcome
 
@@ -42,6 +46,8 @@ LabelsOption = Labels | Callable[[httpx.Request], Labels] | None
 
 #: Seconds that the transport's own timeouts get to fire first: they know whether it had connected.
 _GRACE = 0.05
+#: Bytes to decompress at a time: httpx's decoders have no limit on their output.
+_COMPRESSED_PIECE = 64
 
 
 class Transport(httpx.BaseTransport):
@@ -56,37 +62,34 @@ class Transport(httpx.BaseTransport):
         is_service: IsService = _http.is_service,
         trust_env: bool = True,
         labels: LabelsOption = None,
+        json_rpc: bool = False,
+        classify: Classify | None = None,
     ) -> None:
         """``wrapped``: what sends the requests, closed with this; by default a
         ``httpx.HTTPTransport``. ``is_service``: which hosts are services. ``trust_env``: whether
         the default transport uses the proxy and certificate variables, as in ``httpx.Client``.
-        ``labels``: the labels for the policy's routes, or a function that returns a request's."""
+        ``labels``: the labels for the policy's routes, or a function that returns a request's.
+        ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
+        failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
         self._client = client
         self._http = httpx.Client(transport=wrapped, trust_env=trust_env)
-        self._retries = retries
         self._is_service = is_service
-        self._labels = labels
+        self._options = Options(retries, labels, json_rpc, classify)
+        self._owner = _http.PoolOwner()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
+        self._owner.claim(self._clear_pools)
         host = _service(request, self._is_service)
         if host is None:
             return self._http._transport_for_url(request.url).handle_request(request)
-        timeout = _connect_timeout(request)
+        instrumented = _is_instrumented(self._http._transport)
+        exchange = Exchange(self._options, _described(request), instrumented)
         try:
-            handle = self._client.service(host)
-            service = handle._match_host() or handle._find_host(timeout).wait()
-            instrumented = _is_instrumented(self._http._transport)
-            exchange = _exchange(
-                self._client, service, self._retries, self._labels, request, instrumented
-            )
-            attempt = exchange.first()
-            while attempt is None:
-                self._client.discover(service, timeout=timeout)
-                attempt = exchange.first()
+            attempt = exchange.begin(self._client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
         while True:
-            timeouts = _Timeouts(request, attempt)
+            timeouts, response = _Timeouts(request, attempt), None
             try:
                 directed = _directed(request, host, attempt, timeouts)
                 _limit_upload(directed, attempt)
@@ -95,23 +98,33 @@ class Transport(httpx.BaseTransport):
                 transport: httpx.BaseTransport = _route(self._http, request, directed)
                 with attempt.sending():
                     response = transport.handle_request(directed)
-            except BaseException as error:
-                attempt = exchange.after_error(attempt, error, _of_error(error))
-                if attempt is None:
-                    raise
-                continue
-            retry = _after_response(exchange, attempt, response)
-            if retry is None:
+                attempt.responded(response.status_code, response.headers)
                 timeouts.deadline = attempt.deadline
-                response.stream = _Body(response, attempt)
-                return response
-            response.close()
+                body = _Body(response, attempt)
+                content = body.read_ahead(response) if exchange.inspects(attempt) else None
+                retry = _after_response(exchange, attempt, response, content)
+                if retry is None:
+                    response.stream = body
+                    return response
+                response.close()
+            except BaseException as error:
+                retry = exchange.after_error(attempt, error, _of_error(error))
+                if response is not None:
+                    response.close()
+                if retry is None:
+                    raise
             attempt = retry
 
     def close(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
         for transport in _transports(self._http):
             transport.close()
+
+    def _clear_pools(self) -> None:
+        for transport in _transports(self._http):
+            # Another kind of transport may be unusable once it is closed.
+            if isinstance(transport, httpx.HTTPTransport):
+                transport.close()
 
 
 class AsyncTransport(httpx.AsyncBaseTransport):
@@ -126,37 +139,27 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         is_service: IsService = _http.is_service,
         trust_env: bool = True,
         labels: LabelsOption = None,
+        json_rpc: bool = False,
+        classify: Classify | None = None,
     ) -> None:
         """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
         self._http = httpx.AsyncClient(transport=wrapped, trust_env=trust_env)
-        self._retries = retries
         self._is_service = is_service
-        self._labels = labels
+        self._options = Options(retries, labels, json_rpc, classify)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         host = _service(request, self._is_service)
         if host is None:
             return await self._http._transport_for_url(request.url).handle_async_request(request)
-        timeout = _connect_timeout(request)
+        instrumented = _is_instrumented(self._http._transport)
+        exchange = Exchange(self._options, _described(request), instrumented)
         try:
-            handle = self._client.service(host)
-            service = handle._match_host()
-            if service is None:
-                searching = _loop.run(handle._find_host(timeout))
-                service = await searching
-            instrumented = _is_instrumented(self._http._transport)
-            exchange = _exchange(
-                self._client, service, self._retries, self._labels, request, instrumented
-            )
-            attempt = exchange.first()
-            while attempt is None:
-                await self._client.discover(service, timeout=timeout)
-                attempt = exchange.first()
+            attempt = await exchange.begin_async(self._client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
         while True:
-            timeouts = _Timeouts(request, attempt)
+            timeouts, response = _Timeouts(request, attempt), None
             try:
                 directed = _directed(request, host, attempt, timeouts)
                 if instrumented:
@@ -166,17 +169,21 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                 with attempt.sending():
                     sending = transport.handle_async_request(directed)
                     response = await _within(limit and limit + _GRACE, sending)
-            except BaseException as error:
-                attempt = exchange.after_error(attempt, error, _of_error(error))
-                if attempt is None:
-                    raise
-                continue
-            retry = _after_response(exchange, attempt, response)
-            if retry is None:
+                attempt.responded(response.status_code, response.headers)
                 timeouts.deadline = attempt.deadline
-                response.stream = _AsyncBody(response, attempt)
-                return response
-            await response.aclose()
+                body = _AsyncBody(response, attempt)
+                content = await body.read_ahead(response) if exchange.inspects(attempt) else None
+                retry = _after_response(exchange, attempt, response, content)
+                if retry is None:
+                    response.stream = body
+                    return response
+                await response.aclose()
+            except BaseException as error:
+                retry = exchange.after_error(attempt, error, _of_error(error))
+                if response is not None:
+                    await response.aclose()
+                if retry is None:
+                    raise
             attempt = retry
 
     async def aclose(self) -> None:
@@ -231,8 +238,25 @@ class _Body(httpx.SyncByteStream):
         # Other requests share an HTTP/2 connection, which reads the timeouts anew each time anyway.
         shared = response.http_version == "HTTP/2"
         self._network = None if shared else response.extensions.get("network_stream")
+        self._ahead = bytearray()
+        self._rest: Iterator[bytes] | None = None
+
+    def read_ahead(self, response: httpx.Response) -> bytes | None:
+        if response.is_closed:
+            return _http.inspected([response.content])
+        self._rest = self._read()
+        for part in self._rest:
+            self._ahead += part
+            if len(self._ahead) > MAX_INSPECTED_BYTES:
+                return None
+        return _decoded(response, bytes(self._ahead))
 
     def __iter__(self) -> Iterator[bytes]:
+        if self._ahead:
+            yield bytes(self._ahead)
+        yield from self._rest or self._read()
+
+    def _read(self) -> Iterator[bytes]:
         parts: Iterable[bytes] = self._stream
         if self._attempt.deadline.at is not None:
             connection = self._network and self._network.get_extra_info("socket")
@@ -255,8 +279,26 @@ class _AsyncBody(httpx.AsyncByteStream):
         assert isinstance(response.stream, httpx.AsyncByteStream)
         self._stream = response.stream
         self._attempt = attempt
+        self._ahead = bytearray()
+        self._rest: AsyncIterator[bytes] | None = None
+
+    async def read_ahead(self, response: httpx.Response) -> bytes | None:
+        if response.is_closed:
+            return _http.inspected([response.content])
+        self._rest = self._read()
+        async for part in self._rest:
+            self._ahead += part
+            if len(self._ahead) > MAX_INSPECTED_BYTES:
+                return None
+        return _decoded(response, bytes(self._ahead))
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
+        if self._ahead:
+            yield bytes(self._ahead)
+        async for part in self._rest or self._read():
+            yield part
+
+    async def _read(self) -> AsyncIterator[bytes]:
         parts, deadline = aiter(self._stream), self._attempt.deadline
         try:
             while (part := await _within(deadline.remaining(), anext(parts, None))) is not None:
@@ -272,6 +314,17 @@ class _AsyncBody(httpx.AsyncByteStream):
             await self._stream.aclose()
         finally:
             self._attempt.finish()
+
+
+def _decoded(response: httpx.Response, raw: bytes) -> bytes | None:
+    if "content-encoding" not in response.headers:
+        return raw
+    pieces = (raw[at : at + _COMPRESSED_PIECE] for at in range(0, len(raw), _COMPRESSED_PIECE))
+    copy = httpx.Response(response.status_code, headers=response.headers, content=pieces)
+    try:
+        return _http.inspected(copy.iter_bytes())
+    except httpx.DecodingError:
+        return None
 
 
 async def _within(seconds: float | None, work: Awaitable[T]) -> T:
@@ -291,21 +344,21 @@ def _service(request: httpx.Request, is_service: IsService) -> str | None:
     return url.host if url.port is None and is_service(url.host) else None
 
 
-def _exchange(
-    client: Client | AsyncClient,
-    service: str,
-    retries: int,
-    labels: LabelsOption,
-    request: httpx.Request,
-    instrumented: bool,
-) -> Exchange:
-    # What was given as bytes, text, form or JSON; a generator can be read only once.
-    repeatable = isinstance(request.stream, httpx.ByteStream)
-    given = labels(request) if callable(labels) else labels
-    url = str(request.url)
-    return Exchange(
-        client, service, request.method, url, request.headers, given, retries, repeatable, instrumented
-    )
+def _described(request: httpx.Request) -> Request:
+    headers, body = request.headers, _body_source(request.stream)
+    return Request(request, request.method, str(request.url), headers, headers.encoding, body)
+
+
+def _body_source(stream: object) -> object:
+    if isinstance(stream, httpx.ByteStream):
+        return list(stream)
+    if isinstance(stream, IteratorByteStream):
+        return stream._stream
+    if isinstance(stream, MultipartStream):
+        # A form rewinds its files itself, and has no JSON-RPC method.
+        files = (field.file for field in stream.fields if isinstance(field, FileField))
+        return None if all(map(is_in_memory, files)) else stream
+    return stream
 
 
 def _transports(http: httpx.Client | httpx.AsyncClient) -> list[Any]:
@@ -386,6 +439,9 @@ def _directed(
         # A certificate is the service's, not the instance's.
         extensions={"sni_hostname": service, **request.extensions},
     )
+    if isinstance(request.stream, httpx.ByteStream):
+        # A wrapped transport may use its `content`.
+        directed.read()
     attempt.set_headers(directed.headers)
     if attempt.head_deadline.at is not None:
         directed.extensions["timeout"] = timeouts
@@ -393,9 +449,9 @@ def _directed(
 
 
 def _after_response(
-    exchange: Exchange, attempt: Attempt, response: httpx.Response
+    exchange: Exchange, attempt: Attempt, response: httpx.Response, content: bytes | None
 ) -> Attempt | None:
-    retry = exchange.after_response(attempt, response.status_code, response.headers)
+    retry = exchange.after_response(attempt, content)
     if response.is_closed:
         # A transport that returns the whole body at once: nothing will close its stream.
         attempt.finish()

@@ -31,14 +31,15 @@ import requests
 from requests.adapters import HTTPAdapter
 from requests.structures import CaseInsensitiveDict
 from requests.utils import get_environ_proxies, select_proxy, should_bypass_proxies
-from urllib3.exceptions import MaxRetryError, NewConnectionError
+from urllib3.exceptions import MaxRetryError, NewConnectionError, ReadTimeoutError
 from urllib3.util import Timeout
 
-from quorate import _http
+from quorate import _http, _read_ahead
 from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._exchange import Attempt, Exchange
-from quorate._http import IsService
+from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._http import Classify, IsService
+from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
 from quorate._values import Labels, Outcome
 
@@ -55,15 +56,19 @@ class Adapter(HTTPAdapter):
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
         labels: Labels | Callable[[requests.PreparedRequest], Labels] | None = None,
+        json_rpc: bool = False,
+        classify: Classify | None = None,
         **options: Any,
     ) -> None:
         """``is_service``: which hosts are services. ``labels``: the labels for the policy's routes,
-        or a function that returns a request's. ``options``: those of ``HTTPAdapter``."""
+        or a function that returns a request's. ``options``: those of ``HTTPAdapter``.
+        ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
+        failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
         super().__init__(**options)
         self._client = client
-        self._retries = retries
         self._is_service = is_service
-        self._labels = labels
+        self._options = Options(retries, labels, json_rpc, classify)
+        self._owner = _http.PoolOwner()
 
     def send(
         self,
@@ -74,6 +79,7 @@ class Adapter(HTTPAdapter):
         cert: Any = None,
         proxies: Any = None,
     ) -> requests.Response:
+        self._owner.claim(super().close)
         url = urlsplit(request.url or "")
         host = url.hostname
         if host is None or url.port is not None or not self._is_service(host):
@@ -84,21 +90,15 @@ class Adapter(HTTPAdapter):
                 "use quorate.httpx for https",
                 request=request,
             )
-        connect_timeout = _connect_timeout(timeout)
+        exchange = Exchange(self._options, _described(request))
         try:
-            handle = self._client.service(host)
-            service = handle._match_host() or handle._find_host(connect_timeout).wait()
-            exchange = self._exchange(service, request)
-            attempt = exchange.first()
-            while attempt is None:
-                self._client.discover(service, timeout=connect_timeout)
-                attempt = exchange.first()
+            attempt = exchange.begin(self._client, host, _connect_timeout(timeout))
         except QuorateTimeoutError as error:
             raise requests.ConnectTimeout(error, request=request) from error
         except QuorateError as error:
             raise requests.ConnectionError(error, request=request) from error
         while True:
-            directed = request.copy()
+            directed, response = request.copy(), None
             directed.url = url._replace(netloc=attempt.address).geturl()
             directed.headers.setdefault("Host", host)
             attempt.set_headers(directed.headers)
@@ -112,33 +112,44 @@ class Adapter(HTTPAdapter):
                     response = super().send(
                         directed, stream, narrowed, verify, cert, {} if direct else proxies
                     )
-            except BaseException as error:
-                attempt = exchange.after_error(attempt, error, _of_error(error))
-                if attempt is None:
-                    raise
-                continue
-            retry = exchange.after_response(attempt, response.status_code, response.headers)
-            if retry is None:
                 # A redirect to a path leads to the service, not to the instance.
                 response.url, response.request = request.url or "", request
+                attempt.responded(response.status_code, response.headers)
                 _limit_body(response, timeout, attempt)
-                attempt.finish()
-                return response
-            response.close()
+                content = _inspected(response, attempt) if exchange.inspects(attempt) else None
+                retry = exchange.after_response(attempt, content)
+                if retry is None:
+                    attempt.finish()
+                    return response
+                response.close()
+            except BaseException as error:
+                if response is not None:
+                    response.close()
+                if isinstance(error, requests.RequestException) and error.request is directed:
+                    error.request = request
+                retry = exchange.after_error(attempt, error, _of_error(error))
+                if retry is None:
+                    raise
             attempt = retry
 
-    def _exchange(self, service: str, request: requests.PreparedRequest) -> Exchange:
-        # A file or a generator can be read only once.
-        repeatable = request.body is None or isinstance(request.body, (bytes, str))
-        labels = self._labels(request) if callable(self._labels) else self._labels
-        headers = CaseInsensitiveDict(
-            (name, value.decode("latin-1") if isinstance(value, bytes) else value)
-            for name, value in request.headers.items()
-        )
-        method, url = request.method or "", request.url or ""
-        return Exchange(
-            self._client, service, method, url, headers, labels, self._retries, repeatable
-        )
+
+def _described(request: requests.PreparedRequest) -> Request:
+    headers = CaseInsensitiveDict(
+        (name, value.decode("latin-1") if isinstance(value, bytes) else value)
+        for name, value in request.headers.items()
+    )
+    method, url = request.method or "", request.url or ""
+    return Request(request, method, url, headers, "latin-1", request.body)
+
+
+def _inspected(response: requests.Response, attempt: Attempt) -> bytes | None:
+    connection, timed_out = _socket_of(response), partial(_timed_out, response.request)
+    try:
+        with _read_ahead.preview(response) as preview:
+            parts = preview.iter_content(MAX_INSPECTED_BYTES + 1)
+            return _http.inspected(read_until(attempt.deadline, parts, connection, timed_out))
+    except (_read_ahead.Unavailable, requests.exceptions.ContentDecodingError):
+        return None
 
 
 def _as_timeout(timeout: Any) -> Timeout:
@@ -163,8 +174,19 @@ def _limit_upload(request: requests.PreparedRequest, attempt: Attempt) -> None:
     body: Any = request.body
     if attempt.head_deadline.at is None or not (hasattr(body, "read") or isinstance(body, Iterator)):
         return
-    parts = iter(lambda: body.read(16384) or b"", b"") if hasattr(body, "read") else body
-    request.body = send_until(attempt.head_deadline, parts, partial(_timed_out, request))
+    request.body = _Upload(body, attempt, partial(_timed_out, request))
+
+
+class _Upload:
+    def __init__(self, body: Any, attempt: Attempt, error: Callable[[], Exception]) -> None:
+        self._body, self._deadline, self._error = body, attempt.head_deadline, error
+        # With these, urllib3 rewinds a file for its own retries.
+        self.tell, self.seek = getattr(body, "tell", None), getattr(body, "seek", None)
+
+    def __iter__(self) -> Iterator[bytes]:
+        body = self._body
+        parts = iter(lambda: body.read(16384) or b"", b"") if hasattr(body, "read") else body
+        return send_until(self._deadline, parts, self._error)
 
 
 @contextmanager
@@ -243,7 +265,7 @@ def _of_error(error: BaseException) -> Outcome:
     match error:
         case requests.exceptions.ConnectTimeout():
             return Outcome.CONNECT_FAIL
-        case requests.Timeout():
+        case requests.Timeout() | requests.ConnectionError(args=[ReadTimeoutError()]):
             return Outcome.TIMEOUT
         case requests.ConnectionError(args=[MaxRetryError(reason=NewConnectionError()), *_]):
             return Outcome.CONNECT_FAIL

@@ -1,0 +1,220 @@
+"""aiohttp with service names for hosts. Needs the extra ``aiohttp``.
+
+    async with aiohttp.ClientSession(middlewares=[quorate.aiohttp.Middleware(client)]) as http:
+        await http.get("http://shop/items")
+
+Each request goes to an instance of the service ``shop``, and its outcome is reported when the response has arrived or
+is released. Hosts, retries, policies and headers work as in ``quorate.httpx``. After a broken connection, aiohttp
+itself repeats an idempotent request once, with new attempts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from urllib.request import getproxies, proxy_bypass
+
+import aiohttp
+from aiohttp import ClientHandlerType, ClientRequest, ClientResponse
+from aiohttp.helpers import ceil_timeout
+from multidict import CIMultiDict, MultiMapping
+from yarl import URL
+
+from quorate import _http
+from quorate._async import AsyncClient
+from quorate._deadline import EXPIRED
+from quorate._errors import QuorateError, QuorateTimeoutError
+from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._http import Classify, IsService
+from quorate._quorate import MAX_INSPECTED_BYTES
+from quorate._values import Labels, Outcome
+
+__all__ = ["Middleware"]
+
+
+class Middleware:
+    """For ``aiohttp.ClientSession(middlewares=…)``. List it last, so that the others see the service's URL."""
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        *,
+        retries: int = _http.RETRIES,
+        is_service: IsService = _http.is_service,
+        labels: Labels | Callable[[ClientRequest], Labels] | None = None,
+        json_rpc: bool = False,
+        classify: Classify | None = None,
+    ) -> None:
+        """``is_service``: which hosts are services. ``labels``: the labels for the policy's routes, or a function that
+        returns a request's. ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
+        failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
+        self._client = client
+        self._is_service = is_service
+        self._options = Options(retries, labels, json_rpc, classify)
+
+    async def __call__(self, request: ClientRequest, handler: ClientHandlerType) -> ClientResponse:
+        if request.url.explicit_port is not None or not self._is_service(request.host):
+            return await handler(request)
+        headers, body = _joined(request.headers), await _body_source(request)
+        exchange = Exchange(self._options, Request(request, request.method, str(request.url), headers, "utf-8", body))
+        try:
+            attempt = await exchange.begin_async(self._client, request.host, request.session.timeout.connect)
+        except QuorateTimeoutError as error:
+            raise aiohttp.ConnectionTimeoutError(str(error)) from error
+        except QuorateError as error:
+            raise aiohttp.ClientConnectorError(request.connection_key, OSError(None, str(error))) from error
+        while True:
+            response = None
+            try:
+                response = await _send(request, handler, attempt)
+                attempt.responded(response.status, _joined(response.headers))
+                content = await _read_ahead(response, attempt) if exchange.inspects(attempt) else None
+                retry = exchange.after_response(attempt, content)
+                if retry is None:
+                    _report_at_end(request, response, attempt)
+                    return response
+                response.release()
+            except BaseException as error:
+                if response is not None:
+                    response.close()
+                retry = exchange.after_error(attempt, error, _of_error(error))
+                if retry is None:
+                    raise
+            attempt = retry
+            # Each attempt waits for its own "100 Continue".
+            request.update_expect_continue()
+
+
+def _joined(headers: MultiMapping[str]) -> CIMultiDict[str]:
+    return CIMultiDict({name.lower(): ", ".join(headers.getall(name)) for name in headers})
+
+
+async def _body_source(request: ClientRequest) -> object:
+    body = request.body
+    if isinstance(body, bytes) or not _is_in_memory(body):
+        return body
+    # A payload rewinds itself, and a form has no JSON-RPC method.
+    return None if isinstance(body, aiohttp.MultipartWriter) else await body.as_bytes()
+
+
+def _is_in_memory(body: aiohttp.Payload) -> bool:
+    if isinstance(body, aiohttp.MultipartWriter):
+        return all(_is_in_memory(part) for part, _, _ in body)
+    return isinstance(body, (aiohttp.BytesPayload, aiohttp.BytesIOPayload))
+
+
+async def _send(request: ClientRequest, handler: ClientHandlerType, attempt: Attempt) -> ClientResponse:
+    request.response = None
+    try:
+        # Outside the request's timer, its total timeout would look like a cancellation while connecting.
+        with _directed(request, attempt), attempt.sending(), request._timer:
+            async with ceil_timeout(attempt.head_deadline.remaining(), math.inf):
+                response = await handler(request)
+    except asyncio.TimeoutError as error:
+        if not attempt.head_deadline.expired():
+            raise
+        # aiohttp creates the response when it starts to send.
+        kind = aiohttp.ConnectionTimeoutError if request.response is None else aiohttp.SocketTimeoutError
+        raise kind(EXPIRED) from error
+    except aiohttp.ClientResponseError as error:
+        if request.response is not None:
+            error.request_info = request.request_info
+        raise
+    response._request_info = response._request_info._replace(url=request.url)
+    return response
+
+
+@contextmanager
+def _directed(request: ClientRequest, attempt: Attempt) -> Iterator[None]:
+    """Restores the request afterwards, because a retry or another middleware may send it again."""
+    own = request.url, request.headers, request.server_hostname, request.proxy
+    host, port = _http.host_and_port(attempt.address)
+    try:
+        if request.is_ssl():
+            # A certificate is the service's, not the instance's.
+            request.server_hostname = request.server_hostname or request.host
+        request.url, request.headers = request.url.with_host(host).with_port(port), request.headers.copy()
+        attempt.set_headers(request.headers)
+        if _bypasses_proxy(request):
+            request.proxy = None
+        yield
+    finally:
+        request.url, request.headers, request.server_hostname, request.proxy = own
+
+
+def _bypasses_proxy(request: ClientRequest) -> bool:
+    """Whether the proxy is the environment's and ``NO_PROXY`` lists the instance. The session has checked only the
+    service's name."""
+    if request.proxy is None or not request.session.trust_env:
+        return False
+    configured = URL(getproxies().get(request.url.scheme, ""))
+    return configured.absolute and configured.origin() == request.proxy.origin() and bool(proxy_bypass(request.host))
+
+
+async def _read_ahead(response: ClientResponse, attempt: Attempt) -> bytes | None:
+    """Waits until the body is in the stream's buffer. The public ``unread_data`` is deprecated, and loses chunks."""
+    content = response.content
+    try:
+        async with ceil_timeout(attempt.deadline.remaining(), math.inf):
+            while not content.is_eof() and content.total_bytes <= MAX_INSPECTED_BYTES:
+                if error := content.exception():
+                    raise error
+                if content._protocol._reading_paused:
+                    # The program's `read_bufsize` is smaller than the body.
+                    return None
+                await content._wait("read")
+    except asyncio.TimeoutError as error:
+        if attempt.deadline.expired():
+            raise aiohttp.SocketTimeoutError(EXPIRED) from error
+        raise
+    if content.at_eof():
+        return b""
+    is_encoded = response.headers.get("content-encoding", "identity") != "identity"
+    return None if is_encoded and content.total_compressed_bytes is None else _http.inspected(content._buffer)
+
+
+def _report_at_end(request: ClientRequest, response: ClientResponse, attempt: Attempt) -> None:
+    """Also enforces the policy's ``timeout`` on the body."""
+    content, connection, own_timer = response.content, response.connection, request._timer
+    # A WebSocket keeps its connection, but has no body.
+    if connection is None or content.is_eof():
+        attempt.finish()
+        return
+
+    def expire() -> None:
+        content.set_exception(aiohttp.SocketTimeoutError(EXPIRED))
+        connection.close()
+
+    def report() -> None:
+        if timer:
+            timer.cancel()
+        error = content.exception()
+        try:
+            own_timer.assert_timeout()
+        except asyncio.TimeoutError as timeout:
+            error = timeout
+        if error is None or _of_error(error) == Outcome.CANCELLED:
+            attempt.finish()
+        else:
+            attempt.fail(error, _of_error(error))
+
+    remaining = attempt.deadline.remaining()
+    timer = None if remaining is None else request.loop.call_later(remaining, expire)
+    connection.add_callback(report)
+
+
+def _of_error(error: BaseException) -> Outcome:
+    match error:
+        case aiohttp.ClientConnectorError() | aiohttp.ConnectionTimeoutError():
+            return Outcome.CONNECT_FAIL
+        case asyncio.TimeoutError():
+            return Outcome.TIMEOUT
+        case aiohttp.ServerConnectionError() | aiohttp.ClientPayloadError() | aiohttp.ClientResponseError():
+            return Outcome.FAIL
+        case aiohttp.ClientOSError() | ConnectionError():
+            return Outcome.FAIL
+        case _:
+            # Also a plain ClientConnectionError: the program released the response, or its body raised an exception.
+            return Outcome.CANCELLED
