@@ -21,13 +21,17 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::FutureExt;
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
 use http::HeaderMap;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http_body_util::{BodyStream, StreamBody};
+use hyper::body::Frame;
 use quorate_policy::{CALLER_HEADER, baggage};
 use quorate_types::{Error, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::redirect::Policy;
-use reqwest::{Request, Response};
+use reqwest::{Body, Request, Response};
 use tokio::time::Instant;
 
 use super::attempts::{Unanswered, exchange};
@@ -44,6 +48,8 @@ use crate::discovery::{PickOptions, ServiceHandle};
 /// A request's own timeout covers discovery and all attempts. The timeouts of the
 /// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another. A traffic
 /// policy's `timeout` and `try_timeout` replace the client's total timeout, and include the body.
+///
+/// A retry needs a body in memory. That includes a multipart form of up to 16 MiB without files or streams.
 #[derive(Clone)]
 pub struct Caller {
     client: Client,
@@ -112,7 +118,7 @@ impl Caller {
     /// # Errors
     /// [`CallError::NoInstance`] with `NoEndpoints`, `InvalidArgument`, `Unavailable`, `Timeout` or
     /// `Closed`; [`CallError::Http`] as [`reqwest::Client::execute`].
-    pub async fn send(&self, request: Request) -> Result<Response, CallError> {
+    pub async fn send(&self, mut request: Request) -> Result<Response, CallError> {
         let url = request.url();
         let name = match (url.host_str(), url.port()) {
             (Some(host), None) => host.to_owned(),
@@ -121,6 +127,7 @@ impl Caller {
         let own = (!self.adds_headers).then(|| request.headers().clone());
         let (began, timeout) = (Instant::now(), request.timeout().copied());
         let service = service_of(&self.client, &name, timeout).await?;
+        buffer_form(&mut request);
         let answer = exchange(
             &service,
             &HttpPolicy,
@@ -143,6 +150,46 @@ impl Caller {
             Unanswered::Failed(error) => CallError::Http(error),
         })
     }
+}
+
+/// The largest multipart form that is copied for retries.
+const MAX_FORM_BYTES: usize = 16 << 20;
+
+/// reqwest turns every multipart form into a stream, which can be sent only once. A form that can be read to its end
+/// without waiting is in memory, and becomes bytes.
+fn buffer_form(request: &mut Request) {
+    let Some(length) = form_length(request.headers()).filter(|it| *it <= MAX_FORM_BYTES) else {
+        return;
+    };
+    let Some(body) = request.body_mut().take_if(|body| body.as_bytes().is_none()) else {
+        return;
+    };
+    let (mut rest, mut read) = (BodyStream::new(body), Vec::<u8>::new());
+    let unread = loop {
+        let Some(next) = rest.next().now_or_never() else {
+            break None;
+        };
+        let Some(frame) = next else {
+            *request.body_mut() = Some(Body::from(read));
+            return;
+        };
+        match frame.as_ref().ok().and_then(Frame::data_ref) {
+            Some(data) if read.len() + data.len() <= length => read.extend_from_slice(data),
+            _ => break Some(frame),
+        }
+    };
+    let start: reqwest::Result<_> = Ok(Frame::data(Bytes::from(read)));
+    let frames = stream::iter(std::iter::once(start).chain(unread)).chain(rest);
+    *request.body_mut() = Some(Body::wrap(StreamBody::new(frames)));
+}
+
+fn form_length(headers: &HeaderMap) -> Option<usize> {
+    let kind = headers.get(CONTENT_TYPE)?.as_bytes();
+    let length = headers.get(CONTENT_LENGTH)?.to_str().ok()?;
+    length
+        .parse()
+        .ok()
+        .filter(|_| kind.starts_with(b"multipart/"))
 }
 
 /// Leaves only the headers that the program set, less a caller's name that it copied from another request.

@@ -5,6 +5,7 @@ mod admit;
 mod policies;
 mod provider;
 mod reqwest;
+mod reqwest_differential;
 #[path = "../discovery/server.rs"]
 #[allow(dead_code, reason = "the other tests break more of it")]
 mod server;
