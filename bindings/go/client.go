@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"runtime"
 	"sync"
 )
 
@@ -56,6 +57,30 @@ func (c *Client) Connected(ctx context.Context) error {
 	return c.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_client_connected(c.handle.in(k), k.timeout, k.cancel, k.err)
 	})
+}
+
+// ConnectionState says whether a client can reach a server.
+type ConnectionState string
+
+// The states of a client's connection.
+const (
+	ConnectionIdle         ConnectionState = "idle" // no server was needed yet, or the first attempt is running
+	ConnectionConnected    ConnectionState = "connected"
+	ConnectionDisconnected ConnectionState = "disconnected"
+	ConnectionClosed       ConnectionState = "closed"
+)
+
+var connectionStates = []ConnectionState{
+	C.QUORATE_CONNECTION_IDLE:         ConnectionIdle,
+	C.QUORATE_CONNECTION_CONNECTED:    ConnectionConnected,
+	C.QUORATE_CONNECTION_DISCONNECTED: ConnectionDisconnected,
+	C.QUORATE_CONNECTION_CLOSED:       ConnectionClosed,
+}
+
+// ConnectionState returns the state of the connection, from memory.
+func (c *Client) ConnectionState() ConnectionState {
+	defer runtime.KeepAlive(c.handle)
+	return nameOf(connectionStates, C.quorate_client_connection_state(c.handle.ptr))
 }
 
 // Close deregisters the client's instances, releases everything that it holds and ends its streams.

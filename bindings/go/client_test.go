@@ -202,3 +202,11 @@ func TestConnectedSaysWhyNoServerResponds(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestConnectionState(t *testing.T) {
+	client := open(t)
+	check(t, client.Connected(t.Context()))
+	kit.Equal(t, "after a response", client.ConnectionState(), quorate.ConnectionConnected)
+	check(t, client.Close())
+	kit.Equal(t, "after Close", client.ConnectionState(), quorate.ConnectionClosed)
+}

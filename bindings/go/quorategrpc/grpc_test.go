@@ -339,3 +339,23 @@ func TestCallerUnderMutualTLS(t *testing.T) {
 	s.Add(serve(t, succeed, append(kit.Must(quorategrpc.ServerOptions(s.Client, s.Name, nil)), grpc.Creds(secure))...), nil)
 	kit.Equal(t, "error", unary(t.Context(), dial(t, s, nil, grpc.WithTransportCredentials(secure))), nil)
 }
+
+func TestWorkersOfAnAddressAreOneInstance(t *testing.T) {
+	s := kit.NewService(t)
+	var failures atomic.Int64
+	failing := serve(t, func(context.Context) error {
+		failures.Add(1)
+		return status.Error(codes.Internal, "broken")
+	})
+	healthy := serve(t, succeed)
+	for _, address := range []string{failing, healthy} {
+		for pid := range 3 {
+			s.Add(address, &quorate.InstanceOptions{ID: fmt.Sprint(address, "#", pid+1)})
+		}
+	}
+	client := dial(t, s, nil)
+	kit.Eventually(t, "both addresses are called", func() bool { return reached(t.Context(), client) == healthy && failures.Load() > 0 })
+	for range 12 {
+		kit.Equal(t, "with one breaker open", reached(t.Context(), client), healthy)
+	}
+}
