@@ -33,7 +33,10 @@ final class PickedInstance extends QuorateServiceInstance {
 
   /** The URL with this instance in place of the service. */
   URI direct(URI url) {
-    return LoadBalancerUriTools.reconstructURI(this, url);
+    // Spring Cloud encodes the path and the query again if, for example, a value contains "=".
+    URI origin = LoadBalancerUriTools.reconstructURI(this, url);
+    String target = url.getRawPath() + (url.getRawQuery() == null ? "" : "?" + url.getRawQuery());
+    return URI.create(origin.getScheme() + "://" + origin.getRawAuthority() + target);
   }
 
   /** Sets the caller's name, the baggage and the trace. */

@@ -4,8 +4,10 @@ import io.quorate.Instance;
 import io.quorate.InstanceStatus;
 import io.quorate.ServiceView;
 import java.net.URI;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.springframework.cloud.client.ServiceInstance;
 
 /** An instance in Spring Cloud's terms. */
@@ -21,12 +23,20 @@ public sealed class QuorateServiceInstance implements ServiceInstance permits Pi
     this.instance = instance;
   }
 
-  /** The instances that take calls; Spring Cloud's instances have no status. */
+  /** The instances that take calls, with one worker per address; Spring Cloud has no status. */
   static List<ServiceInstance> available(ServiceView view) {
+    Set<String> endpoints = new HashSet<>();
     return view.instances().stream()
         .filter(instance -> instance.status() == InstanceStatus.UP && instance.weight() > 0)
+        .filter(instance -> endpoints.add(endpointOf(instance)))
         .<ServiceInstance>map(instance -> new QuorateServiceInstance(view.service(), instance))
         .toList();
+  }
+
+  /** The workers of one port have the ids {@code ADDRESS#PID}. */
+  private static String endpointOf(Instance instance) {
+    String prefix = instance.id().replaceFirst("#[0-9]+$", "");
+    return prefix.equals(instance.address()) ? prefix : instance.id();
   }
 
   /** The instance with its weight, zone and version. */

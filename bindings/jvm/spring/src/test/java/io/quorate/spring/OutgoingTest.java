@@ -27,6 +27,7 @@ import io.quorate.testing.TestServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
+import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpClient.Redirect;
 import java.util.ArrayList;
@@ -247,6 +248,24 @@ class OutgoingTest {
     assertEquals(large, http.send(HttpMethod.GET, "http://" + service + "/large"));
     Policies.apply(client, service, "call: {timeout: 200ms}");
     assertTimesOut(() -> http.get(service));
+  }
+
+  @Test
+  void sendsThePathAndTheQueryUnchanged() throws Exception {
+    serve("1", request -> respond(request, 200, request.getRequestURI().toString()));
+    String target = "/a%2Fb?q=a%20b&signature=YQ==&q=c";
+    URI url = URI.create("http://" + service + target);
+    assertEquals(target, rest("restClient").build().get().uri(url).retrieve().body(String.class));
+    assertEquals(target, web().get().uri(url).retrieve().bodyToMono(String.class).block());
+  }
+
+  @Test
+  void listsTheWorkersOfAnAddressOnce() {
+    for (String id : List.of("127.0.0.1:80#1", "127.0.0.1:80#2", "own#1", "own#2")) {
+      client.register(service, "127.0.0.1:80", new RegisterOptions().id(id));
+    }
+    eventually(() -> client.discover(service).instances().size() == 4);
+    assertEquals(3, new QuorateDiscoveryClient(client).getInstances(service).size());
   }
 
   @Test
