@@ -48,7 +48,8 @@ CLIENT: Names = {
         "QuorateClient.{}",
         "Client.{}",
         "connected metrics server_status register discover watch_service list_services pick may_retry service caller "
-        "zone policy admit election lease queue barrier double_barrier once put get range delete compact watch",
+        "zone policy admit election lease queue barrier double_barrier once put get range delete compact watch "
+        "connection_state",
     ),
     "close": ("QuorateClient.close", "Client.Close Client.Shutdown"),
     "cancel": (Lacks("Interrupt the thread, or cancel the future or the coroutine."), Lacks("Cancel the context.")),

@@ -126,6 +126,10 @@ impl RawClient {
         self.run(|client| async move { client.connected().await })
     }
 
+    fn connection_state(&self) -> String {
+        self.client.connection_state().name().to_owned()
+    }
+
     /// Closes the client. That goes on if the operation is cancelled.
     fn shutdown(&self) -> Result<i64> {
         let client = self.client.clone();

@@ -69,6 +69,9 @@ final class ConfigUpdater {
               } else {
                 // Whatever ends the updates, the values must not go on looking live.
                 raw.stop();
+                if (!(Pending.unwrap(failure) instanceof ClosedException)) {
+                  Logs.notice("a configuration has failed, and gets no more updates", failure);
+                }
               }
             });
   }

@@ -55,7 +55,7 @@ public final class EventStream<T> implements Iterable<T>, AutoCloseable {
   /**
    * Calls {@code action} for each event, one at a time, and holds no thread in between. The future
    * completes when the stream ends. Cancelling it, or an exception from {@code action}, closes the
-   * stream.
+   * stream. A failure is also logged.
    */
   public CompletableFuture<Void> forEachAsync(Consumer<? super T> action) {
     Objects.requireNonNull(action, "action");
@@ -79,7 +79,11 @@ public final class EventStream<T> implements Iterable<T>, AutoCloseable {
             Native.EXECUTOR)
         .exceptionally(
             failure -> {
-              ended.completeExceptionally(Pending.unwrap(failure));
+              Throwable cause = Pending.unwrap(failure);
+              if (!ended.isDone()) {
+                Logs.notice("a watch has failed, and delivers no more events", cause);
+              }
+              ended.completeExceptionally(cause);
               return null;
             });
   }

@@ -7,6 +7,7 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.slf4j.event.Level;
+import org.slf4j.helpers.NOPLogger;
 
 /** Forwards the core's log records to SLF4J, under the logger {@code io.quorate}. */
 final class Logs {
@@ -16,13 +17,16 @@ final class Logs {
   private static final List<Level> LEVELS =
       List.of(Level.TRACE, Level.DEBUG, Level.INFO, Level.WARN, Level.ERROR);
 
+  /** Without a provider, SLF4J discards everything, so notices go to standard error. */
+  private static final boolean NO_PROVIDER = LOGGER instanceof NOPLogger;
+
   private static @Nullable Thread reader;
 
   private Logs() {}
 
   static synchronized void start() {
     updateLevel();
-    // An exception from a logger ends the thread.
+    // An Error from a logger ends the thread.
     if (reader == null || !reader.isAlive()) {
       reader = new Thread(null, Logs::read, "quorate-logs", 0, false);
       reader.setDaemon(true);
@@ -35,6 +39,16 @@ final class Logs {
     QuorateKt.nextLogs(false).forEach(Logs::forward);
   }
 
+  /** Reports a failure in the background, also if the program has set up no logging. */
+  static void notice(String message, Throwable failure) {
+    if (NO_PROVIDER) {
+      System.err.println("quorate: warning: " + message);
+      failure.printStackTrace();
+    } else {
+      LOGGER.warn(message, failure);
+    }
+  }
+
   private static void read() {
     while (true) {
       QuorateKt.nextLogs(true).forEach(Logs::forward);
@@ -43,14 +57,21 @@ final class Logs {
   }
 
   private static void forward(RawLog record) {
-    LoggerFactory.getLogger("io." + record.getTarget().replace("::", "."))
-        .atLevel(LEVELS.get(record.getLevel() - 1))
-        .log("{}", record.getMessage());
+    if (NO_PROVIDER && record.getTarget().equals("quorate::notice")) {
+      System.err.println("quorate: warning: " + record.getMessage());
+    }
+    try {
+      LoggerFactory.getLogger("io." + record.getTarget().replace("::", "."))
+          .atLevel(LEVELS.get(record.getLevel() - 1))
+          .log("{}", record.getMessage());
+    } catch (RuntimeException failure) {
+      // The logger may take later records.
+      failure.printStackTrace();
+    }
   }
 
   private static void updateLevel() {
-    Level lowest =
-        LEVELS.stream().filter(LOGGER::isEnabledForLevel).findFirst().orElse(Level.ERROR);
+    Level lowest = LEVELS.stream().filter(LOGGER::isEnabledForLevel).findFirst().orElse(Level.WARN);
     QuorateKt.setLogLevel(LEVELS.indexOf(lowest) + 1);
   }
 }

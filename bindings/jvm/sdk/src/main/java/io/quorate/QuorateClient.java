@@ -62,6 +62,11 @@ public final class QuorateClient implements AutoCloseable {
     return Pending.of(raw::connected);
   }
 
+  /** The state of the connection, from memory. */
+  public ConnectionState connectionState() {
+    return Names.parse(ConnectionState.class, raw.connectionState());
+  }
+
   /**
    * Deregisters this client's instances, releases its locks and ends its streams, also on an
    * interrupted thread. Later calls throw {@link ClosedException}.

@@ -166,7 +166,7 @@ public final class Registration implements AutoCloseable {
   }
 
   void logFailedCheck(Throwable failure) {
-    Logs.LOGGER.warn("the health check of {} threw an exception", this, failure);
+    Logs.notice("the health check of " + this + " threw an exception", failure);
   }
 
   private boolean isHealthy(Callable<Boolean> healthy) {

@@ -90,8 +90,10 @@ class LifecycleTest {
         CompletableFuture.supplyAsync(client.lock(name)::acquire);
     eventually(() -> client.range(name + "/").count() == 2);
     CompletableFuture<Optional<WatchBatch>> event = client.watch(name).nextAsync();
+    assertEquals(ConnectionState.CONNECTED, client.connectionState());
     client.close();
 
+    assertEquals(ConnectionState.CLOSED, client.connectionState());
     assertInstanceOf(ClosedException.class, failureOf(blocked));
     assertEquals(Optional.empty(), event.join());
     assertInstanceOf(ClosedException.class, failureOf(client.getAsync(name)));
@@ -167,22 +169,49 @@ class LifecycleTest {
     }
   }
 
-  @Test
-  void theJvmExitsByItselfAndClosesItsClients() throws Exception {
+  /** Has an instance evicted, and a watch ended by its listener. */
+  static final class Troubled {
+    public static void main(String[] args) {
+      ClientBuilder builder = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL);
+      QuorateClient client = builder.build();
+      Registration replaced = client.register(args[1], "127.0.0.1:80");
+      builder.build().register(args[1], "127.0.0.1:80");
+      replaced.waitEvicted();
+      EventStream<ServiceEvent> watch = client.watchService(args[1]);
+      watch.forEachAsync(event -> Integer.parseInt("typo")).exceptionally(failure -> null).join();
+    }
+  }
+
+  /** Runs a program to its end, and returns its standard error. */
+  private String run(Class<?> main, String option) throws Exception {
     ProcessBuilder builder =
         new ProcessBuilder(
             Path.of(System.getProperty("java.home"), "bin", "java").toString(),
             "-XX:TieredStopAtLevel=1",
             "--class-path=" + System.getProperty("java.class.path"),
             "-Dquorate.library=" + System.getProperty("quorate.library"),
-            "-Dorg.slf4j.simpleLogger.log.io.quorate=debug",
-            Program.class.getName(),
+            option,
+            main.getName(),
             TestServer.shared().address(),
             name);
     builder.environment().put("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS", "600");
     Process program = builder.start();
     String log = new String(program.getErrorStream().readAllBytes(), UTF_8);
     assertEquals(0, program.waitFor(), log);
+    return log;
+  }
+
+  @Test
+  void troubleIsVisibleWithoutALoggingProvider() throws Exception {
+    String noProvider = "-Dslf4j.provider=org.slf4j.helpers.NOP_FallbackServiceProvider";
+    String log = run(Troubled.class, noProvider);
+    assertTrue(log.contains("quorate: warning: instance 127.0.0.1:80"), log);
+    assertTrue(log.contains("a watch has failed") && log.contains("typo"), log);
+  }
+
+  @Test
+  void theJvmExitsByItselfAndClosesItsClients() throws Exception {
+    String log = run(Program.class, "-Dorg.slf4j.simpleLogger.log.io.quorate=debug");
     assertTrue(log.contains("DEBUG io.quorate.engine."), log);
     eventually(() -> client.range(name + "/closed/").count() == 0);
     assertEquals(1, client.range(name + "/kept/").count());
