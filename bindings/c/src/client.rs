@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bumpalo::Bump;
 use quorate::{Client, Error, ServerStatus};
 use quorate_bridge::Inherited;
+use quorate_bridge::polling::on_capable_thread;
 
 use crate::arguments::place;
 use crate::cancel::quorate_cancel_t;
@@ -54,8 +55,10 @@ pub unsafe extern "C" fn quorate_client_open(
             let place = place(client, "client")?;
             let builder = options::builder(options)?;
             let runtime = runtime::handle()?;
-            let _inside = runtime.enter();
-            let made = Arc::new(builder.build()?);
+            let made = Arc::new(on_capable_thread(|| {
+                let _inside = runtime.enter();
+                builder.build()
+            })?);
             runtime::close_at_exit(&made);
             place.put(give(Inherited::new(made)));
             Ok(())
