@@ -61,7 +61,7 @@ export class Attempts {
   readonly idempotent: boolean;
   readonly #repeatable: boolean;
   readonly #retries: number | undefined;
-  readonly #labels: Record<string, string> | undefined;
+  #labels: Record<string, string> | undefined;
   readonly #propagated: Propagated;
   readonly #parent: Parent | undefined;
   readonly #refusals: Context['refusals'];
@@ -93,6 +93,11 @@ export class Attempts {
     const inherited = mergeBaggage(context.headers.baggage, this.#parent?.baggage);
     const baggage = request.header('baggage') ?? '';
     this.#propagated = { traceparent, tracestate, baggage: inherited ? mergeBaggage(baggage, inherited) : baggage };
+  }
+
+  /** Adds labels before the first pick. The program's own take precedence. */
+  protected addLabels(labels: Record<string, string>): void {
+    this.#labels = { ...labels, ...this.#labels };
   }
 
   /** The number of retries so far. */

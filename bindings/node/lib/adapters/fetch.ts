@@ -1,19 +1,24 @@
 /** `fetch` with service names for hosts. */
 
-import { finished } from 'node:stream';
+import { isIP } from 'node:net';
 import type { Client } from '../client.js';
-import { outcomeOf, outcomeOfAbort } from '../pick.js';
+import { native } from '../native.js';
 import type { Pick } from '../pick.js';
 import { known } from '../options.js';
 import { hostAndPort } from './attempts.js';
-import type { Attempts } from './attempts.js';
+import type { Attempt } from './attempts.js';
+import { isStream } from './body.js';
+import { headOf } from './classify.js';
+import { discard, exchange } from './exchange.js';
+import type { Transfer } from './exchange.js';
 import { withHeaders } from './headers.js';
-import { endWithError, endWithStatus, Rules, verdict } from './http.js';
-import type { HttpOptions } from './http.js';
-import { follow, isStream } from './redirect.js';
-import { Timeouts } from './timeouts.js';
+import { directed, HTTP_OPTIONS, outcomeOfError, parseUrl, Rules } from './http.js';
+import type { HttpAttempts, HttpOptions } from './http.js';
+import { isRequest, merge, preserve, takeBody } from './init.js';
+import { follow } from './redirect.js';
 
 export type { OutgoingRequest } from './attempts.js';
+export type { InspectedResponse } from './classify.js';
 export type { HttpOptions } from './http.js';
 
 /** How to fetch. */
@@ -35,113 +40,118 @@ export interface FetchOptions extends HttpOptions {
  * the service's are wanted use the interceptor for undici.
  */
 export function createFetch(client: Client, options?: FetchOptions): typeof globalThis.fetch {
-  const { fetch = globalThis.fetch, ...http } = known(options, ['fetch', 'retries', 'labels', 'isService']);
+  const { fetch = globalThis.fetch, ...http } = known(options, ['fetch', ...HTTP_OPTIONS]);
   const rules = new Rules(client, http);
   return async (input, init) => {
-    const request = input instanceof Request ? input : undefined;
-    const url = parse(request?.url ?? String(input));
+    const request = isRequest(input) ? input : undefined;
+    const url = parseUrl(request?.url ?? String(input));
     if (!url || !rules.namesService(url)) return fetch(input, init);
 
-    const method = (init?.method ?? request?.method ?? 'GET').toUpperCase();
-    const headers = new Headers(init?.headers ?? request?.headers);
+    const merged = merge(request, init);
+    const takesBody = request?.body && request.body === merged.body;
+    // `fetch` rejects this without sending anything.
+    if (takesBody && request.bodyUsed) return fetch(input, init);
+    const preserved = preserve(merged);
+    const headers = new Headers(merged.headers ?? undefined);
+    const taken = takesBody ? { body: await takeBody(request) } : {};
+    const call = { fetch, url, init: () => ({ ...preserved(), ...taken }) };
+
+    const { method, body, signal } = { ...merged, ...taken };
     const header = (name: string): string | undefined => headers.get(name) ?? undefined;
-    const repeatable = !isStream(init?.body ?? request?.body);
-    const attempts = rules.attempts(url, { method, path: url.pathname + url.search, header }, repeatable);
-    const signal = init?.signal ?? request?.signal;
-    const redirects = (init?.redirect ?? request?.redirect ?? 'follow') === 'follow';
-    // Only `fetch` can check `integrity` after a redirect, and it would take the added headers along.
-    const leftToFetch = redirects && Boolean(init?.integrity);
-    // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
-    // the former allows such a request to be repeated. So its redirects are not part of the attempt.
-    const followsLater = redirects && !leftToFetch && !attempts.idempotent && repeatable;
-    let pick = attempts.first();
-    while (pick === null) {
-      await attempts.find(signal ?? undefined);
-      pick = attempts.first();
-    }
-    for (;;) {
-      const attempt = attempts.send(pick);
-      const [target, sent] = directed(url, pick, request, init);
-      const timeouts = limit(attempts, sent, signal);
-      const added = leftToFetch ? {} : attempt.headers;
-      const adds = Object.keys(added).length > 0;
-      const followsNow = redirects && adds && !followsLater;
-      const first = { ...sent };
-      if (adds) first.headers = withHeaders(sent.headers, added);
-      if (followsNow || followsLater) first.redirect = 'manual';
-      let response: Response;
-      try {
-        response = await attempt.run(() => fetch(target, first));
-        if (followsNow) response = await follow(fetch, target, sent, added, response);
-      } catch (error) {
-        timeouts.stop();
-        const failure = timeouts.expired ? 'timeout' : outcomeOf(error);
-        const outcome = signal?.aborted ? outcomeOfAbort(signal.reason) : failure;
-        endWithError(attempt, outcome, error);
-        // Whoever gave up has no use for another answer.
-        pick = signal?.aborted ? null : attempts.retry({ outcome }, pick, timeouts.tryExpired);
-        if (pick === null) throw error;
-        continue;
-      }
-      timeouts.responded();
-      const received = response.headers;
-      const judged = verdict(response.status, (name) => received.get(name));
-      attempts.note(judged);
-      endWithStatus(attempt, response.status, judged);
-      pick = attempts.retry(judged, pick);
-      if (pick === null) {
-        if (followsLater) response = await follow(fetch, target, sent, added, response);
-        if (timeouts.running && response.body) finished(response.body as never, () => timeouts.stop());
-        else timeouts.stop();
-        return response;
-      }
-      timeouts.stop();
-      // Its connection is given up: an instance in trouble may take long to say more.
-      response.body?.cancel().catch(() => {});
-    }
+    const outgoing = { method: (method ?? 'GET').toUpperCase(), path: url.pathname + url.search, header };
+    const attempts = rules.attempts(url, outgoing, !isStream(body));
+    if (attempts.classifier.jsonRpc) await attempts.readMethod(body);
+    const first = attempts.first() ?? (await attempts.find(signal ?? undefined));
+    return exchange(attempts, first, signal, (pick, added) => transfer(call, attempts, pick, added));
   };
+}
+
+/** One request to a service. */
+interface Call {
+  fetch: typeof globalThis.fetch;
+  url: URL;
+  init(): RequestInit;
+}
+
+function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attempt['headers']): Transfer<Response> {
+  const { fetch } = call;
+  const init = call.init();
+  const target = directed(call.url, pick);
+  const redirects = (init.redirect ?? 'follow') === 'follow';
+  // Only `fetch` can check `integrity` after a redirect, and it would take the added headers along.
+  const leftToFetch = redirects && Boolean(init.integrity);
+  const added = leftToFetch ? {} : headers;
+  const adds = Object.keys(added).length > 0;
+  // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
+  // the former allows such a request to be repeated.
+  const runsOnce = !attempts.idempotent && !isStream(init.body);
+  const follows = redirects && !leftToFetch && (adds || runsOnce);
+  // Its redirects are not part of the attempt, unless the last response is to be inspected.
+  const followsLater = follows && runsOnce && !attempts.classifier.inspects;
+  const limits: RequestInit = {};
+  const followFrom = (response: Response) => follow(fetch, target, { ...call.init(), ...limits }, added, response);
+  let reached = false;
+  return {
+    async send(expiry) {
+      if (expiry) limits.signal = init.signal ? either(init.signal, expiry) : expiry;
+      const first = { ...init, ...limits };
+      if (adds) first.headers = withHeaders(init.headers, added);
+      if (follows) first.redirect = 'manual';
+      const response = await fetch(target, first);
+      reached = true;
+      const last = follows && !followsLater ? await followFrom(response) : response;
+      return attempts.classifier.inspects && attempts.classifier.needsBody(this.head(last)) ? fork(last) : last;
+    },
+    outcome(error) {
+      const { name, message, cause } = Object(error);
+      // `fetch` has rejected its arguments.
+      if (name === 'TypeError' && cause === undefined && message !== 'fetch failed') return 'cancelled';
+      return outcomeOfError(error, runsOnce && (reached || (leftToFetch && !isAt(pick, cause))));
+    },
+    head: (response) => headOf(response.status, response.headers),
+    peek,
+    stream: (response) => response.body,
+    finish: followsLater ? followFrom : undefined,
+  };
+}
+
+/** Whether the error of a connection names this instance. */
+function isAt(pick: Pick, error: { address?: string; port?: number } | undefined): boolean {
+  const { host, port } = hostAndPort(pick.address);
+  return error?.port === port && (!isIP(host) || error.address === host);
 }
 
 /** Keeps the caller's signal alive: `AbortSignal.any` lets a timeout signal be collected before it fires. */
 const sources = new WeakMap<AbortSignal, AbortSignal>();
 
-/** Starts the policy's timeouts, which abort the request as the caller's own signal does. */
-function limit(attempts: Attempts, sent: RequestInit, signal: AbortSignal | null | undefined): Timeouts {
-  const controller = new AbortController();
-  const timeouts = new Timeouts(attempts, (error) => controller.abort(error));
-  if (timeouts.running) {
-    sent.signal = signal ? AbortSignal.any([signal, controller.signal]) : controller.signal;
-    if (signal) sources.set(sent.signal, signal);
+function either(own: AbortSignal, expiry: AbortSignal): AbortSignal {
+  const signal = AbortSignal.any([own, expiry]);
+  sources.set(signal, own);
+  return signal;
+}
+
+/** The response that `peek` reads, by the clone that the caller gets. */
+const originals = new WeakMap<Response, Response>();
+
+/** The caller gets the clone: with the original unread and its clone cancelled, an abort is an unhandled rejection. */
+function fork(response: Response): Response {
+  // A node-fetch response stalls unless both copies are read.
+  if (typeof response.body?.getReader !== 'function') return response;
+  const clone = response.clone();
+  originals.set(clone, response);
+  return clone;
+}
+
+async function peek(response: Response): Promise<Buffer | undefined> {
+  const reader = originals.get(response)?.body?.getReader();
+  if (reader === undefined) return response.body ? undefined : Buffer.alloc(0);
+  const chunks: Uint8Array[] = [];
+  for (let size = 0; size <= native.MAX_INSPECTED_BYTES; ) {
+    const { done, value } = await reader.read();
+    if (done) return Buffer.concat(chunks);
+    chunks.push(value);
+    size += value.byteLength;
   }
-  return timeouts;
-}
-
-/** `null` is for what `fetch` itself has to refuse. */
-function parse(url: string): URL | null {
-  try {
-    return new URL(url);
-  } catch {
-    return null;
-  }
-}
-
-/** The arguments that send a request to an instance. */
-function directed(
-  url: URL,
-  pick: Pick,
-  request: Request | undefined,
-  init: RequestInit | undefined,
-): [URL, RequestInit] {
-  const target = new URL(url);
-  const { host, port } = hostAndPort(pick.address);
-  target.hostname = host.includes(':') ? `[${host}]` : host;
-  target.port = String(port);
-  return [target, request === undefined ? { ...init } : { ...only(request), ...init }];
-}
-
-/** What a request says beside its URL. */
-function only(request: Request): RequestInit {
-  const { method, headers, body, redirect, signal, keepalive, referrer, referrerPolicy } = request;
-  const said = { method, headers, redirect, signal, keepalive, referrer, referrerPolicy };
-  return body === null ? said : { ...said, body, duplex: 'half' };
+  discard(reader);
+  return undefined;
 }

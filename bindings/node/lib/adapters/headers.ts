@@ -6,7 +6,11 @@ type Init = RequestInit['headers'];
 
 /** A copy of `own` with the changes, or `own` itself if there are none. An empty value removes a header. */
 export function withHeaders(own: Init, changes: Attempt['headers']): Init {
-  if (Object.keys(changes).length === 0) return own;
+  return Object.keys(changes).length === 0 ? own : copyHeaders(own, changes);
+}
+
+/** A copy of `own` with the changes. */
+export function copyHeaders(own: Init, changes: Attempt['headers'] = {}): Init {
   const iterable = own != null && Symbol.iterator in own;
   const entries = (iterable ? [...own] : Object.entries(own ?? {})) as [string, string][];
   const changed = [

@@ -3,31 +3,56 @@
 import type { Client } from '../client.js';
 import { native } from '../native.js';
 import { known } from '../options.js';
+import { outcomeOf } from '../pick.js';
 import type { Pick } from '../pick.js';
-import { Attempts, checkRetries, REFUSED_HEADER } from './attempts.js';
+import { Attempts, checkRetries, hostAndPort } from './attempts.js';
 import type { AdapterOptions, Attempt, OutgoingRequest } from './attempts.js';
+import { bytesOf } from './body.js';
+import { Classifier } from './classify.js';
+import type { ClassifyOptions, Head } from './classify.js';
 
 /** Query parameters that OpenTelemetry's conventions keep out of spans. */
 const SIGNATURES = /([?&](?:AWSAccessKeyId|Signature|sig|X-Goog-Signature|X-Amz-(?:Signature|Credential|Security-Token))=)[^&]*/g;
 const KNOWN_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'POST', 'PATCH', 'CONNECT', 'QUERY']);
+/** The errors with which undici, and so `fetch`, rejects a malformed request. */
+const MISTAKES = new Set(['UND_ERR_INVALID_ARG', 'UND_ERR_NOT_SUPPORTED', 'UND_ERR_REQ_CONTENT_LENGTH_MISMATCH']);
 
 /** How requests find their service and are repeated. */
-export interface HttpOptions extends AdapterOptions {
+export interface HttpOptions extends AdapterOptions, ClassifyOptions {
   /** Which hosts are services. By default those without a dot that are neither `localhost` nor an IP
    * address. */
   isService?: ((host: string) => boolean) | undefined;
 }
 
 /** The names of {@link HttpOptions}. */
-export const HTTP_OPTIONS = ['retries', 'labels', 'isService'] as const;
+export const HTTP_OPTIONS = ['retries', 'labels', 'isService', 'jsonRpc', 'classify'] as const;
 
 /** What an answer, or the lack of one, says of the instance. */
 export type Verdict = native.Verdict;
 
-/** As the core judges for all languages. */
-export function verdict(status: number, header: (name: string) => string | null | undefined): Verdict {
-  const isMarked = (header(REFUSED_HEADER) ?? null) !== null;
-  return { ...native.httpOutcome(status, header('retry-after') ?? undefined), status, isMarked };
+/** `null` for an invalid URL, which the library has to reject itself. */
+export function parseUrl(url: string): URL | null {
+  try {
+    return new URL(url);
+  } catch {
+    return null;
+  }
+}
+
+/** The URL with the instance's address for its host. */
+export function directed(url: URL, pick: Pick): URL {
+  const target = new URL(url);
+  const { host, port } = hostAndPort(pick.address);
+  target.hostname = host.includes(':') ? `[${host}]` : host;
+  target.port = String(port);
+  return target;
+}
+
+/** The meaning of a library's error. Once the request has `reached` its instance, a failed connection is a redirect's. */
+export function outcomeOfError(error: unknown, reached: boolean): Verdict['outcome'] {
+  if (MISTAKES.has(errorType(error))) return 'cancelled';
+  const outcome = outcomeOf(error);
+  return reached && outcome === 'connect_fail' ? 'fail' : outcome;
 }
 
 function isService(host: string): boolean {
@@ -38,6 +63,7 @@ function isService(host: string): boolean {
 export class Rules {
   readonly #client: Client;
   readonly #options: AdapterOptions;
+  readonly #classifier: Classifier;
   readonly #isService: (host: string) => boolean;
 
   constructor(client: Client, options: HttpOptions | undefined) {
@@ -45,6 +71,7 @@ export class Rules {
     checkRetries(shared.retries);
     this.#client = client;
     this.#options = shared;
+    this.#classifier = new Classifier(shared);
     this.#isService = chosen;
   }
 
@@ -56,34 +83,62 @@ export class Rules {
 
   /** The attempts of one request to `origin`. `repeatable`: its body can be sent again. */
   attempts(origin: URL, request: OutgoingRequest, repeatable: boolean): HttpAttempts {
-    return new HttpAttempts(this.#client, origin, request, this.#options, repeatable);
+    return new HttpAttempts(this.#client, origin, request, this.#options, repeatable, this.#classifier);
   }
 }
 
 /** The attempts of an HTTP request, whose host names the service. */
 export class HttpAttempts extends Attempts {
+  readonly classifier: Classifier;
   readonly #origin: URL;
   /** The name of the service, which may differ from the host in letter case. */
   #service: string | null = null;
 
-  constructor(client: Client, origin: URL, request: OutgoingRequest, options: AdapterOptions, repeatable: boolean) {
+  constructor(
+    client: Client,
+    origin: URL,
+    request: OutgoingRequest,
+    options: AdapterOptions,
+    repeatable: boolean,
+    classifier: Classifier,
+  ) {
     super(client, request, options, { idempotent: native.isIdempotent(request.method), repeatable, inherits: true });
     this.#origin = origin;
+    this.classifier = classifier;
   }
 
-  /** The first instance; `null` until the service is known: `find` it, and ask again. Throws
+  /** Labels the request with the JSON-RPC method in its body. Call it before the first pick. */
+  async readMethod(body: unknown): Promise<void> {
+    const bytes = await bytesOf(body);
+    if (bytes) this.addLabels(native.jsonRpcLabels(bytes));
+  }
+
+  /** The first instance; `null` until the service is known: `find` waits for that. Throws
    * `NoEndpointsError`, or `InvalidArgumentError` for an ambiguous host. */
   first(): Pick | null {
     this.#service ??= this.client.service(this.#origin.hostname).matchHost();
     return this.#service === null ? null : this.pick(this.#service);
   }
 
-  /** Waits until the service is known. Rejects with the signal's reason, as HTTP libraries do. */
-  async find(signal: AbortSignal | undefined): Promise<void> {
+  /** The first instance, once the service is known. Rejects with the signal's reason, as HTTP libraries do. */
+  async find(signal: AbortSignal | undefined): Promise<Pick> {
     try {
       this.#service = await this.client.service(this.#origin.hostname).findHost(signal);
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
+    }
+    return this.first() ?? this.find(signal);
+  }
+
+  /** The verdict on a response. An error of `classify` cancels the attempt, and is thrown. */
+  judge(attempt: Attempt, head: Head, body: Buffer | undefined): Verdict {
+    try {
+      const verdict = this.classifier.verdict(head, body);
+      this.note(verdict);
+      return verdict;
+    } catch (error) {
+      endWithError(attempt, 'cancelled', error, head.status);
+      throw error;
     }
   }
 
@@ -103,7 +158,8 @@ export class HttpAttempts extends Attempts {
 
 /** Ends an attempt that has a response. */
 export function endWithStatus(attempt: Attempt, status: number, judged: Verdict): void {
-  attempt.end(judged, status >= 400 ? String(status) : undefined, { 'http.response.status_code': status });
+  const classified = judged.outcome === 'ok' ? undefined : judged.outcome;
+  attempt.end(judged, status >= 400 ? String(status) : classified, { 'http.response.status_code': status });
 }
 
 /** Ends an attempt that failed. `status` is that of a response whose body broke off. */
@@ -113,7 +169,6 @@ export function endWithError(attempt: Attempt, outcome: Verdict['outcome'], erro
 
 /** The code of the error or of its cause, where `fetch` puts it, or else the error's name. */
 function errorType(error: unknown): string {
-  if (!(error instanceof Error)) return '_OTHER';
-  const codes = [error.cause, error].map((one) => (one as NodeJS.ErrnoException | undefined)?.code);
-  return codes.find((code) => typeof code === 'string') ?? error.name;
+  const { cause, code, name } = Object(error);
+  return [cause?.code, code, name].find((one) => typeof one === 'string') ?? '_OTHER';
 }

@@ -1,17 +1,14 @@
 /** Follows redirects as `fetch` does: https://fetch.spec.whatwg.org/#http-redirect-fetch. */
 
 import type { Attempt } from './attempts.js';
+import { isStream } from './body.js';
+import { discard } from './exchange.js';
 import { withHeaders } from './headers.js';
 
 const MAX_REDIRECTS = 20;
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const BODY_HEADERS = ['content-encoding', 'content-language', 'content-length', 'content-location', 'content-type'];
 const ORIGIN_HEADERS = ['authorization', 'cookie', 'host', 'proxy-authorization'];
-
-/** Whether a body can be read only once. */
-export function isStream(body: unknown): boolean {
-  return body instanceof ReadableStream || Symbol.asyncIterator in Object(body);
-}
 
 /**
  * The final response of a request to `url` whose first response is `response`. The `added` headers are sent
@@ -31,10 +28,14 @@ export async function follow(
   let location = url;
   for (let count = 0; REDIRECTS.has(response.status) && response.headers.has('location'); count++) {
     const { status, headers, body } = response;
-    // The body of node-fetch is not a web stream.
-    body?.cancel?.().catch(() => {});
-    // Header values are Latin-1 strings, but a location's bytes are UTF-8.
-    location = new URL(Buffer.from(headers.get('location') ?? '', 'latin1').toString(), location);
+    discard(body);
+    try {
+      // Header values are Latin-1 strings, but a location's bytes are UTF-8.
+      location = new URL(Buffer.from(headers.get('location') ?? '', 'latin1').toString(), location);
+    } catch (cause) {
+      throw new TypeError('fetch failed', { cause });
+    }
+    if (location.username || location.password) throw failure('cannot follow a redirect to a URL with credentials');
     if (!['http:', 'https:'].includes(location.protocol))
       throw failure(`cannot follow a redirect to a ${location.protocol} URL`);
     if (count === MAX_REDIRECTS) throw failure('redirect count exceeded');
@@ -47,7 +48,7 @@ export async function follow(
     }
     if (location.origin !== url.origin) {
       remove(ORIGIN_HEADERS);
-      return redirected(await fetch(location, next));
+      return redirected(await fetch(location, next), 'cors');
     }
     response = redirected(
       await fetch(location, { ...next, headers: withHeaders(next.headers, added), redirect: 'manual' }),
@@ -56,8 +57,13 @@ export async function follow(
   return response;
 }
 
-function redirected(response: Response): Response {
-  return Object.defineProperty(response, 'redirected', { value: true });
+function redirected(response: Response, type = response.type): Response {
+  const { clone } = response;
+  return Object.defineProperties(response, {
+    redirected: { value: true, configurable: true },
+    type: { value: type, configurable: true },
+    clone: { value: () => redirected(clone.call(response), type), configurable: true, writable: true },
+  });
 }
 
 function failure(reason: string): TypeError {

@@ -1,20 +1,25 @@
 /** undici with service names for hosts. */
 
+import { setImmediate } from 'node:timers';
 import type { Dispatcher } from 'undici';
 import type { Client } from '../client.js';
 import { InvalidArgumentError } from '../errors.js';
+import { native } from '../native.js';
 import { known } from '../options.js';
-import { outcomeOf, outcomeOfAbort } from '../pick.js';
+import { outcomeOfAbort } from '../pick.js';
 import type { Pick } from '../pick.js';
 import type { Outcome } from '../../native/index.js';
-import { hostAndPort } from './attempts.js';
 import type { Attempt } from './attempts.js';
+import { isStream, tagOf, unwrap, viewOf } from './body.js';
+import { decode, headOf } from './classify.js';
+import type { Head } from './classify.js';
 import { withHeaders } from './headers.js';
-import { endWithError, endWithStatus, HTTP_OPTIONS, Rules, verdict } from './http.js';
+import { directed, endWithError, endWithStatus, HTTP_OPTIONS, outcomeOfError, Rules } from './http.js';
 import type { HttpAttempts, HttpOptions, Verdict } from './http.js';
 import { Timeouts } from './timeouts.js';
 
 export type { OutgoingRequest } from './attempts.js';
+export type { InspectedResponse } from './classify.js';
 export type { HttpOptions } from './http.js';
 
 /** The interceptor's options. */
@@ -27,6 +32,8 @@ type Entry = [string, string | string[] | undefined];
 type RequestHeaders = string[] | Record<string, Entry[1]>;
 type Dispatch = Dispatcher['dispatch'];
 type Controller = Dispatcher.DispatchController;
+/** With the events that only one of undici 7 and 8 declares. */
+type Handler = Dispatcher.DispatchHandler & { onRequestSent?(): void };
 type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>[2];
 
 /**
@@ -53,10 +60,16 @@ export function interceptor(client: Client, options?: InterceptorOptions): Dispa
     const header = (name: string): string | undefined =>
       headers.flatMap(([key, value]) => (key.toLowerCase() === name ? (value ?? []) : [])).join(',') || undefined;
     const outgoing = { method: request.method.toUpperCase(), path: request.path, header };
-    const attempts = rules.attempts(origin, outgoing, isRepeatable(request.body));
     // A certificate is the service's, not the instance's.
     const servername = (request as { servername?: string }).servername || (nameOf?.(origin.hostname) ?? origin.hostname);
-    begin({ dispatch, request, headers, handler, origin, servername, attempts });
+    const start = (body: unknown): Promise<void> => {
+      const attempts = rules.attempts(origin, outgoing, isRepeatable(body));
+      return begin({ dispatch, request: { ...request, body: body as Buffer }, headers, handler, origin, servername, attempts });
+    };
+    // `fetch` always adds this header.
+    const isFetch = tagOf(request.body) === 'AsyncGenerator' && header('accept-language') !== undefined;
+    const starting = isFetch ? unwrap(request.body as never, Number(header('content-length'))).then(start) : start(request.body);
+    starting.catch((error) => fail(handler, error));
     return true;
   };
 }
@@ -66,35 +79,32 @@ interface Call {
   dispatch: Dispatch;
   request: Dispatcher.DispatchOptions;
   headers: Entry[];
-  handler: Dispatcher.DispatchHandler;
+  handler: Handler;
   origin: URL;
   servername: string;
   attempts: HttpAttempts;
 }
 
-function begin(call: Call): void {
-  let pick: Pick | null;
-  try {
-    pick = call.attempts.first();
-  } catch (error) {
-    fail(call, error as Error);
-    return;
-  }
-  if (pick !== null) {
-    new Exchange(call, pick).send();
-    return;
-  }
-  const { signal } = call.request as { signal?: unknown };
-  call.attempts.find(signal instanceof AbortSignal ? signal : undefined).then(
-    () => begin(call),
-    (error: Error) => fail(call, error),
-  );
+async function begin(call: Call): Promise<void> {
+  const { attempts, request } = call;
+  const { signal } = request as { signal?: unknown };
+  if (attempts.classifier.jsonRpc) await attempts.readMethod(request.body);
+  const pick = attempts.first() ?? (await attempts.find(signal instanceof AbortSignal ? signal : undefined));
+  new Exchange(call, pick).send();
 }
 
 /** There is no controller before there is a connection. */
-function fail(call: Call, error: Error, controller?: Controller | null): void {
+function fail(handler: Handler, error: Error, controller?: Controller | null): void {
   const nobody = { aborted: true, paused: false, reason: error, abort() {}, pause() {}, resume() {} };
-  call.handler.onResponseError?.(controller ?? nobody, error);
+  handler.onResponseError?.(controller ?? nobody, error);
+}
+
+/** The part of a response that has arrived before its verdict. */
+interface Held {
+  start: [controller: Controller, status: number, headers: Headers, message: string | undefined];
+  head: Head;
+  chunks: Buffer[];
+  size: number;
 }
 
 /** One attempt of a request. */
@@ -106,6 +116,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   readonly #headers: RequestHeaders;
   /** Set once the request has reached this instance. An inner interceptor may then redirect it. */
   #controller: Controller | undefined;
+  #held: Held | undefined;
   #response: { status: number; judged: Verdict } | undefined;
   /** Why the attempt was abandoned. Its later events do not reach the caller. */
   #abandoned: Error | undefined;
@@ -123,16 +134,14 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   send(): void {
     const { dispatch, request, origin, servername } = this.#call;
-    const { host, port } = hostAndPort(this.#pick.address);
-    const address = host.includes(':') ? `[${host}]` : host;
-    const directed = {
+    const sent = {
       ...request,
-      origin: `${origin.protocol}//${address}:${port}`,
+      origin: directed(origin, this.#pick).origin,
       headers: this.#headers,
       servername,
     };
     try {
-      this.#attempt.run(() => dispatch(directed, this));
+      this.#attempt.run(() => dispatch(sent, this));
     } catch (error) {
       this.#failed('cancelled', error as Error);
     }
@@ -152,31 +161,48 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#call.handler.onRequestUpgrade?.(...upgrade);
   }
 
+  onBodySent(...sent: Parameters<NonNullable<Handler['onBodySent']>>): void {
+    if (!this.#abandoned) this.#call.handler.onBodySent?.(...sent);
+  }
+
+  onRequestSent(): void {
+    if (!this.#abandoned) this.#call.handler.onRequestSent?.();
+  }
+
+  onResponseStarted(): void {
+    if (!this.#abandoned) this.#call.handler.onResponseStarted?.();
+  }
+
   onResponseStart(controller: Controller, status: number, headers: Headers, message?: string): void {
     if (this.#abandoned) return;
-    if (status >= 200) {
-      this.#attempt.responded();
-      this.#timeouts.responded();
-      const judged = verdict(status, (name) => [headers[name]].flat()[0]);
-      this.#call.attempts.note(judged);
-      const next = this.#call.attempts.retry(judged, this.#pick);
-      if (next !== null) {
-        this.#end(status, judged);
-        // Its connection is given up: an instance in trouble may take long to say more.
-        this.#abandon(new Error('retrying the request on another instance'));
-        queueMicrotask(() => new Exchange(this.#call, next).send());
-        return;
-      }
-      this.#response = { status, judged };
+    if (status < 200) {
+      this.#call.handler.onResponseStart?.(controller, status, headers, message);
+      return;
     }
-    this.#call.handler.onResponseStart?.(controller, status, headers, message);
+    this.#attempt.responded();
+    this.#timeouts.responded();
+    const head = headOf(status, Object.entries(headers));
+    this.#held = { start: [controller, status, headers, message], head, chunks: [], size: 0 };
+    if (!this.#call.attempts.classifier.needsBody(head)) this.#judge(this.#held, undefined);
   }
 
   onResponseData(controller: Controller, chunk: Buffer): void {
-    if (!this.#abandoned) this.#call.handler.onResponseData?.(controller, chunk);
+    if (this.#abandoned) return;
+    if (this.#held === undefined) {
+      this.#call.handler.onResponseData?.(controller, chunk);
+      return;
+    }
+    this.#held.chunks.push(chunk);
+    this.#held.size += chunk.length;
+    if (this.#held.size > native.MAX_INSPECTED_BYTES) this.#judge(this.#held, undefined);
   }
 
   onResponseEnd(controller: Controller, trailers: Headers): void {
+    if (this.#held && !this.#abandoned) {
+      this.#judge(this.#held, decode(this.#held.head, Buffer.concat(this.#held.chunks)));
+      // undici ignores the abort of a request that has ended.
+      if (controller?.aborted) this.onResponseError(controller, controller.reason as Error);
+    }
     if (this.#abandoned) return;
     if (this.#response !== undefined) this.#end(this.#response.status, this.#response.judged);
     this.#call.handler.onResponseEnd?.(controller, trailers);
@@ -184,9 +210,40 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onResponseError(controller: Controller | null, error: Error): void {
     if (this.#abandoned) return;
-    const aborted = controller?.aborted === true;
-    const reason = aborted ? outcomeOfAbort(error) : outcomeOf(error);
-    this.#failed(reason === 'connect_fail' && this.#controller ? 'fail' : reason, error, controller);
+    this.#abandoned = error;
+    const outcome = controller?.aborted ? outcomeOfAbort(error) : outcomeOfError(error, this.#controller !== undefined);
+    this.#failed(outcome, error, controller);
+  }
+
+  /** Retries the request, or passes the response on. */
+  #judge(held: Held, body: Buffer | undefined): void {
+    const { attempts } = this.#call;
+    const { status } = held.head;
+    this.#held = undefined;
+    let judged: Verdict;
+    try {
+      judged = attempts.judge(this.#attempt, held.head, body);
+    } catch (error) {
+      this.#abandon(error as Error);
+      this.#failed('cancelled', error as Error);
+      return;
+    }
+    const next = attempts.retry(judged, this.#pick);
+    if (next === null) {
+      this.#response = { status, judged };
+      this.#release(held);
+      return;
+    }
+    this.#end(status, judged);
+    // Its connection is given up: an instance in trouble may take long to say more.
+    this.#abandon(new Error('retrying the request on another instance'));
+    queueMicrotask(() => new Exchange(this.#call, next).send());
+  }
+
+  #release({ start, chunks, size }: Held): void {
+    const [controller] = start;
+    this.#call.handler.onResponseStart?.(...start);
+    if (size > 0 && !controller.aborted) this.#call.handler.onResponseData?.(controller, Buffer.concat(chunks));
   }
 
   #abandon(reason: Error): void {
@@ -205,8 +262,19 @@ class Exchange implements Dispatcher.DispatchHandler {
     // After its head an answer has been passed on, and cannot be asked for again.
     const retries = this.#response === undefined && !this.#callerGaveUp();
     const next = retries ? this.#call.attempts.retry({ outcome }, this.#pick, this.#timeouts.tryExpired) : null;
-    if (next === null) fail(this.#call, error, controller);
-    else new Exchange(this.#call, next).send();
+    if (next !== null) {
+      new Exchange(this.#call, next).send();
+    } else if (this.#held && !controller?.aborted) {
+      // As without inspection, the caller gets the head, and meets the error when it reads the body.
+      try {
+        this.#release(this.#held);
+      } catch {
+        // The handler gets the earlier error instead of its own.
+      }
+      setImmediate(() => fail(this.#call.handler, error, controller));
+    } else {
+      fail(this.#call.handler, error, controller);
+    }
   }
 
   /** Before a connection, undici does not pass the caller's abort on. */
@@ -219,7 +287,8 @@ class Exchange implements Dispatcher.DispatchHandler {
 function headersOf({ request, headers, origin, attempts }: Call, changes: Attempt['headers']): RequestHeaders {
   const all = attempts.request.header('host') === undefined ? { host: origin.host, ...changes } : changes;
   const entries = withHeaders(headers as string[][], all) as Entry[];
-  return Array.isArray(request.headers) ? (entries.flat(1) as string[]) : Object.fromEntries(entries);
+  const repeats = new Set(entries.map(([name]) => name)).size < entries.length;
+  return Array.isArray(request.headers) || repeats ? (entries.flat(1) as string[]) : Object.fromEntries(entries);
 }
 
 /** Gives `target` the content of `source`, which has the same form. */
@@ -230,7 +299,9 @@ function overwrite(target: RequestHeaders, source: RequestHeaders): void {
 }
 
 function isRepeatable(body: unknown): boolean {
-  return body === null || body === undefined || typeof body === 'string' || body instanceof Uint8Array;
+  // undici also takes iterables, and only these are known to yield the same again.
+  const isKnown = typeof body === 'string' || Array.isArray(body) || viewOf(body) !== undefined || tagOf(body) === 'FormData';
+  return isKnown || !(isStream(body) || Symbol.iterator in Object(body));
 }
 
 /** undici takes headers as a flat array, an iterable of pairs, or an object. */

@@ -1,0 +1,60 @@
+/** Request bodies: which can be sent again, and their bytes. No `instanceof`, which fails across vm contexts. */
+
+import { setImmediate } from 'node:timers';
+import { types } from 'node:util';
+
+/** The most that is read of a body which may not be in memory after all, such as the `Blob` of a file. */
+const MAX_READ_BYTES = 16 << 20;
+
+/** The name of a web class, whichever library implements it. */
+export function tagOf(value: unknown): unknown {
+  return Object(value)[Symbol.toStringTag];
+}
+
+/** Whether a body can be read only once. */
+export function isStream(body: unknown): boolean {
+  const { pipe, next, [Symbol.asyncIterator]: iterate } = Object(body);
+  return [pipe, next, iterate].some((method) => typeof method === 'function');
+}
+
+/** A view of a body that consists of bytes. */
+export function viewOf(body: unknown): Buffer | undefined {
+  if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength);
+  return types.isAnyArrayBuffer(body) ? Buffer.from(body) : undefined;
+}
+
+/** The content of a string, of bytes or of a `Blob`. */
+export async function bytesOf(body: unknown): Promise<Buffer | undefined> {
+  if (typeof body === 'string') return Buffer.from(body);
+  if (tagOf(body) !== 'Blob' && tagOf(body) !== 'File') return viewOf(body);
+  const blob = body as Blob;
+  return blob.size > MAX_READ_BYTES ? undefined : viewOf(await blob.arrayBuffer());
+}
+
+/**
+ * `fetch` hands every body to its dispatcher as a generator. Returns its bytes if it yields all `length` of them
+ * without waiting for I/O, and otherwise an equal generator.
+ */
+export async function unwrap(body: AsyncGenerator<Uint8Array>, length: number): Promise<Buffer | typeof body> {
+  if (!(length <= MAX_READ_BYTES)) return body;
+  const waited = new Promise<undefined>((resolve) => setImmediate(resolve, undefined));
+  const chunks: Uint8Array[] = [];
+  let next = body.next();
+  for (let size = 0; size <= length; next = body.next()) {
+    const step = await Promise.race([next, waited]);
+    if (step?.done && size === length) return Buffer.concat(chunks);
+    if (step === undefined || step.done || !types.isUint8Array(step.value)) break;
+    chunks.push(step.value);
+    size += step.value.byteLength;
+  }
+  return (async function* () {
+    try {
+      yield* chunks.splice(0);
+      const step = await next;
+      if (!step.done) yield step.value;
+      yield* body;
+    } finally {
+      await body.return(undefined);
+    }
+  })();
+}
