@@ -4,10 +4,13 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import * as grpc from '@grpc/grpc-js';
+import axios from 'axios';
 import { Client } from 'quorate';
+import { createAdapter } from 'quorate/axios';
 import { createFetch } from 'quorate/fetch';
 import { clientInterceptor, registerResolver } from 'quorate/grpc';
 import { interceptor } from 'quorate/undici';
@@ -59,11 +62,52 @@ export async function httpInstance(service, handler, options) {
   return port;
 }
 
+/** A new service with instances at these ports, once `caller` knows them all. */
+export async function serviceAt(caller, ...ports) {
+  const service = name();
+  for (const port of ports) await caller.register(service, `127.0.0.1:${port}`);
+  await until(() => caller.service(service).view?.instances.length === ports.length);
+  return service;
+}
+
+/** A port that refuses connections. It is the local end of a connection, so no other test can get it. */
+export async function deadPort() {
+  const port = await listen(createServer({ requestTimeout: 0, headersTimeout: 0 }));
+  const socket = connect({ port, host: '127.0.0.1', localAddress: '127.0.0.1' });
+  cleanups.push(() => socket.destroy());
+  await once(socket, 'connect');
+  return socket.localPort;
+}
+
+/** The options of a client that takes instances in turn, whatever has failed before. */
+export const TOLERANT = {
+  algorithm: 'weighted_round_robin',
+  balancer: {
+    slow_start_window_ms: 0,
+    breaker_consecutive_failures: 1e6,
+    breaker_failure_rate: 2,
+    retry_budget_per_second: 1e6,
+  },
+};
+
 /** For each HTTP adapter, a function of its options that returns a function of a request. */
 export const adapters = {
   fetch: (options) => async (url, init) => {
     const response = await createFetch(client, options)(url, { ...init, duplex: 'half' });
     return { status: response.status, text: await response.text() };
+  },
+  axios: (options) => {
+    const adapter = createAdapter(client, axios, options);
+    return async (url, { body, ...init } = {}) => {
+      const { status, data } = await axios(url, {
+        ...init,
+        adapter,
+        data: body,
+        responseType: 'text',
+        validateStatus: null,
+      });
+      return { status, text: data };
+    };
   },
   undici: (options) => {
     const dispatcher = new Agent().compose(interceptor(client, options));

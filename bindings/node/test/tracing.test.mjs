@@ -87,7 +87,7 @@ for (const [way, adapter] of Object.entries(adapters)) {
     });
     const errors = spans.map(({ status, attributes }) => [status.code, attributes['error.type']]);
     assert.deepEqual(errors, [
-      [SpanStatusCode.ERROR, 'UND_ERR_SOCKET'],
+      [SpanStatusCode.ERROR, way === 'axios' ? 'ECONNRESET' : 'UND_ERR_SOCKET'],
       [SpanStatusCode.UNSET, undefined],
     ]);
   });
