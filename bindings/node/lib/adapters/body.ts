@@ -1,10 +1,13 @@
 /** Request bodies: which can be sent again, and their bytes. No `instanceof`, which fails across vm contexts. */
 
-import { setImmediate } from 'node:timers';
+import { setImmediate } from 'node:timers/promises';
 import { types } from 'node:util';
 
 /** The most that is read of a body which may not be in memory after all, such as the `Blob` of a file. */
 const MAX_READ_BYTES = 16 << 20;
+
+/** Node.js 24 yields to the event loop between the parts of a `Blob` in memory. */
+const TURNS_PER_CHUNK = 4;
 
 /** The name of a web class, whichever library implements it. */
 export function tagOf(value: unknown): unknown {
@@ -37,11 +40,10 @@ export async function bytesOf(body: unknown): Promise<Buffer | undefined> {
  */
 export async function unwrap(body: AsyncGenerator<Uint8Array>, length: number): Promise<Buffer | typeof body> {
   if (!(length <= MAX_READ_BYTES)) return body;
-  const waited = new Promise<undefined>((resolve) => setImmediate(resolve, undefined));
   const chunks: Uint8Array[] = [];
   let next = body.next();
   for (let size = 0; size <= length; next = body.next()) {
-    const step = await Promise.race([next, waited]);
+    const step = await withoutWaiting(next);
     if (step?.done && size === length) return Buffer.concat(chunks);
     if (step === undefined || step.done || !types.isUint8Array(step.value)) break;
     chunks.push(step.value);
@@ -57,4 +59,12 @@ export async function unwrap(body: AsyncGenerator<Uint8Array>, length: number): 
       await body.return(undefined);
     }
   })();
+}
+
+async function withoutWaiting<T>(promise: Promise<T>): Promise<T | undefined> {
+  let result: T | undefined;
+  for (let turn = 0; turn < TURNS_PER_CHUNK && result === undefined; turn++) {
+    result = await Promise.race([promise, setImmediate(undefined)]);
+  }
+  return result;
 }
