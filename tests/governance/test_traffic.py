@@ -182,6 +182,39 @@ def test_an_instance_that_fails_for_three_callers_is_ejected_for_a_fourth(cluste
     until("turning it off ends the ejection", lambda: "h:8002" in picked(bystander))
 
 
+def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(cluster, connect):
+    member, witnesses, bystander = cluster[0], [connect(member) for member in cluster], connect(cluster[1])
+    for address, workers in [("h:1", 8), ("h:2", 2), ("h:3", 1)]:
+        for pid in range(1, workers + 1):
+            bystander.register("forks", address, id=f"{address}#{pid}", keep=True)
+    for client in [*witnesses, bystander]:
+        discover(client, "forks", 11)
+    breaker = {"consecutive_failures": 100_000, "min_requests": 100_000}
+    policy = {"service": "forks", "balance": {"algorithm": "weighted_random"}, "breaker": breaker}
+    apply(member, bystander, policy | {"outlier": {"ejection": "10m", "max_ejected": 1}})
+
+    def picked():
+        return {bystander.pick("forks").address for _ in range(200)}
+
+    def is_avoided():
+        for client in witnesses * 20:
+            pick = client.pick("forks")
+            pick.report(Outcome.FAIL if pick.address == "h:1" else Outcome.OK)
+        return "h:1" not in picked()
+
+    def counts():
+        counts = get(member, "/v1/inventory/services/forks/instances")["counts"]
+        return [counts[name] for name in ["instances", "up", "ejected", "callable", "out_of_service"]]
+
+    until("the bystander avoids the address", is_avoided)
+    until("it counts once", lambda: counts() == [3, 3, 1, 2, 0])
+    member.quorate("override", "out", "--id", "h:2#1", "--service", "forks")
+    discover(bystander, "forks", 10)
+    assert picked() == {"h:2", "h:3"}
+    member.quorate("override", "out", "--id", "h:2", "--service", "forks")
+    until("the address is out of service", lambda: picked() == {"h:3"} and counts() == [3, 2, 1, 1, 1])
+
+
 def test_refusals_and_audits_are_shown_as_text(cluster, connect):
     provider = connect(cluster[0])
     limits = [{"name": "one", "rate": "1/h", "burst": 1}]
