@@ -5,19 +5,23 @@ const { platformName } = require('./platform.js');
 
 const BUNDLED =
   'quorate has a native addon and cannot be bundled. Keep it in node_modules and add one setting: ' +
-  "esbuild: --external:quorate; webpack: externals: [/^quorate($|\\/)/] with externalsType: 'commonjs'; " +
+  "esbuild: --external:quorate; webpack: externals: [/^quorate($|\\/)/], externalsType: 'commonjs'; " +
   "Next.js: serverExternalPackages: ['quorate']";
 
 function load() {
   const name = platformName();
   let reason;
-  for (const place of [`./quorate.${name}.node`, `@quorate/native-${name}`]) {
-    try {
-      return require(place);
-    } catch (error) {
-      reason = error;
-      if (error.code !== 'MODULE_NOT_FOUND') break;
-    }
+  try {
+    // In an ES module bundle, even these fail.
+    const { existsSync } = require('node:fs');
+    const path = require('node:path');
+    // File tracers, as for Next.js's standalone output, copy the files that these expressions can name.
+    const built = path.join(__dirname, `quorate.${name}.node`);
+    const packaged = path.join(__dirname, `../node_modules/@quorate/native-${name}/quorate.node`);
+    const place = existsSync(built) ? built : existsSync(packaged) ? packaged : `@quorate/native-${name}`;
+    return require(/* turbopackIgnore: true */ place);
+  } catch (error) {
+    reason = error;
   }
   // A bundler's stand-in for `module` has no file.
   if (!module.filename) throw new Error(BUNDLED, { cause: reason });

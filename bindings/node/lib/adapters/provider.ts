@@ -55,7 +55,7 @@ export interface Admitted {
 }
 
 /** The `certificate` of a peer that has none, although the server asked for one. */
-export const NO_CERTIFICATE = new Uint8Array();
+export const NO_CERTIFICATE: Uint8Array = new Uint8Array();
 
 /** The response for an admission's error. */
 export function rejection(error: unknown, protocol: 'http' | 'grpc'): native.Rejection {

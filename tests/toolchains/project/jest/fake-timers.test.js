@@ -1,0 +1,2 @@
+jest.useFakeTimers();
+require('./suite.js');
