@@ -14,6 +14,7 @@ use quorate::kv::RangeOptions;
 use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
 use quorate::{Client, ConnectionState, Error, ErrorCode, Instance};
+use quorate_bridge::polling::on_capable_thread;
 use quorate_types::Ttl;
 
 use crate::admission::Admission;
@@ -37,14 +38,14 @@ const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 #[pyclass(frozen, module = "quorate._quorate")]
 #[derive(Clone)]
 pub(crate) struct Core {
-    client: Arc<PerProcess<Arc<Client>>>,
+    client: Arc<PerProcess<Client>>,
     /// Keeps a closed client from opening again in a child.
     is_closed: Arc<AtomicBool>,
 }
 
 impl Core {
     pub(crate) fn client(&self) -> PyResult<&Client> {
-        Ok(self.client.get()?)
+        self.client.get()
     }
 
     /// A handle that each process creates from its own client.
@@ -177,8 +178,11 @@ impl Core {
                     .call_method0("prepare_process")
                     .map(drop)
             })?;
-            let _inside = runtime.enter();
-            let client = Arc::new(builder.clone().build().map_err(|error| raise(&error))?);
+            let client = on_capable_thread(|| {
+                let _inside = runtime.enter();
+                builder.clone().build()
+            });
+            let client = client.map_err(|error| raise(&error))?;
             runtime::close_at_exit(&client);
             Ok(client)
         })?);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use quorate::Client;
 use quorate_bridge::Runtimes;
+use quorate_bridge::polling::on_capable_thread;
 use tokio::runtime::{Handle, Runtime};
 
 use crate::errors::raise;
@@ -23,14 +24,15 @@ pub(crate) fn hold() -> PyResult<Arc<Runtime>> {
 }
 
 /// Has [`close_all`] close this client, without keeping it alive.
-pub(crate) fn close_at_exit(client: &Arc<Client>) {
+pub(crate) fn close_at_exit(client: &Client) {
     RUNTIMES.track(client);
 }
 
 /// Closes the open clients of this process, all together within a second.
 #[pyfunction]
 pub(crate) fn close_all(py: Python<'_>) {
-    py.detach(|| RUNTIMES.close_all());
+    // uWSGI finalizes Python inside `exit(3)`, which has destroyed the thread-locals by then.
+    py.detach(|| on_capable_thread(|| RUNTIMES.close_all()));
 }
 
 /// Runs [`close_all`] in `exit(3)`, for a host that may exit without finalizing Python.
@@ -51,6 +53,6 @@ pub(crate) fn close_at_c_exit() {
 pub(crate) fn shut_down(py: Python<'_>) {
     py.detach(|| {
         logs::stop();
-        RUNTIMES.shut_down();
+        on_capable_thread(|| RUNTIMES.shut_down());
     });
 }

@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 use std::ffi::{c_int, c_void};
+use std::os::unix::process::parent_id;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize};
 use std::{mem, process, ptr};
@@ -65,7 +66,10 @@ extern "C" fn record(number: c_int, info: *mut libc::siginfo_t, _: *mut c_void) 
     if slot.owner.load(SeqCst) == process::id() {
         // SAFETY: with `SA_SIGINFO`, the kernel passes a valid `siginfo_t`.
         let sender = unsafe { info.as_ref().map_or(0, |info| info.si_pid()) };
-        slot.sender.store(sender, SeqCst);
+        // Of two senders between polls, the parent tells more.
+        if slot.sender.load(SeqCst) != parent_id().cast_signed() {
+            slot.sender.store(sender, SeqCst);
+        }
     } else if handler(number) == our_handler() {
         restore_signal(number);
         // SAFETY: `raise` has no preconditions.

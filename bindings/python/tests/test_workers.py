@@ -15,7 +15,7 @@ from servers import until
 
 GUNICORN = "python -m gunicorn web_program:application --no-control-socket --timeout 600 --bind {address}"
 UVICORN = "python -m uvicorn web_program:application --timeout-worker-healthcheck 600 --port {port}"
-UWSGI = "uwsgi --module web_program --need-app --die-on-term --http-socket {address}"
+UWSGI = "uwsgi --module web_program --need-app --min-worker-lifetime 0 --die-on-term --http-socket {address}"
 #: The kind of application, and the command. These have a master and one worker.
 MASTERS = {"gunicorn-preload": ("wsgi", f"{GUNICORN} --preload")}
 OTHERS = {"uvicorn": ("asgi", UVICORN), "wsgiref": ("wsgi", "python -m web_program {port}")}

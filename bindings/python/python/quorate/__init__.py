@@ -53,6 +53,7 @@ from quorate._errors import (
     UnimplementedError,
 )
 from quorate._exit import close_on_sigterm
+from quorate._http import HttpResponse
 from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
 from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
@@ -140,6 +141,7 @@ __all__ = [
     "FailedPreconditionError",
     "ForkedClientError",
     "Freshness",
+    "HttpResponse",
     "Instance",
     "InstanceStatus",
     "InternalError",

@@ -76,7 +76,8 @@ class Worker:
             self._received.append((number, sender == _servers.current().parent))
 
     def _sent_by_parent(self) -> set[int]:
-        return {number for number, is_from_parent in self._received if is_from_parent}
+        # Ctrl-C reaches the whole process group, and the kernel may merge it with the parent's SIGINT.
+        return {number for number, is_from_parent in self._received if is_from_parent or number == signal.SIGINT}
 
     def _restore(self) -> None:
         with self._lock:
@@ -129,7 +130,7 @@ class Worker:
             self._restore()
             self._registrations.clear()
             received, self._received, self._is_watching = self._received, [], False
-        for number in dict(received):
+        for number in _servers.current().to_forward(list(dict(received))):
             _exit.before_signal(number)
             os.kill(self._pid, number)
 

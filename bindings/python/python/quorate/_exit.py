@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from types import FrameType
 from typing import NoReturn
@@ -15,6 +16,7 @@ from quorate import _logging, _quorate, _uwsgi
 
 #: Run before the clients close.
 before_closing: list[Callable[[], None]] = []
+_TERMINATING = signal.SIGHUP, signal.SIGINT, signal.SIGTERM
 _imported_by = os.getpid()
 
 
@@ -41,7 +43,7 @@ def close_on_sigterm() -> None:
 
 def before_signal(number: int) -> None:
     """Closes the clients if a signal that this process is about to send itself will end it."""
-    ends = number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM) and _quorate.is_unhandled(number)
+    ends = number in _TERMINATING and _quorate.is_unhandled(number)
     # The kernel drops the unhandled signals of a container's first process.
     if ends and os.getpid() != 1:
         _close()
@@ -102,6 +104,11 @@ def _close() -> None:
 
 @atexit.register
 def _end() -> None:
+    if _uwsgi.api():
+        # This runs inside exit(). Another signal would call that again, on one of our threads.
+        with suppress(ValueError):
+            for number in _TERMINATING:
+                signal.signal(number, signal.SIG_IGN)
     _close()
     _quorate.shut_down()
     _logging.join(0.2)

@@ -40,6 +40,9 @@ class Server:
     def would_abort_request(self) -> bool:
         return False
 
+    def to_forward(self, received: list[int]) -> list[int]:
+        return received
+
 
 class Uvicorn(Server):
     """With ``--workers``. At a reload, the parent signals a worker only after its successor has started."""
@@ -97,10 +100,14 @@ class Uwsgi(Server):
     def _parent_continues(self, sent: set[int]) -> bool:
         if sent != {signal.SIGHUP}:
             return signal.SIGINT not in sent
-        # A graceful stop sends SIGHUP too, but only then does the master block in waitpid().
+        # A graceful stop sends SIGHUP too, but only then does the master leave its event loop to wait for the workers.
         time.sleep(0.1)
         with suppress(OSError):
-            return Path(f"/proc/{self.parent}/wchan").read_text() not in ("do_wait", "kernel_wait4")
+            return Path(f"/proc/{self.parent}/wchan").read_text() not in (
+                "do_wait",
+                "kernel_wait4",
+                "hrtimer_nanosleep",
+            )
         return True
 
     def has_set_handlers(self) -> bool:
@@ -110,6 +117,10 @@ class Uwsgi(Server):
     def would_abort_request(self) -> bool:
         uwsgi = _uwsgi.api()
         return uwsgi.workers()[uwsgi.worker_id() - 1]["status"] in ("busy", b"busy")
+
+    def to_forward(self, received: list[int]) -> list[int]:
+        # Its handlers call exit(), which must not run on two threads. SIGHUP is the lowest and the gentlest.
+        return sorted(received)[-1:]
 
 
 #: By process id.
