@@ -1,0 +1,23 @@
+# Installs and starts the example shop.
+
+.PHONY: shop shop-installed
+
+SHOP := target/shop
+SHOP_PYTHON := $(SHOP)/venv/bin/python
+
+shop: shop-installed ## Start the example shop: Django, FastAPI and Express services, and a C worker
+	@$(SHOP_PYTHON) $(SHOP)/run.py
+
+# As a user would install it: from the wheels, the npm tarball and the C archive, here of the debug build.
+shop-installed: export QUORATE_CONSOLE := require
+shop-installed: package-binaries-dev $(NODE_MODULES) $(VENV)/created
+	$(call need,pkg-config --version,install pkg-config)
+	$(STEP) "Installing the shop into $(SHOP)"
+	$(ASSEMBLE) --out $(SHOP)/dist --quick --only wheels --only npm --only c_archive $$(uname -m)=$(BINARIES)/dev
+	cp -r examples/shop/. $(SHOP)
+	test -x $(SHOP)/venv/bin/pip || $(PYTHON) -m venv $(SHOP)/venv
+	$(SHOP_PYTHON) -m pip install -q -r $(SHOP)/requirements.txt -c tests/requirements.txt
+	$(SHOP_PYTHON) -m pip install -q --force-reinstall --no-deps $(SHOP)/dist/*.whl
+	cd $(SHOP) && rm -rf node_modules/quorate && $(NPM_INSTALL) ./dist/quorate-[0-9]*.tgz
+	cd $(SHOP) && rm -rf c && mkdir c && tar -xf dist/libquorate-*.tar.gz -C c --strip-components=1
+	cd $(SHOP) && $(CC) -Wall -Wextra -Werror -o ledger ledger.c $$(PKG_CONFIG_PATH=$$PWD/c/lib/pkgconfig pkg-config --cflags --libs quorate)
