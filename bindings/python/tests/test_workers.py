@@ -14,7 +14,8 @@ import quorate
 from servers import until
 
 GUNICORN = "python -m gunicorn web_program:application --no-control-socket --timeout 600 --bind {address}"
-UVICORN = "python -m uvicorn web_program:application --timeout-worker-healthcheck 600 --port {port}"
+# Its parent waits out the health check if a worker exits during one.
+UVICORN = "python -m uvicorn web_program:application --timeout-worker-healthcheck 20 --port {port}"
 UWSGI = "uwsgi --module web_program --need-app --min-worker-lifetime 0 --die-on-term --http-socket {address}"
 #: The kind of application, and the command. These have a master and one worker.
 MASTERS = {"gunicorn-preload": ("wsgi", f"{GUNICORN} --preload")}
@@ -140,6 +141,15 @@ def test_uvicorn_workers(site):
     until("the old workers have left", lambda: not workers & site.listed().keys())
     site.workers(2)
     site.stop()
+
+
+@slow
+def test_uvicorn_workers_at_their_request_limit(site):
+    site.start("asgi", f"{UVICORN} --workers 2 --limit-max-requests 1")
+    workers = site.workers(2)
+    (site.folder / "slow-start").touch()
+    until("both have left", lambda: site.post() and not workers & site.listed().keys(), ignoring=ConnectionError)
+    assert site.listed() == {0: "up"}
 
 
 @slow

@@ -15,16 +15,22 @@ client = quorate.Client(os.environ["SERVER"], request_timeout=60)
 checked = False
 
 
+def is_starting():
+    return not checked and (FOLDER / "slow-start").exists()
+
+
 def check():
     global checked
-    while not checked and (FOLDER / "slow-start").exists():
+    while is_starting():
         time.sleep(0.05)
     checked = True
     return not (FOLDER / "sick").exists()
 
 
 async def async_check():
-    return await asyncio.to_thread(check)
+    while is_starting():
+        await asyncio.sleep(0.05)
+    return check()
 
 
 def respond(path):

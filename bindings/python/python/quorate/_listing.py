@@ -150,7 +150,7 @@ class _Record:
                     has_warned = True
                     notices.warning("%s is not registered as %r yet, retrying: %s", *names, error)
             time.sleep(pause)
-        if has_warned:
+        if has_warned and self._registration:
             notices.warning("%s is registered as %r", *names)
 
     def _register(self) -> None:
@@ -159,6 +159,8 @@ class _Record:
         options = {"id": f"{listing.address}#{self._pid}", "status": "up", **listing.options}
         if listing.check and options["status"] == "up" and not self._is_healthy():
             options["status"] = "down"
+        if self._is_leaving:
+            return
         _draining.worker().poll()
         # This thread may block, and the method needs only what both clients have.
         registration = Client.register(cast(Client, self._client), listing.service, listing.address, **options)
