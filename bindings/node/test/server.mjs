@@ -24,14 +24,14 @@ export class Server {
   address = '127.0.0.1:0';
   process;
 
-  async start() {
+  async start(...flags) {
     const ready = join(this.directory, 'ready.json');
     rmSync(ready, { force: true });
     const log = openSync(join(this.directory, 'server.log'), 'a');
     const [program, ...args] = [
       ...DIES_WITH_PARENT,
       ...[BINARY, 'serve', '--data-dir', join(this.directory, 'data'), '--ready-file', ready],
-      ...['--listen-client', this.address, '--listen-peer', '127.0.0.1:0'],
+      ...['--listen-client', this.address, '--listen-peer', '127.0.0.1:0', ...flags],
     ];
     // Without the variable, each start writes 64 MiB of zeros.
     const env = { ...process.env, QUORATE_TEST_LOG_SEGMENT_BYTES: '1048576' };

@@ -9,7 +9,7 @@ import { Client } from 'quorate';
 import { serve } from 'quorate/express';
 import { quorate } from 'quorate/fastify';
 import { createFetch } from 'quorate/fetch';
-import { name, Program, server, until, within } from './server.mjs';
+import { name, Program, Server, server, until, within } from './server.mjs';
 
 process.env.QUORATE_TEST_CLOSE_TIMEOUT_SECONDS = '600';
 
@@ -150,4 +150,16 @@ test('a single process keeps its address as its id, and its health check sets it
     isHealthy = status === 'up';
     await until(async () => (await instances(service))[0]?.status === status);
   }
+});
+
+test('a rejected registration is reported, and so is its later success', async (t) => {
+  const full = new Server();
+  t.after(() => full.end());
+  await full.start('--max-instances-per-service', '1');
+  const other = new Client(full.address);
+  await other.register('shop', '127.0.0.1:81');
+  const program = new Program(`${PROVIDER} await start()`, full.address, 'shop');
+  await until(() => program.errors.includes('shop is not registered yet'));
+  await other.close();
+  await until(() => program.errors.includes('shop is registered at'));
 });
