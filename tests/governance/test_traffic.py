@@ -208,10 +208,10 @@ def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(clu
 
     until("the bystander avoids the address", is_avoided)
     until("it counts once", lambda: counts() == [3, 3, 1, 2, 0])
-    member.quorate("override", "out", "--id", "h:2#1", "--service", "forks")
+    member.quorate("override", "out", "--instance", "h:2#1", "--service", "forks")
     discover(bystander, "forks", 10)
     assert picked() == {"h:2", "h:3"}
-    member.quorate("override", "out", "--id", "h:2", "--service", "forks")
+    member.quorate("override", "out", "--instance", "h:2", "--service", "forks")
     until("the address is out of service", lambda: picked() == {"h:3"} and counts() == [3, 2, 1, 1, 1])
 
 
