@@ -20,7 +20,7 @@ CARGO_BUILD := cargo build --locked
 # Clippy runs as the compiler of the workspace's crates, so that nothing is analysed twice; `lint-clippy` then fails on
 # the warnings that cargo has recorded. Cargo keeps a build without Clippy apart. That is for the goals of users, who
 # need not have Clippy and build once, so that incremental compilation only costs time. Recursive makes inherit the choice.
-USER_GOALS := help demo server python node c jvm release dist package bench bench-bridge bench-console bench-load clean
+USER_GOALS := help demo shop server python node c jvm release dist package bench bench-bridge bench-console bench-load clean
 ifeq ($(origin CLIPPY),undefined)
 ifeq ($(filter-out $(USER_GOALS),$(MAKECMDGOALS)),)
 CLIPPY :=
@@ -515,6 +515,10 @@ target/etcd-%/e2e.test: | target/etcd-%/fixtures
 		-ldflags "-X go.etcd.io/etcd/api/v3/version.Version=$(basename $*).0" go.etcd.io/etcd/tests/v3/e2e
 
 include packages/packages.mk
+include examples/shop.mk
+include tests/deployments/deployments.mk
+include tests/toolchains/toolchains.mk
+include bindings/python/tests/verify.mk
 include tests/verify.mk
 
 clean: ## Remove everything that was built or installed

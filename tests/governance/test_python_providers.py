@@ -199,11 +199,7 @@ client = quorate.Client(sys.argv[1], namespace=sys.argv[2], request_timeout=60)
 with client.admit("shop") as first:
     if os.fork() == 0:
         first.release()
-        try:
-            client.admit("shop")
-        except quorate.ForkedClientError:
-            sys.exit(0)
-        os._exit(1)
+        sys.exit(is_limited())
     assert os.wait()[1] == 0 and is_limited()
 second = client.admit("shop")
 first.release()

@@ -31,6 +31,8 @@ def timed(row: str, java: str, go_options: str = "HoldOptions") -> Names:
     return {f"{row}.ttl": (f"{java}.ttl", f"{go_options}.TTL"), f"{row}.timeout": (f"{java}.timeout", DEADLINE)}
 
 
+CAMPAIGN_AGAIN = Lacks("Campaign in a loop, and stop the work when the leadership is lost.")
+
 CLIENT: Names = {
     "open": ("QuorateClient.open QuorateClient.builder ClientBuilder.build", "Open"),
     "open.servers": ("ClientBuilder.endpoints", "Options.Endpoints"),
@@ -117,6 +119,7 @@ LOCKS: Names = {
     **guard("guard", "LockGuard", "Lock"),
     "unlock": ("LockGuard.unlock", "Lock.Unlock"),
     **members("{}", "Election.{}", "Election.{}", "campaign leader observe"),
+    "run_as_leader": (CAMPAIGN_AGAIN, CAMPAIGN_AGAIN),
     **timed("campaign", "Election"),
     **guard("leadership", "Leadership", "Leadership"),
     "leadership.register": ("Leadership.register", "Leadership.Register"),

@@ -97,9 +97,10 @@ def test_classify_gets_the_decoded_body_up_to_the_bound(library, server, name, s
 
 
 @each_library
-def test_an_error_of_classify_reaches_the_caller_and_blames_no_instance(library, server, name, stack, provide):
+@pytest.mark.parametrize("result", [True, Outcome.CONNECT_FAIL])
+def test_an_error_of_classify_reaches_the_caller_and_blames_no_instance(result, library, server, name, stack, provide):
     provide(lambda _: response())
-    adapted = stack.enter_context(library(server, STRICT, classify=lambda _: True))
+    adapted = stack.enter_context(library(server, STRICT, classify=lambda _: result))
     with pytest.raises(TypeError, match=r"quorate\.Outcome"):
         adapted.call("GET", f"http://{name}/")
     assert adapted.client.pick(name).why != "panic"

@@ -124,6 +124,8 @@ class Exchange:
         classify, default = self._options.classify, attempt.verdict.outcome
         try:
             if classify and (outcome := classify(_http.HttpResponse(*attempt.head, body))) is not None:
+                if outcome is Outcome.CONNECT_FAIL:
+                    raise TypeError("CONNECT_FAIL would let any request run twice; return another quorate.Outcome")
                 if isinstance(outcome, Outcome):
                     return outcome
                 raise TypeError(f"classify returned a {type(outcome).__name__}; return a quorate.Outcome or None")

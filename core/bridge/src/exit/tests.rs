@@ -151,8 +151,8 @@ fn closing_starts_no_runtime() {
 #[allow(unsafe_code)]
 fn a_forked_child_touches_neither_the_parents_clients_nor_its_lock() {
     let process = Process::new();
-    let client = process.tracked();
-    let child = process.runtimes.if_running(|_, _| {
+    let _client = process.tracked();
+    let child = process.runtimes.if_running(|_, open| {
         // SAFETY: the child takes only a lock that it creates itself, and leaves by `_exit`.
         let child = unsafe { libc::fork() };
         if child == 0 {
@@ -160,7 +160,7 @@ fn a_forked_child_touches_neither_the_parents_clients_nor_its_lock() {
             unsafe { libc::alarm(60) };
             process.runtimes.close_all();
             process.runtimes.shut_down();
-            let untouched = Arc::weak_count(&client) == 1;
+            let untouched = open.entries.len() == 1;
             // SAFETY: always sound; skips the test harness on purpose.
             unsafe { libc::_exit(i32::from(!untouched)) }
         }
