@@ -111,7 +111,10 @@ export abstract class Held extends Kept<HeldEvents> {
   /** Waits until it is lost; `false` when the time is up or it was given up. */
   async waitLost(options?: WaitingLost): Promise<boolean> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    return run((cancel) => this.#losable.waitLost(timeoutMs, false, cancel), signal);
+    const isLost = await run((cancel) => this.#losable.waitLost(timeoutMs, false, cancel), signal);
+    // The process may exit before the background watch, which does not keep it alive, aborts the signal.
+    if (isLost) this.#abort?.abort(this.lostError());
+    return isLost;
   }
 
   /** @internal Aborts `signal` although it is still held. */

@@ -59,6 +59,16 @@ test('a signal or closing the client stops the function and the waiting candidat
   }
 });
 
+test('the signal is aborted by the time that waitLost reports a loss', async () => {
+  for (let round = 0; round < 10; round++) {
+    const leadership = await client.election(name()).campaign('');
+    const isAborted = leadership.waitLost().then(() => signal.aborted);
+    const { signal } = leadership;
+    await client.delete(leadership.key);
+    assert.ok(await isAborted);
+  }
+});
+
 test('run leads again after an outage, which connectionState shows', async () => {
   const own = new Client(member.address, { requestTimeoutMs: 1_000 });
   assert.equal(own.connectionState, 'idle');
