@@ -1,24 +1,28 @@
 // A NestJS application that calls itself by name. The arguments choose the platform and the shutdown hooks.
-import { Controller, Get, Module } from '@nestjs/common';
+import { HttpModule, HttpService } from '@nestjs/axios';
+import { Controller, Get, Inject, Module, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import axios from 'axios';
 import { Client } from 'quorate';
-import { createFetch } from 'quorate/fetch';
+import { createAdapter } from 'quorate/axios';
 import { register } from 'quorate/nest';
 
 const client = new Client();
 
 @Controller()
 class Shop {
-  @Get('stock')
+  @Inject(HttpService) http!: HttpService;
+
+  @Post('stock')
   stock() {
     return 'in stock';
   }
 
   @Get()
   async relay() {
-    return (await createFetch(client)('http://shop/stock')).text();
+    return (await this.http.axiosRef.post('http://shop/stock', { item: 1 })).data;
   }
 
   async onModuleDestroy() {
@@ -31,7 +35,10 @@ class Shop {
   }
 }
 
-@Module({ controllers: [Shop] })
+@Module({
+  imports: [HttpModule.register({ adapter: createAdapter(client, axios), proxy: false })],
+  controllers: [Shop],
+})
 class Application {}
 
 const guard = await client.lock('held', { ttlMs: '1h' });

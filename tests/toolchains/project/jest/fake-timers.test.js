@@ -1,2 +1,3 @@
-jest.useFakeTimers();
+// undici itself needs these.
+jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate'] });
 require('./suite.js');

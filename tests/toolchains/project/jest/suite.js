@@ -1,10 +1,14 @@
 // Each test file runs these, in a vm context of its own.
 const { once } = require('node:events');
 const { createServer } = require('node:http');
+const axios = require('axios');
 const { Client, NoEndpointsError, TimeoutError } = require('quorate');
+const { createAdapter } = require('quorate/axios');
 const { serve } = require('quorate/express');
 const { createFetch } = require('quorate/fetch');
+const { interceptor } = require('quorate/undici');
 const { startServer } = require('quorate-server');
+const undici = require('undici');
 
 let server;
 let client;
@@ -37,6 +41,13 @@ test('a POST passes over a closed port, and the server drains', async () => {
   crashed.close();
   const response = await createFetch(client)('http://shop/', { method: 'POST', body: 'order' });
   expect(await response.text()).toBe('order');
+  expect(
+    (await axios.post('http://shop/', 'order', { adapter: createAdapter(client, axios), proxy: false })).data,
+  ).toBe('order');
+  const dispatcher = new undici.Agent().compose(interceptor(client));
+  const { body } = await undici.request('http://shop/', { method: 'POST', body: Buffer.from('order'), dispatcher });
+  expect(await body.text()).toBe('order');
+  await dispatcher.destroy();
   await once(http.close(), 'close');
 });
 
