@@ -85,7 +85,7 @@ class Deployment:
     def replace_only_worker(self):
         self.resize(1)
         # If the port closes, the address rightly leaves, and the successor listens before it can register.
-        restart = self.step("close and reopen the port", verdict.assert_no_worse, address=self.host.address)
+        restart = self.step("close and reopen the port", verdict.assert_no_worse, address=self.host.address, timeout=5)
         with self.on_one_host("replace the only worker") if self.kind.keeps_port else restart:
             self.host.end_worker()
         with self.on_one_host("reload the only worker"):

@@ -51,7 +51,7 @@ class Host:
 
     def end_worker(self):
         worker = min(self.workers())
-        os.kill(worker, self.worker_signal)
+        self.request_end(worker)
         self.settle([worker])
 
     def scale(self, size):
@@ -77,6 +77,9 @@ class Host:
         self.program.kill()
         until(f"{self.name} refuses connections", refuses)
 
+    def request_end(self, worker):
+        os.kill(worker, self.worker_signal)
+
     def request_reload(self):
         self.program.process.send_signal(signal.SIGHUP)
 
@@ -99,17 +102,28 @@ class Gunicorn(Host):
 
 
 class Uvicorn(Host):
+    """If the supervisor pings a worker that is exiting, it waits for its whole health check timeout.
+
+    That timeout also limits a worker's start in a reload, so it is long unless workers exit by themselves.
+    """
+
     service = "pricing"
 
     def command(self):
-        flags = f"--port {self.port} --workers {self.size} --timeout-worker-healthcheck 60 --no-access-log"
-        limit = ["--limit-max-requests", self.max_requests] if self.max_requests else []
-        return ["uvicorn", "pricing:app", *flags.split(), *limit]
+        flags = f"--port {self.port} --workers {self.size} --no-access-log"
+        limit = f"--limit-max-requests={self.max_requests}" if self.max_requests else "--timeout-worker-healthcheck=60"
+        return ["uvicorn", "pricing:app", *flags.split(), limit]
 
     def start(self, size):
         # With --workers 1, uvicorn has no supervisor.
         super().start(max(size, 2)).scale(size)
         return self
+
+    def request_end(self, worker):
+        self.program.pause()
+        super().request_end(worker)
+        until("the worker has exited", lambda: not exists(worker))
+        self.program.process.send_signal(signal.SIGCONT)
 
 
 class Uwsgi(Host):
@@ -198,4 +212,7 @@ def state(pid):
 
 
 def exists(pid):
-    return state(pid) not in (None, "Z")
+    """A zombie whose other threads are still exiting cannot be reaped yet."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return len(os.listdir(f"/proc/{pid}/task")) > 1 or state(pid) not in (None, "Z")
+    return False
