@@ -184,7 +184,7 @@ def test_an_instance_that_fails_for_three_callers_is_ejected_for_a_fourth(cluste
 
 def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(cluster, connect):
     member, witnesses, bystander = cluster[0], [connect(member) for member in cluster], connect(cluster[1])
-    for address, workers in [("h:1", 8), ("h:2", 2), ("h:3", 1)]:
+    for address, workers in [("h:1", 4), ("h:2", 2), ("h:3", 5)]:
         for pid in range(1, workers + 1):
             bystander.register("forks", address, id=f"{address}#{pid}", keep=True)
     for client in [*witnesses, bystander]:
