@@ -339,6 +339,9 @@ export declare class Stream {
   close(): void
 }
 
+/** An address without the padding or the URL's parts that `register` also accepts. */
+export declare function bareAddress(text: string): string
+
 /** The parts of a call that a policy can match. */
 export interface CallDescription {
   /** The HTTP method. */

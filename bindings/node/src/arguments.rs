@@ -134,6 +134,12 @@ pub fn parse_boolean(name: String, text: String) -> Result<bool> {
     input::named(&name, &text, input::boolean).map_err(|error| raise(&error))
 }
 
+/// An address without the padding or the URL's parts that `register` also accepts.
+#[napi]
+pub fn bare_address(text: String) -> String {
+    input::address(&text).to_owned()
+}
+
 /// A whole number from 0 on: a revision, a version, a limit.
 pub(crate) fn whole(what: &str, number: f64) -> Result<i64> {
     if number.fract() == 0.0 && (0.0..=MAX_SAFE).contains(&number) {

@@ -163,3 +163,12 @@ test('a rejected registration is reported, and so is its later success', async (
   await other.close();
   await until(() => program.errors.includes('shop is registered at'));
 });
+
+test('an address may be a URL, and one signal needs no list', async (t) => {
+  const web = createServer().listen(0, '127.0.0.1');
+  t.after(() => web.close());
+  const registering = await serve(web, client, name(), { address: ' http://shop.test:80/', signals: 'SIGWINCH' });
+  assert.equal((await registering.registered)?.address, 'shop.test:80');
+  process.emit('SIGWINCH');
+  await within(once(web, 'close'));
+});

@@ -75,7 +75,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::queue::{PendingClaim, Queue};
     #[pymodule_export]
-    use crate::registration::{Check, Registration};
+    use crate::registration::{Check, Registration, bare_address};
     #[pymodule_export]
     use crate::runtime::{close_all, close_at_c_exit, shut_down};
     #[pymodule_export]

@@ -17,6 +17,12 @@ use crate::stream::Stream;
 /// How long a stopping worker waits for the servers.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An address without the padding or the URL's parts that `register` also accepts.
+#[pyfunction]
+pub(crate) fn bare_address(text: &str) -> &str {
+    quorate_types::input::address(text)
+}
+
 /// A registered instance.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Registration {

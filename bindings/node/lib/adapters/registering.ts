@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import type { Client } from '../client.js';
 import { InvalidArgumentError, QuorateError } from '../errors.js';
 import { warn } from '../logs.js';
+import { native } from '../native.js';
 import type { Duration } from '../options.js';
 import { passes } from '../registration.js';
 import type { RegisterOptions, Registration } from '../registration.js';
@@ -102,7 +103,7 @@ function reachedAt(address: string | undefined, listening: AddressInfo | string 
     throw new InvalidArgumentError('only a server that listens on a TCP port can be registered');
   }
   // Node's default, `::`, also accepts IPv4, so it is registered as a port alone.
-  const given = address ?? (listening.address === '::' ? '' : listening.address);
+  const given = native.bareAddress(String(address ?? (listening.address === '::' ? '' : listening.address)));
   if (/^\d+$/.test(given) && Number(given) > 0) return given;
   const [, host = isIPv6(given) ? `[${given}]` : given, port] = /^(\[.*\]|[^:]*):(\d+)$/.exec(given) ?? [];
   return `${host}:${Number(port) || listening.port}`;

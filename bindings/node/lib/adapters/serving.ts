@@ -19,7 +19,7 @@ import { announceAfter, workerNumber } from './workers.js';
 export interface ServingOptions extends ServeOptions {
   /** Signals at which the server is drained and closed. Unless the program handles the signal, it then ends the
    * process. By default SIGTERM, and SIGINT if the program does not handle it. */
-  signals?: readonly NodeJS.Signals[] | undefined;
+  signals?: NodeJS.Signals | readonly NodeJS.Signals[] | undefined;
   /** How long such a signal waits for requests in flight; 20,000 ms by default. */
   drainTimeoutMs?: Duration | undefined;
 }
@@ -92,7 +92,7 @@ export class Serving {
       await closed;
     };
     const stop = () => atMost(drainTimeoutMs, close()).catch((error) => warn(`closing ${service} failed: ${error}`));
-    for (const signal of signals ?? (['SIGTERM', 'SIGINT'] as const)) {
+    for (const signal of typeof signals === 'string' ? [signals] : (signals ?? (['SIGTERM', 'SIGINT'] as const))) {
       server.once('close', subscribe(signal, { stop, onlyIfFatal: !signals && signal === 'SIGINT' }));
     }
     server.once('close', () => void this.registering.end());

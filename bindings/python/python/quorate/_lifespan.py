@@ -39,7 +39,8 @@ class Registered(Wrapper):
             Registered._server_has_lifespan = True
             await self._lifespan(scope, receive, send)
         else:
-            self._listing.note_call(self._client)
+            _, port = scope.get("server") or ("", 0)
+            self._listing.note_call(self._client, port or 0)
             await self._app(scope, receive, send)
 
     def _expect_lifespan(self) -> None:
@@ -68,7 +69,9 @@ class Registered(Wrapper):
             nonlocal has_replied
             has_replied |= message["type"].startswith("lifespan.")
             if message["type"] == "lifespan.startup.complete":
-                await self._listing.start_lifespan(self._client)
+                # A test client runs the lifespan without a socket, and usually on a thread.
+                is_main = threading.current_thread() is threading.main_thread()
+                await self._listing.start_lifespan(self._client, lambda: is_main and _serving.is_listening())
             await send(message)
 
         try:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any, cast
 
-from quorate import _draining, _servers, _serving
+from quorate import _draining, _quorate, _servers, _serving
 from quorate._backoff import pauses
 from quorate._base import BaseClient
 from quorate._errors import ClosedError, QuorateError
@@ -31,7 +31,7 @@ class Listing:
 
     def __init__(self, service: str, address: str | int, options: Mapping[str, Any]) -> None:
         self.service = service
-        self.address = str(address)
+        self.address = _quorate.bare_address(str(address))
         self.options = dict(options)
         self.check = self.options.pop("check", None)
         self.check_interval = self.options.pop("check_interval", 3.0)
@@ -45,9 +45,12 @@ class Listing:
         self._records: dict[int, _Record] = {}
         self._was_called = False
 
-    def start(self, client: BaseClient, *, is_asgi: bool = False) -> _Record:
-        """Registers this process in the background, unless it has started to."""
-        new = _Record(self, client)
+    def start(
+        self, client: BaseClient, *, is_asgi: bool = False, is_server: Callable[[], bool] = lambda: True
+    ) -> _Record:
+        """Registers this process in the background, unless it has started to. ``is_server``: whether it may register
+        without listening on the address's port."""
+        new = _Record(self, client, is_server)
         record = self._records.setdefault(os.getpid(), new)
         if record is new:
             record.start(is_asgi)
@@ -60,20 +63,21 @@ class Listing:
             record.leave(is_exiting and worker.is_replaced())
             worker.remove(record.leave)
 
-    def note_call(self, client: BaseClient) -> None:
-        """The first request registers a server that was not recognized, but not a framework's test client."""
+    def note_call(self, client: BaseClient, port: object) -> None:
+        """The first request registers a server that was not recognized. A framework's test client differs in that the
+        process does not listen on the request's ``port``; ``None`` stands for any."""
         _draining.note_call()
         if not self._was_called:
             self._was_called = True
             with suppress(RuntimeError):
                 self.loop = self.loop or asyncio.get_running_loop()
-            if os.getpid() not in self._records and _serving.is_listening():
-                self.start(client)
+            if _serving.is_listening(None if port is None else str(port)):
+                self.start(client).is_ready = True
 
-    async def start_lifespan(self, client: BaseClient) -> None:
+    async def start_lifespan(self, client: BaseClient, is_server: Callable[[], bool] = lambda: True) -> None:
         with suppress(RuntimeError):
             self.loop = asyncio.get_running_loop()
-        record = self.start(client, is_asgi=True)
+        record = self.start(client, is_asgi=True, is_server=is_server)
         # uvicorn stops a worker as soon as its successor's startup is complete.
         if isinstance(_servers.current(), _servers.Uvicorn) and _serving.is_listening():
             record.is_ready = True
@@ -87,7 +91,8 @@ class Listing:
 
 
 class _Record:
-    def __init__(self, listing: Listing, client: BaseClient) -> None:
+    def __init__(self, listing: Listing, client: BaseClient, is_server: Callable[[], bool]) -> None:
+        self._is_server = is_server
         self._listing = listing
         self._client = client
         self._pid = os.getpid()
@@ -122,8 +127,11 @@ class _Record:
 
     def _run(self, is_ready: Callable[[], bool]) -> None:
         deadline = time.monotonic() + _READY_TIMEOUT
-        while self._is_wanted() and not (self.is_ready or is_ready()) and time.monotonic() < deadline:
-            time.sleep(0.02)
+        while self._is_wanted() and not (self.is_ready or is_ready()):
+            is_late = time.monotonic() >= deadline
+            if is_late and self._is_server():
+                break
+            time.sleep(0.2 if is_late else 0.02)
         try:
             self._keep_trying()
         except ClosedError:
@@ -196,12 +204,27 @@ async def _awaited(result: Awaitable[object]) -> object:
 class Wrapper:
     """An application that registers itself. It has the attributes of the application that it wraps."""
 
+    _app: Any
+    _client: BaseClient
+    _listing: Listing
+
     def __init__(self, app: Any, client: BaseClient, listing: Listing) -> None:
         if not isinstance(client, BaseClient):
             raise TypeError("client must be a quorate.Client or quorate.AsyncClient")
-        self._app = app
-        self._client = client
-        self._listing = listing
+        vars(self).update(_app=app, _client=client, _listing=listing)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        try:
+            setattr(self._app, name, value)
+        except AttributeError:
+            # A method, such as Flask's `wsgi_app`, takes no attributes.
+            vars(self)[name] = value
+
+    def __delattr__(self, name: str) -> None:
+        if name in vars(self):
+            del vars(self)[name]
+        else:
+            delattr(self._app, name)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(object.__getattribute__(self, "_app"), name)

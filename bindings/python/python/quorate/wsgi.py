@@ -35,7 +35,7 @@ class Registered(Wrapper):
         self._listing.start(self._client)
 
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
-        self._listing.note_call(self._client)
+        self._listing.note_call(self._client, None if "SERVER_SOFTWARE" in environ else environ.get("SERVER_PORT"))
         body: Iterable[bytes] = self._app(environ, start_response)
         return body
 
@@ -48,8 +48,9 @@ def register(app: Application, client: Client, service: str, address: str | int,
     ``check``: returns whether the worker is healthy; see ``Registration.check``.
     ``check_interval``: seconds between checks, 3 by default.
     """
-    registered = Registered(app, client, Listing(service, address, options))
-    _serving.when_serving(str(address), registered.start)
+    listing = Listing(service, address, options)
+    registered = Registered(app, client, listing)
+    _serving.when_serving(listing.address, registered.start)
     return registered
 
 
