@@ -101,7 +101,7 @@ GROUPS: dict[str, list[Row]] = {
         row("server_status", "Client::server_status", "Client.server_status", "Client.serverStatus", "quorate_server_status"),
         row("cancel", lacks("Drop the future to cancel the call."), lacks("Ctrl-C cancels the call."), each("Client.connected Client.register Client.discover Client.lock Client.put Election.campaign Stream.next", "(signal)"), "quorate_cancel_open quorate_cancel_fire quorate_cancel_is_fired quorate_cancel_reset", asyncio=lacks("Cancel the task to cancel the call.")),
         row("logs", lacks("Logs are `tracing` events."), lacks('Logs go to `logging.getLogger("quorate")`.'), "setLogger", "quorate_log"),
-        row("close_on_sigterm", lacks("Handle the signal in your async runtime and call `Client::close`."), "close_on_sigterm", lacks("A signal that the program does not handle closes the clients."), lacks("The library installs no signal handlers; the program handles signals.")),
+        row("close_on_sigterm", lacks("Handle the signal in your async runtime and call `Client::close`."), "close_on_sigterm", lacks("It is automatic, unless the program handles the signal with `process.on('SIGTERM')`."), lacks("The library installs no signal handlers; the program handles signals.")),
     ],
     "Discovery": [
         row("register", "Client::register Registration::new", "Client.register", "Client.register", "quorate_register"),
