@@ -35,3 +35,16 @@ quorate.wsgi.register(None, client, name, sys.argv[3].format(port)).start()
 print(instance.id == f"127.0.0.1:{port}#{os.getpid()}")
 """
     assert program(START + code, server.client, name, form).line() == "True"
+
+
+def test_a_flask_registration_reads_its_service_and_address_when_it_starts(program, server, name):
+    code = """
+import quorate.flask
+registration = quorate.flask.Registration(None, lambda: client, name + "-early", "h:1")
+registration.service, registration.address = name, "h:2"
+registration.start()
+while not (found := [*client.discover(name).instances, *client.discover(name + "-early").instances]):
+    threading.Event().wait(0.02)
+print(found[0].address, len(client.discover(name).instances))
+"""
+    assert program(START + code, server.client, name).line() == "h:2 1"

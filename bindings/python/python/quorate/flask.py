@@ -26,7 +26,7 @@ from typing import Any
 
 import flask
 
-from quorate import _draining
+from quorate import _draining, _quorate
 from quorate._listing import Listing
 from quorate._sync import Client
 
@@ -73,6 +73,9 @@ class Registration:
     def start(self) -> None:
         """Registers this process, in the background: while no server of Quorate answers the
         application works all the same, and is registered later. Does nothing the second time."""
+        # A program may assign these once it knows its port.
+        self._listing.service = self.service
+        self._listing.address = _quorate.bare_address(str(self.address))
         self._listing.start(self.client)
 
     def stop(self) -> None:
