@@ -16,6 +16,7 @@ mod version;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use quorate_server_agents::AgentCommand;
 use quorate_server_base::failure::Failure;
@@ -181,10 +182,11 @@ fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
 }
 
 fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, clap::Error>) {
-    let root = help::grouped(command());
+    let root = command();
     let line = Line::normalize(&root, line);
     let mut root = line::relax(root);
     let matches = root.try_get_matches_from_mut(&line.arguments);
+    let matches = matches.map_err(|error| with_arranged_help(error, &line));
     let parsed = matches.and_then(|matches| {
         let mut command = CommandLine::from_arg_matches(&matches)?.command;
         match (&mut command, matches.subcommand()) {
@@ -201,6 +203,18 @@ fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, cla
         Ok(command)
     });
     (line, parsed)
+}
+
+/// Parses the line again if it asks for help, so that no other command pays for the layout.
+fn with_arranged_help(error: clap::Error, line: &Line) -> clap::Error {
+    let is_short = match error.kind() {
+        ErrorKind::DisplayHelp => help::is_short(&line.arguments),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => true,
+        _ => return error,
+    };
+    let root = line::relax(help::arrange(command(), is_short));
+    let again = root.try_get_matches_from(&line.arguments);
+    again.err().unwrap_or(error)
 }
 
 type Run = fn(Config, Vec<Box<dyn quorate_server_api::FrontEnd>>) -> Result<(), Failure>;

@@ -80,6 +80,15 @@ fn every_command_is_in_a_group_of_the_help_and_has_a_manual_page() -> Result<()>
 }
 
 #[test]
+fn the_short_help_of_etcd_has_the_usual_flags() -> Result<()> {
+    let short = quorate(&["etcd", "-h"])?;
+    ensure!(short.lines().count() <= 60, "{short}");
+    ensure!(short.contains("--listen-client-urls"), "{short}");
+    ensure!(quorate(&["etcd", "--help"])?.contains("--election-timeout"));
+    Ok(())
+}
+
+#[test]
 fn a_client_command_warns_of_a_misspelt_variable() -> Result<()> {
     let mut command = Command::new(binary()?);
     command.args(["snapshot", "status", "/dev/null"]);
