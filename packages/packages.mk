@@ -2,8 +2,11 @@
 
 .PHONY: package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
 
-# The Linux architectures to build for. The build machine is x86-64.
-ARCHES ?= x86_64 aarch64
+# The Linux architectures to build for: x86_64, aarch64 or both. The build machine is x86-64.
+ARCHES ?= x86_64
+# With PROFILE_GUIDED=1, the server gets link-time optimization, and on x86-64 a recorded profile, for which it is compiled twice.
+GUIDED := $(filter-out 0 no false,$(PROFILE_GUIDED))
+SERVER_PROFILE := $(if $(GUIDED),packaged-server,packaged)
 # The oldest glibc that the packages run on.
 GLIBC := 2.17
 # One directory of binaries for each architecture, and `dev` for the workspace's debug build.
@@ -12,23 +15,23 @@ TOOLS := $(CURDIR)/target/tools
 WITH_TOOLS := PATH="$(TOOLS)/bin:$(CURDIR)/$(VENV)/bin:$$PATH"
 ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
 
-package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba, Go and Maven)
+package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 Linux into dist/ (needs micromamba, Go and Maven); ARCHES='x86_64 aarch64' adds ARM
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
 
 test-packages: package
-	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages
+	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) QUORATE_ARCHES='$(ARCHES)' $(VENV_PYTHON) -m pytest -q tests/packages
 
 # The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
 test-packages-quick: package-binaries-dev node $(VENV)/created
 	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
 	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
 
-# $(call stage,CARGO'S OUTPUT DIRECTORY,NAME) collects the binaries that the packages are made from.
-BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
-stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(BINARY_NAMES:%=$(1)/%) $(BINARIES)/$(2)
+# $(call stage,DIRECTORY OF THE LIBRARIES,NAME,DIRECTORY OF THE SERVER) collects the binaries that the packages are made from.
+LIBRARIES := lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
+stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(3)/quorate $(LIBRARIES:%=$(1)/%) $(BINARIES)/$(2)
 
 package-binaries-dev: workspace
-	$(call stage,target/debug,dev)
+	$(call stage,target/debug,dev,target/debug)
 	cd $(BINARIES)/dev && strip quorate *.so && strip --strip-debug *.a
 
 # The server and the SDKs are separate builds: the server's features of tokio are not safe across a fork. jemalloc
@@ -36,20 +39,19 @@ package-binaries-dev: workspace
 ZIGBUILD = MAKEFLAGS= $(WITH_TOOLS) $(if $(filter aarch64,$*),AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16) \
 	cargo zigbuild --locked --target-dir target/cross --target $*-unknown-linux-gnu.$(GLIBC)
 CROSS = target/cross/$*-unknown-linux-gnu
-ZIGBUILD_SERVER = $(ZIGBUILD) --profile packaged-server -p quorate-server
+ZIGBUILD_SERVER = $(ZIGBUILD) --profile $(SERVER_PROFILE) -p quorate-server
 package-binaries-%: package-server-%
 	$(STEP) "Compiling the SDKs for $* (optimized)"
 	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 \
 		$(ZIGBUILD) --profile packaged -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
-	cp $(CROSS)/packaged-server/quorate $(CROSS)/packaged
-	$(call stage,$(CROSS)/packaged,$*)
+	$(call stage,$(CROSS)/packaged,$*,$(CROSS)/$(SERVER_PROFILE))
 	cp $(CROSS)/packaged/libquorate_jvm.so $(BINARIES)/$*
 
 # A profile fits only the architecture that recorded it, so only the build machine's own has one.
-package-server-x86_64: package-profile-x86_64
+package-server-x86_64: $(if $(GUIDED),package-profile-x86_64)
 package-server-%: $(TOOLS)/installed $(VENV)/package-tools
 	$(STEP) "Compiling the server for $* (optimized)"
-	$(if $(filter x86_64,$*),RUSTFLAGS=$(USE_PROFILE)) $(ZIGBUILD_SERVER)
+	$(if $(and $(GUIDED),$(filter x86_64,$*)),RUSTFLAGS=$(USE_PROFILE)) $(ZIGBUILD_SERVER)
 
 package-profile-%: package-instrumented-% debug $(ETCD_DIR)/go-load
 	$(STEP) "Recording the profile of the server"
@@ -91,5 +93,5 @@ $(TOOLS)/installed: packages/tools.yml
 	touch $@
 
 $(VENV)/package-tools: packages/requirements.txt $(VENV)/created
-	$(VENV_PYTHON) -m pip install -q -r $<
+	$(VENV_PYTHON) $(PIP_INSTALL) -r $<
 	touch $@

@@ -62,7 +62,7 @@ jobs:
             cmake fish iproute2 man-db maven openjdk-17-jdk-headless procps prometheus python3-venv rpm strace \
             systemd umoci zsh
           git config --global --add safe.directory '*'
-      - run: make test-packages
+      - run: make test-packages ARCHES='x86_64 aarch64' PROFILE_GUIDED=1
       - uses: actions/upload-artifact@v4
         with:
           name: glibc
@@ -100,8 +100,7 @@ jobs:
       - name: Install the build tools
         run: |
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target "$TARGET"
-          pip install --constraint tests/requirements.txt --constraint packages/requirements.txt \
-            maturin wheel cargo-zigbuild ziglang
+          pip install --constraint tests/constraints.txt maturin wheel cargo-zigbuild ziglang
           npm install --prefix bindings/node --no-save --ignore-scripts
 
       # The server and the SDKs are separate builds: the server's features of tokio are not safe across a fork.

@@ -1,11 +1,19 @@
 """What the tests of the server binary and of the C and Rust SDKs share: commands, archives and a running server."""
 
 import contextlib
+import os
 import re
 import subprocess
 import urllib.request
 
+import pytest
 from servers import temporary_servers
+
+
+def require_arch(arch):
+    """Skips the test unless the packages were built for this architecture."""
+    if arch not in os.environ["QUORATE_ARCHES"].split():
+        pytest.skip(f"ARCHES does not have {arch}")
 
 
 def run(*command, timeout=300, **options):

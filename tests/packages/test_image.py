@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -9,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from native import require_arch
 from private_machine import ENVIRONMENT, PrivateMachine, terminate, until_success
 
 pytestmark = pytest.mark.full
@@ -107,7 +109,8 @@ class Host(PrivateMachine):
 
 @pytest.fixture(scope="module")
 def images(artifact, tool, tmp_path_factory):
-    return {arch: Image(arch, artifact, tool, tmp_path_factory.mktemp(arch)) for arch in ("x86_64", "aarch64")}
+    arches = os.environ["QUORATE_ARCHES"].split()
+    return {arch: Image(arch, artifact, tool, tmp_path_factory.mktemp(arch)) for arch in arches}
 
 
 @pytest.fixture(scope="module")
@@ -118,6 +121,7 @@ def client(images):
 
 @pytest.mark.parametrize(("arch", "architecture"), [("x86_64", "amd64"), ("aarch64", "arm64")])
 def test_the_entry_point_serves_as_an_unprivileged_user(arch, architecture, images, client, tmp_path):
+    require_arch(arch)
     image = images[arch]
     assert image.architecture == architecture
     assert image.config["User"] == "65532:65532"

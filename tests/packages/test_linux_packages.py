@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from native import require_arch
 from private_machine import TIMEOUT, PrivateMachine, terminate
 
 pytestmark = pytest.mark.full
@@ -163,6 +164,7 @@ def test_man_and_the_shells_find_their_files(kind, system, artifact):
 
 @pytest.mark.parametrize(("arch", "debian"), [("x86_64", "amd64"), ("aarch64", "arm64")])
 def test_the_packages_state_their_architecture_and_glibc(arch, debian, artifact, tool, tmp_path):
+    require_arch(arch)
     deb, rpm = artifact(f"quorate_*_{debian}.deb"), artifact(f"quorate-*.{arch}.rpm")
     subprocess.run(["dpkg-deb", "--extract", deb, tmp_path], check=True)
     elf = subprocess.check_output(["readelf", "-hdV", tmp_path / "usr/bin/quorate"], text=True)

@@ -9,7 +9,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from native import assert_example_ran, readme_block, run, serving, unpack
+from native import assert_example_ran, readme_block, require_arch, run, serving, unpack
 
 pytestmark = pytest.mark.full
 
@@ -18,6 +18,7 @@ GLIBC = "2.17"
 
 @pytest.fixture(scope="module", params=["x86_64", "aarch64"])
 def arch(request):
+    require_arch(request.param)
     return request.param
 
 

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+from native import require_arch
 from sdk_user import NODE_README, REPOSITORY, User
 
 pytestmark = pytest.mark.full
@@ -15,6 +16,7 @@ DOWNLOADS = REPOSITORY / "target/arm64"
 @pytest.fixture(scope="module")
 def root(tool):
     """The files of the arm64 packages, from this machine's apt sources. Nothing is installed."""
+    require_arch("aarch64")
     root = DOWNLOADS / "root"
     if not root.exists():
         shutil.rmtree(DOWNLOADS, ignore_errors=True)

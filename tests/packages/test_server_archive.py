@@ -7,6 +7,7 @@ import subprocess
 import tarfile
 
 import pytest
+from native import require_arch
 
 
 @pytest.fixture(scope="module")
@@ -62,6 +63,7 @@ def test_the_example_configuration_starts_a_server(unpacked, user_environment, t
 
 @pytest.mark.full
 def test_the_arm_archive_has_the_arm_server(artifact):
+    require_arch("aarch64")
     with tarfile.open(artifact("quorate-[0-9]*-linux-aarch64.tar.gz")) as archive:
         header = archive.extractfile(f"{archive.next().name}/bin/quorate").read(20)
     assert header[:4] == b"\x7fELF" and header[18] == 183  # EM_AARCH64

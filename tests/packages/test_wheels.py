@@ -8,6 +8,7 @@ import tarfile
 import zipfile
 
 import pytest
+from native import require_arch
 from sdk_user import PYTHON_README, REPOSITORY, User
 
 INSTALL = ("install", "--no-index", "--find-links", "dist", "quorate-sdk[server]")
@@ -124,6 +125,7 @@ def test_the_server_is_found_after_an_installation_into_a_folder(user):
 @pytest.mark.full
 @pytest.mark.parametrize("arch", ["x86_64", "aarch64"])
 def test_the_wheels_keep_to_their_tags(user, artifact, arch):
+    require_arch(arch)
     sdk = artifact(f"quorate_sdk-*-cp310-abi3-*manylinux_2_17_{arch}.whl")
     for wheel in (sdk, artifact(f"quorate_server-*-py3-none-*manylinux_2_17_{arch}.whl")):
         report = " ".join(user.run(sys.executable, "-m", "auditwheel", "show", wheel).split())
