@@ -3,10 +3,10 @@
 .PHONY: verify upgrade-test chaos simulation governance-simulation registry-scale released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
-RELEASES := b491792 6ea089f
+RELEASES := b4f6019b b491792 6ea089f
 RELEASE ?= $(firstword $(RELEASES))
 RELEASED := target/$(RELEASE)
-# SERVER_b491792=PATH names a server of that release, which is then not compiled.
+# SERVER_b4f6019b=PATH names a server of that release, which is then not compiled.
 PREBUILT := $(abspath $(SERVER_$(RELEASE)))
 RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
 
@@ -33,7 +33,7 @@ ifneq ($(PREBUILT),)
 	cd $(RELEASED) && if grep -q '^workspace:' Makefile; then MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
 endif
 	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(if $(PREBUILT),-o workspace) PROFILE=dev python
-	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/requirements.txt)
+	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/constraints.txt)
 
 # The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
 upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
@@ -134,7 +134,7 @@ part-packages:
 	$(call need,test $$(uname -m) = x86_64,the packages are built on x86-64)
 	$(call need,test $$(id -u) = 0,the tests install packages and need root)
 	$(call need,hash $(PACKAGE_TEST_TOOLS),install the packages that docs/internals/packaging.md lists)
-	$(MAKE) test-packages
+	$(MAKE) test-packages ARCHES='x86_64 aarch64' PROFILE_GUIDED=1
 	@echo "Not covered: a Docker engine and ARM hardware. The image runs in a namespace, and ARM programs under qemu."
 
 part-musl:

@@ -3,6 +3,7 @@
 This file runs with the release's SDK. QUORATE_PYTHON names an interpreter that has the new one.
 """
 
+import inspect
 import json
 import os
 import subprocess
@@ -16,6 +17,8 @@ from servers import TIMEOUT, until
 STABLE, CANARY = "192.0.2.1:80", "192.0.2.2:80"
 #: False for release 6ea089f.
 HAS_POLICIES = hasattr(quorate.Client, "policy")
+#: True from release b4f6019b on.
+HAS_HEADERS = HAS_POLICIES and "headers" in inspect.signature(quorate.Client.pick).parameters
 
 # Uses everything that needs a newer server, and prints what came of it.
 NEW_PROGRAM = """
@@ -92,7 +95,7 @@ def test_a_policy_outlives_the_upgrade_and_the_released_sdk_follows_it(member):
         until("only the canary is picked", lambda: picked(client) == {CANARY})
 
 
-@pytest.mark.skipif(not HAS_POLICIES, reason="that release has no policies")
+@pytest.mark.skipif(not HAS_POLICIES or HAS_HEADERS, reason="that release has no policies, or knows these rules")
 def test_the_released_sdk_does_not_misread_rules_with_headers(member):
     start(member, NEW).wait()
     halves = [{"subset": "canary", "weight": 1}, {"subset": "stable", "weight": 1}]
