@@ -16,7 +16,7 @@ shop-installed: package-binaries-dev $(NODE_MODULES) $(VENV)/created
 	$(ASSEMBLE) --out $(SHOP)/dist --quick --only wheels --only npm --only c_archive $$(uname -m)=$(BINARIES)/dev
 	cp -r examples/shop/. $(SHOP)
 	test -x $(SHOP)/venv/bin/pip || $(PYTHON) -m venv $(SHOP)/venv
-	$(SHOP_PYTHON) -m pip install -q -r $(SHOP)/requirements.txt -c tests/requirements.txt
+	$(SHOP_PYTHON) -m pip install -q -r $(SHOP)/requirements.txt -c tests/constraints.txt
 	$(SHOP_PYTHON) -m pip install -q --force-reinstall --no-deps $(SHOP)/dist/*.whl
 	cd $(SHOP) && rm -rf node_modules/quorate && $(NPM_INSTALL) ./dist/quorate-[0-9]*.tgz
 	cd $(SHOP) && rm -rf c && mkdir c && tar -xf dist/libquorate-*.tar.gz -C c --strip-components=1

@@ -3,7 +3,7 @@
 Usage: time_limit.py PROGRAM [ARGUMENT...]
 
 TEST_TIMEOUT is the limit in seconds, for each test and for a program that reports none. When the program ends, for
-whatever reason, all processes that it has left are killed.
+whatever reason, all processes that it has left are killed. With TEST_TIMES=1, libtest prints each test's duration.
 """
 
 import contextlib
@@ -101,6 +101,10 @@ def main() -> int:
     timeout = float(os.environ.get("TEST_TIMEOUT") or DEFAULT_TIMEOUT)
     # The terse format does not name the tests that have ended.
     command = [argument for argument in sys.argv[1:] if argument not in ("-q", "--quiet")]
+    # Only on request, because the option is unstable. Cargo keeps test programs in deps/.
+    if os.environ.get("TEST_TIMES") == "1" and Path(command[0]).parent.name == "deps":
+        command += ["-Zunstable-options", "--report-time"]
+        os.environ["RUSTC_BOOTSTRAP"] = "1"
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1), 0, 0, 0)
     for stop in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):

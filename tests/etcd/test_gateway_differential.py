@@ -1,6 +1,6 @@
 """Sends the same gateway requests to etcd and to the server, and expects equal statuses and JSON.
 
-`make test` compares with etcd 3.5, and `make interop` with 3.7, whose behaviour the server has where the two differ.
+`make test-etcd` compares with etcd 3.5, and `make interop` with 3.7. The server follows 3.7 where the two differ.
 """
 
 import re

@@ -8,11 +8,13 @@ import http.server
 import json
 import os
 import secrets
+import shutil
 import subprocess
 import threading
 import time
 from urllib.parse import parse_qsl, quote_plus, urlencode, urlsplit
 
+import pytest
 from servers import QUORATE, TIMEOUT, run
 
 CLIENT, SECRET, ROOT_PASSWORD = "quorate", "s3cret +/:", "correct horse"
@@ -24,6 +26,8 @@ def b64(data):
 
 
 def openssl(*arguments, stdin=b""):
+    if not shutil.which("openssl"):
+        pytest.skip("needs openssl")
     return subprocess.run(["openssl", *arguments], input=stdin, capture_output=True, check=True).stdout
 
 

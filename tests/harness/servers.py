@@ -21,7 +21,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 QUORATE = os.environ.get("QUORATE_BINARY", str(ROOT / "target/debug/quorate"))
-#: `make interop` names etcd 3.7's directory. `make test` has only 3.5, without etcdutl.
+#: `make interop` names etcd 3.7's directory. The other targets have only 3.5, without etcdutl.
 ETCD_DIR = Path(os.environ.get("QUORATE_ETCD_DIR", ROOT / ".venv"))
 ETCD, ETCDCTL, ETCDUTL = (str(ETCD_DIR / name) for name in ("etcd", "etcdctl", "etcdutl"))
 #: Where `make interop` installs third-party programs.

@@ -18,11 +18,12 @@ $(INTEROP_DIR)/nacos-go/client: tests/interop/nacos/go/main.go
 	mkdir -p $(@D) && cp $< $(@D)
 	cd $(@D) && echo 'module client' >go.mod && go get github.com/nacos-group/nacos-sdk-go/v2@v2.3.5 && go build -mod=mod -o client .
 
-# In an environment of its own, because it needs a newer protobuf than etcd3 does. `make test` runs this one.
+# In an environment of its own, because it needs a newer protobuf than etcd3 does. `make test-frontends` runs this one.
+NACOS_SDK := nacos-sdk-python==3.2.0
 NACOS_PYTHON := $(INTEROP_DIR)/nacos-python/installed
-$(NACOS_PYTHON): | $(VENV)/created
+$(NACOS_PYTHON): tests/interop/nacos/python.txt | $(VENV)/created
 	$(PYTHON) -m venv --without-pip $(@D)
-	$(VENV_PYTHON) -m pip --python $(@D)/bin/python install -q --no-compile nacos-sdk-python==3.2.0
+	$(VENV_PYTHON) -m pip --python $(@D)/bin/python install -q --no-compile -r $<
 	touch $@
 
 $(INTEROP_DIR)/nacos-node/installed:

@@ -2,7 +2,7 @@
 //! against a real server: as they are, under AddressSanitizer with its search for leaks, and under
 //! Valgrind.
 //!
-//! A tool that CONTRIBUTING.md requires fails its test if it is missing; the test of an optional one is ignored.
+//! A test that needs more than gcc is ignored, and `make test-tools` runs it.
 //! Run `cargo build -p quorate-c -p quorate-server` first.
 
 mod built;
@@ -269,7 +269,7 @@ fn example_poll() {
 }
 
 #[test]
-#[ignore = "needs libuv: make test-c runs it if that is installed"]
+#[ignore = "needs libuv: make test-tools runs it if that is installed"]
 fn example_libuv() {
     let flags =
         output_of("pkg-config", &["--cflags", "--libs", "libuv"]).expect("libuv is installed");
@@ -280,6 +280,7 @@ fn example_libuv() {
 }
 
 #[test]
+#[ignore = "needs g++: make test-tools"]
 fn wrapper_for_cpp() {
     require("g++");
     for (source, name) in [
@@ -296,6 +297,7 @@ fn wrapper_for_cpp() {
 
 /// The package for pkg-config leads to the library.
 #[test]
+#[ignore = "needs pkg-config: make test-tools"]
 fn pkg_config() {
     require("pkg-config");
     let library = prefix().join("lib");
@@ -323,7 +325,7 @@ fn pkg_config() {
 
 /// The CMake package leads to both libraries.
 #[test]
-#[ignore = "needs CMake: make test-c runs it if that is installed"]
+#[ignore = "needs CMake: make test-tools runs it if that is installed"]
 fn cmake() {
     require("cmake");
     let directory = tempfile::tempdir().expect("a directory");

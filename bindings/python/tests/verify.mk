@@ -13,5 +13,5 @@ part-python-free-threaded: debug
 	$(call need,$(FREE_THREADED_PYTHON) --version,install a free-threaded Python and set FREE_THREADED_PYTHON)
 	$(FREE_THREADED_PYTHON) -m venv $(FREE_THREADED)/venv
 	CARGO_TARGET_DIR=$(FREE_THREADED) MATURIN_PEP517_ARGS='--profile dev' \
-		$(FREE_THREADED)/venv/bin/pip install -q -c tests/requirements.txt pytest pytest-timeout ./bindings/python
+		$(FREE_THREADED)/venv/bin/pip install -q -c tests/constraints.txt pytest pytest-timeout ./bindings/python
 	$(FREE_THREADED)/venv/bin/pytest -q $(FREE_THREADED_TESTS:%=bindings/python/tests/test_%.py)

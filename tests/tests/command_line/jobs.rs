@@ -156,6 +156,7 @@ fn a_signal_that_is_ignored_stays_ignored() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs script: make test-tools"]
 fn an_interactive_command_keeps_its_terminal() -> Result<()> {
     let line = CommandLine::start()?;
     let script = r#"echo reader=$$; while read word; do echo "got:$word"; done </dev/tty"#;

@@ -88,6 +88,7 @@ fn defragmenting_a_small_store_never_frees_a_negative_amount() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs script: make test-tools"]
 fn a_drain_that_cannot_finish_shows_progress_and_times_out() -> Result<()> {
     let line = CommandLine::start_with(&["--name", "one", "--slot-moves", "1024"])?;
     let peer = line.server.peer_address();

@@ -66,9 +66,19 @@ pub(crate) fn compile(name: &str, build: Build) -> PathBuf {
     build_with("gcc", &source, name, build, &["-std=c11"])
 }
 
-/// As a program is tested: on a small stack, and with the sanitizers.
+/// As a program is tested: on a small stack, and with the sanitizers if gcc has their libraries. `make test-tools`
+/// fails without them.
 pub(crate) fn builds() -> &'static [Build] {
-    &[Build::SmallStack, Build::Sanitized]
+    // gcc prints the bare name of a file that it does not have.
+    let has = |library: &str| {
+        output_of("gcc", &[&format!("-print-file-name={library}")])
+            .is_some_and(|path| Path::new(path.trim()).exists())
+    };
+    if has("libasan.so") && has("libubsan.so") {
+        &[Build::SmallStack, Build::Sanitized]
+    } else {
+        &[Build::SmallStack]
+    }
 }
 
 /// Builds a source with this compiler.

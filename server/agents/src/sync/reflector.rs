@@ -23,7 +23,7 @@ const PAGE_SIZE: usize = 250;
 const MAX_PAGE_SIZE: usize = 4000;
 /// Of a page, or of an event.
 const MAX_BYTES: usize = 128 << 20;
-/// Slices and pods together.
+/// Slices and pods together. Each list that is being read can hold as many again.
 const MAX_OBJECTS: usize = 500_000;
 /// The API server ends a watch after this many seconds, so a connection that outlasts [`timed`] is dead.
 const WATCH_SECONDS: &str = "50";

@@ -62,7 +62,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Reads the registry, then writes changes for `duration`.
+    /// Reads the registry, then writes changes for `duration`. Reading also repairs a late write of a previous leader.
     async fn round(&self, duration: Duration) -> Result<(), Failure> {
         let (term, mut admin) = (self.term, self.load().await?);
         let (end, mut has_warned) = (Instant::now() + duration, false);

@@ -156,6 +156,7 @@ mod tests {
 
     /// Only other systems than Linux use `ps`, so no other test reaches it.
     #[test]
+    #[ignore = "needs ps: make test-tools"]
     fn ps_lists_a_child_with_its_parent() {
         let mut child = Command::new("sleep").arg("600").spawn().unwrap();
         let all = list_from_ps();

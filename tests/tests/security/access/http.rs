@@ -96,6 +96,7 @@ async fn a_token_or_a_cookie_comes_from_a_login_and_never_from_a_url() -> Result
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn under_tls_the_cookie_is_secure_and_any_origin_cannot_use_a_certificate() -> Result<()> {
     let pki = Pki::new()?;
     let flags = [&FAST_HASHES[..], &["--cors", "*"]].concat();

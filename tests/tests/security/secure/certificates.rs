@@ -84,6 +84,7 @@ fn a_service_registers_as_itself_discovers_all_and_talks_to_others() -> Result<(
 }
 
 #[tokio::test]
+#[ignore = "needs openssl: make test-tools"]
 async fn a_client_certificate_is_never_a_members_a_servers_or_roots() -> Result<()> {
     let (server, directory) = (start(&["--secure"])?, tempfile::tempdir()?);
     let root = file(&server, "root.pem");

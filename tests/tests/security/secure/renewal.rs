@@ -18,6 +18,7 @@ async fn until_expired(server: &Server) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs openssl: make test-tools"]
 async fn certificates_are_renewed_without_a_quorum_and_after_their_expiry() -> Result<()> {
     let short = ["--cert-lifetime", "5s"];
     let one = start(&[&["--secure"], &short[..]].concat())?;

@@ -162,6 +162,7 @@ async fn a_restored_cluster_is_secure_with_the_same_credentials() -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "needs openssl: make test-tools"]
 async fn members_with_a_given_ca_need_no_token_and_follow_its_files() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [ca, key, next_ca, next_key, root] =

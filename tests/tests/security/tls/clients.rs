@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use super::{connect, connector, curl, fails_with, until_logged};
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn one_port_serves_grpc_http_and_websockets() -> Result<()> {
     let pki = Pki::new()?;
     let server = Server::start_tls(&pki, Tls::Mutual, &[])?;
@@ -73,6 +74,7 @@ async fn one_port_serves_grpc_http_and_websockets() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn the_wrong_protocol_is_named() -> Result<()> {
     let pki = Pki::new()?;
     let server = Server::start_tls(&pki, Tls::Server, &[])?;
@@ -172,6 +174,7 @@ async fn both_sides_learn_why_a_certificate_is_rejected() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn certificates_and_cas_reload_and_a_bad_file_changes_nothing() -> Result<()> {
     let (pki, next) = (Pki::new()?, Pki::new()?);
     let port = Server::prepare_stopped(&[])?;
@@ -387,6 +390,7 @@ async fn stalled_handshakes_make_way() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn the_metrics_port_serves_nothing_else() -> Result<()> {
     let port = Server::prepare_stopped(&[])?;
     let _server = Server::start_with(&["--listen-metrics-urls", port.address()])?;

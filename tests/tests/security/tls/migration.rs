@@ -12,6 +12,7 @@ use quorate_tests::pki::{Pki, Tls};
 use super::curl;
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn two_rolling_restarts_lose_no_write_and_no_quorum() -> Result<()> {
     let pki = Pki::new()?;
     let mut cluster = Cluster::start(3)?;

@@ -144,6 +144,7 @@ impl Etcd {
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-tools"]
 async fn the_command_line_of_kubeadm_starts() -> Result<()> {
     let pki = Pki::new()?;
     let line = format!(
