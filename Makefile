@@ -4,6 +4,10 @@ SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS += --no-print-directory
 
+ifneq ($(words $(CURDIR)),1)
+$(error make cannot build in "$(CURDIR)"; move the checkout to a path without spaces)
+endif
+
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
 PROFILE ?= $(if $(filter bench bench-bridge bench-console bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
@@ -31,8 +35,11 @@ export CARGO_PROFILE_DEV_DEBUG ?= false
 endif
 WITH_CLIPPY := env RUSTC_WORKSPACE_WRAPPER=$(CLIPPY)
 
+# Downloads may need the user's proxy. Tests reach only loopback, which their HTTP libraries would send through it.
+DIRECT := env $(addprefix -u ,http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY)
+PYTEST = $(DIRECT) $(VENV_PYTHON) -m pytest -q
 # Stops a test that hangs, and kills what it has started. TEST_TIMEOUT sets the limit in seconds.
-TIME_LIMIT = $(PYTHON) $(CURDIR)/tests/time_limit.py
+TIME_LIMIT = $(DIRECT) $(PYTHON) $(CURDIR)/tests/time_limit.py
 CARGO_TEST = $(WITH_CLIPPY) cargo test --locked --config "target.'cfg(all())'.runner='$(TIME_LIMIT)'"
 # A property test that hangs reports no case, so only a known seed can repeat it.
 export PROPTEST_RNG_SEED ?= 1
@@ -89,7 +96,7 @@ test-demo: server candidate node c python-sdk
 	$(STEP) "Compiling the demo's C program"
 	@$(CC_QUORATE) -o $(C_PREFIX)/bin/locker tests/demo/locker.c -lquorate
 	$(STEP) "Running the demo"
-	@$(VENV_PYTHON) tests/demo/demo.py --quorate $(TARGET)/quorate \
+	@$(DIRECT) $(VENV_PYTHON) tests/demo/demo.py --quorate $(TARGET)/quorate \
 		--locker $(C_PREFIX)/bin/locker --candidate $(TARGET)/quorate-candidate $(if $(filter-out 0 no false,$(KEEP)),--keep)
 
 include tests/suites.mk
@@ -175,10 +182,10 @@ test-rustdoc: debug
 SOME_PASSED := awk '{ print } /^test result: ok\. [1-9]/ { passed = 1 } END { exit !passed }'
 
 test-python: debug python-sdk $(VENV)/test-tools
-	$(VENV_PYTHON) -m pytest -q bindings/python/tests
+	$(PYTEST) bindings/python/tests
 
 test-node: debug node
-	cd $(NODE) && npm test
+	cd $(NODE) && $(DIRECT) npm test
 
 # Cargo cannot run one package's unit tests out of a wider selection, so their executable is run directly.
 # Two threads, because each C program has a server of its own.
@@ -225,15 +232,15 @@ CONFORMANCE ?=
 # The runner limits each scenario; this limit is for the whole run.
 RUN_CONFORMANCE = TEST_TIMEOUT=$${TEST_TIMEOUT:-2400} $(TIME_LIMIT) target/debug/quorate-conformance --keep-going $(CONFORMANCE)
 test-conformance: debug performer performer-jvm performer-go node python ## Run the same scenarios in every language and print a table
-	$(VENV_PYTHON) -m pytest -q tests/conformance
+	$(PYTEST) tests/conformance
 	$(RUN_CONFORMANCE) --languages $(LANGUAGES)
 
 test-parity: python node
-	$(VENV_PYTHON) -m pytest -q tests/parity
+	$(PYTEST) tests/parity
 	$(VENV_PYTHON) tests/parity/parity.py --check
 
 test-stored: debug python-sdk $(VENV)/etcdctl
-	$(VENV_PYTHON) -m pytest -q tests/stored
+	$(PYTEST) tests/stored
 
 test-docs: debug python node c performer-jvm target/kotlinc.classpath $(VENV)/etcdctl
 	$(WITH_CLIPPY) $(VENV_PYTHON) -m pytest -q tests/docs
@@ -244,30 +251,30 @@ target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml | bindings/jvm
 	@touch $@
 
 test-etcd: debug python $(VENV)/etcdctl
-	$(VENV_PYTHON) -m pytest -q tests/etcd
+	$(PYTEST) tests/etcd
 
 test-governance: debug python
-	$(VENV_PYTHON) -m pytest -q tests/governance
+	$(PYTEST) tests/governance
 
 test-recipes: debug python $(VENV)/etcdctl
-	$(VENV_PYTHON) -m pytest -q tests/recipes
+	$(PYTEST) tests/recipes
 
 test-documents: debug python
-	$(VENV_PYTHON) -m pytest -q tests/documents
+	$(PYTEST) tests/documents
 
 test-regions: debug python
-	$(VENV_PYTHON) -m pytest -q tests/regions
+	$(PYTEST) tests/regions
 
 test-frontends: debug python target/interop/nacos-python/installed
-	$(VENV_PYTHON) -m pytest -q tests/frontends
+	$(PYTEST) tests/frontends
 
 test-edge: debug python $(VENV)/etcdctl
-	$(VENV_PYTHON) -m pytest -q tests/edge
+	$(PYTEST) tests/edge
 
 # More arguments for pytest. `make test-more` passes --quick.
 CONSOLE_TESTS ?=
 test-console: chromium debug python $(CONSOLE_MODULES)
-	$(VENV_PYTHON) -m pytest -q tests/console $(CONSOLE_TESTS)
+	$(PYTEST) tests/console $(CONSOLE_TESTS)
 
 include bindings/jvm/jvm.mk
 include bindings/go/go.mk
