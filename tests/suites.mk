@@ -3,7 +3,7 @@
 .PHONY: test test-more
 
 # The server, stored data and four SDKs, with no program that `make demo` does not need.
-SUITES := python node stored rust-clusters rust-others c rustdoc
+SUITES := python node stored rust-clusters rust-others rust-units c rustdoc
 # All other checks that are not slow enough for `make verify`.
 MORE_SUITES := frontends etcd governance edge demo regions documents recipes tools foreign conformance docs jvm console go parity
 
@@ -28,7 +28,7 @@ test-more: chromium ## Run the rest of CI: lints, type checks and all other suit
 MORE_BUILDS := jvm-native foreign-programs jvm-programs go-programs
 BUILT := $(BASE) test-programs $(MORE_BUILDS) jvm jvm-library performer performer-jvm performer-go
 step-%:
-	@MAKEFLAGS= $(STEPS) run $* $(PRIORITY) $(MAKE) PROFILE=$(PROFILE) CONFORMANCE=--quick CONSOLE_TESTS=--quick \
+	@MAKEFLAGS= $(STEPS) run $* $(PRIORITY) $(MAKE) --no-print-directory PROFILE=$(PROFILE) CONFORMANCE=--quick CONSOLE_TESTS=--quick \
 		$(addprefix -o ,$(filter-out $* $(MAKES),$(BUILT))) $*
 
 # Most suites wait for half of their time. Compilers and linters use that time, and yield to tests with a real clock.
@@ -40,15 +40,17 @@ step-jvm-programs: private MAKES := jvm jvm-library performer-jvm
 go-programs: performer performer-go
 step-go-programs: private MAKES := performer performer-go
 
-# Two halves of test-rust. One run of cargo would leave the cores idle at the end of each test program.
-.PHONY: test-rust-clusters test-rust-others
+# Three parts of test-rust. One run of cargo would leave the cores idle at the end of each test program.
+.PHONY: test-rust-clusters test-rust-units test-rust-others
 CLUSTER_TESTS := cluster:: security:: command_line:: kill9::
 test-rust-clusters:
 	$(CARGO_TEST) $(RUST) --no-fail-fast --tests -- $(CLUSTER_TESTS)
+test-rust-units:
+	$(CARGO_TEST) $(RUST) --no-fail-fast --tests -- $(CLUSTER_TESTS:%=--skip %) tests::
 test-rust-others:
-	$(CARGO_TEST) $(RUST) --no-fail-fast --tests -- $(CLUSTER_TESTS:%=--skip %)
+	$(CARGO_TEST) $(RUST) --no-fail-fast --tests -- $(CLUSTER_TESTS:%=--skip %) --skip tests::
 
-$(addprefix step-test-,rust-clusters rust-others c rustdoc): step-test-programs
+$(addprefix step-test-,rust-clusters rust-units rust-others c rustdoc): step-test-programs
 step-jvm-programs step-foreign-programs: step-jvm-native
 step-test-tools step-test-foreign: step-foreign-programs
 step-test-conformance step-test-docs step-lint: step-jvm-programs step-go-programs step-foreign-programs
