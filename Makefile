@@ -111,10 +111,10 @@ docs: python node node_modules/.biome-$(BIOME_VERSION) ## Rewrite the generated 
 
 # Lints. ruff.toml, biome.jsonc and .clang-format-ignore list the files that predate each check.
 
-.PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-node lint-c lint-version
+.PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-stubs lint-node lint-c lint-version
 
 lint: lint-sources lint-clippy ## Check formatting, lints and types in every language
-lint-sources: lint-c lint-python lint-node lint-jvm lint-features lint-rustfmt lint-go lint-version
+lint-sources: lint-c lint-python lint-stubs lint-node lint-jvm lint-features lint-rustfmt lint-go lint-version
 lint-rust: lint-rustfmt lint-clippy
 
 lint-rustfmt:
@@ -139,13 +139,15 @@ lint-features:
 sources = find . \( -name '.?*' -o -name target -o -name node_modules \) -prune -o \( $(1) \) -type f -print
 
 # mypy checks source only.
-lint-python: python
-	$(VENV_PYTHON) -m mypy.stubtest quorate._quorate
+lint-python: $(VENV)/created
 	$(VENV_PYTHON) -m ruff check
 	$(VENV_PYTHON) -m ruff format --check
 	$(VENV_PYTHON) -m mypy --strict \
 		$$($(call sources,-regex '.*\.pyi?' ! -path '*/tests/*') | \
 			sed -E 's|^(./bindings/python/python/quorate)/.*|\1|' | sort -u)
+
+lint-stubs: python
+	$(VENV_PYTHON) -m mypy.stubtest quorate._quorate
 
 lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES) $(CONSOLE_MODULES)
 	node_modules/.bin/biome check --error-on-warnings
