@@ -10,6 +10,7 @@
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import util from 'node:util';
 
 const here = join(import.meta.dirname, '..');
 
@@ -57,6 +58,11 @@ function cargo() {
 if (!existsSync(join(here, 'Cargo.toml'))) {
   // As it is published: there is nothing to build.
   process.exit(0);
+}
+if (!util.styleText) {
+  // @napi-rs/cli imports it. The built package also runs on 20.11.
+  console.error(`quorate: Node.js ${process.version} cannot build this package; install 20.17 or newer`);
+  process.exit(1);
 }
 if (!existsSync(join(here, 'node_modules/@napi-rs/cli'))) {
   // Not `npm ci`: it refuses a registry that lacks the tools' packages for other platforms.
