@@ -87,6 +87,7 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
 export abstract class Held extends Kept<HeldEvents> {
   readonly #losable: Losable;
   #abort: AbortController | undefined;
+  #loss: LockLostError | SessionExpiredError | undefined;
 
   constructor(losable: Losable, keeper: Keeper) {
     super(losable, keeper, 'lost');
@@ -102,7 +103,7 @@ export abstract class Held extends Kept<HeldEvents> {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
-      if (this.isLost) this.#abort.abort(this.lostError());
+      if (this.isLost) this.#abort.abort(this.#lossError());
       else this.watch();
     }
     return this.#abort.signal;
@@ -113,7 +114,7 @@ export abstract class Held extends Kept<HeldEvents> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
     const isLost = await run((cancel) => this.#losable.waitLost(timeoutMs, false, cancel), signal);
     // The process may exit before the background watch, which does not keep it alive, aborts the signal.
-    if (isLost) this.#abort?.abort(this.lostError());
+    if (isLost) this.#abort?.abort(this.#lossError());
     return isLost;
   }
 
@@ -124,9 +125,15 @@ export abstract class Held extends Kept<HeldEvents> {
   }
 
   protected override gone(): void {
-    const error = this.lostError();
+    const error = this.#lossError();
     this.#abort?.abort(error);
     this.emit('lost', error);
+  }
+
+  /** The signal and the event get the same object, whichever reports the loss first. */
+  #lossError(): LockLostError | SessionExpiredError {
+    this.#loss ??= this.lostError();
+    return this.#loss;
   }
 
   protected abstract lostError(): LockLostError | SessionExpiredError;

@@ -59,13 +59,15 @@ test('a signal or closing the client stops the function and the waiting candidat
   }
 });
 
-test('the signal is aborted by the time that waitLost reports a loss', async () => {
+test('the signal is aborted by the time that waitLost reports a loss, with the error of the event', async () => {
   for (let round = 0; round < 10; round++) {
     const leadership = await client.election(name()).campaign('');
     const isAborted = leadership.waitLost().then(() => signal.aborted);
     const { signal } = leadership;
+    const event = new Promise((resolve) => leadership.once('lost', resolve));
     await client.delete(leadership.key);
     assert.ok(await isAborted);
+    assert.equal(await within(event), signal.reason);
   }
 });
 
