@@ -133,7 +133,8 @@ BEFORE = {
     "nothing": ("", -signal.SIGTERM),
     "a handler": (
         "import signal\n"
-        "signal.signal(signal.SIGTERM, lambda *_: (print('handled', flush=True), os._exit(3)))\n",
+        # Not print, which raises if the signal interrupts another print.
+        "signal.signal(signal.SIGTERM, lambda *_: (os.write(1, b'handled\\n'), os._exit(3)))\n",
         3,
     ),
 }
