@@ -180,12 +180,13 @@ def signal_handler():
 def nested_calls():
     """Like a signal handler, makes a call at each line of another call's wait, one line at a time."""
     caller = getcurrent()
+    files = "quorate/_green.py", "eventlet/event.py", "hubs/hub.py", "<frozen importlib._bootstrap>"
 
     def interrupt_at(number):
         lines = itertools.count()
 
         def trace(frame, event, _):
-            if not frame.f_code.co_filename.endswith(("quorate/_green.py", "eventlet/event.py", "hubs/hub.py")):
+            if not frame.f_code.co_filename.endswith(files):
                 return None
             if event == "line" and getcurrent() is caller and next(lines) == number:
                 client.put(NAME, "inner")

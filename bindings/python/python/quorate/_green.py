@@ -147,7 +147,8 @@ class _Gevent(Hub):
         return self._library.getcurrent() is self._hub
 
     def event(self) -> tuple[Callback, Callback]:
-        event = importlib.import_module("gevent.event").Event()
+        # In Python 3.10, every import_module takes a lock, which a signal handler's call would take again.
+        event = (sys.modules.get("gevent.event") or importlib.import_module("gevent.event")).Event()
         return event.set, event.wait
 
     def add_reader(self, fd: int, callback: Callback, *, daemon: bool = False) -> Callback:
