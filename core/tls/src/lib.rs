@@ -28,7 +28,7 @@ pub use self::explain::{TLS_REQUIRED, certificate_defect, explain};
 pub use self::files::{
     Usage, identity_from_pem, read_certificates, read_file, read_key, read_roots,
 };
-pub use self::reloading::Reloading;
+pub use self::reloading::{Reloading, read_together};
 pub use self::signature::{signature_schemes, verify_handshake, verify_signature};
 pub use self::signer::rsa_pair;
 pub use self::stream::Stream;

@@ -53,8 +53,11 @@ impl Authority {
     /// # Errors
     /// A file cannot be read, or the two do not make a CA that can sign.
     pub fn load(certificates: &Path, key: &Path, now: Duration) -> Result<Self, Error> {
-        let found = quorate_tls::read_certificates(certificates)?;
-        let secret = quorate_tls::read_key(key)?.secret_der().to_vec();
+        let (found, secret) = quorate_tls::read_together(&[certificates, key], || {
+            let found = quorate_tls::read_certificates(certificates);
+            (found, quorate_tls::read_key(key))
+        });
+        let (found, secret) = (found?, secret?.secret_der().to_vec());
         let (certificates, key) = (certificates.display(), key.display());
         let signing =
             SigningKey::of(&secret).map_err(|error| invalid(format!("{key}: {error}")))?;
