@@ -10,13 +10,12 @@ use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::Failure;
 use quorate_server_config::Config;
 use quorate_server_service::{Service, Trusted};
-use tokio::task::JoinSet;
 use tonic::service::Routes;
 
 use crate::connection_limit::ConnectionLimit;
 use crate::http::HttpApi;
 use crate::sheet::Sheet;
-use crate::{BrowserPolicy, Methods, Router};
+use crate::{BrowserPolicy, Methods, Router, Tasks};
 
 /// Writes a front end's metrics at each scrape.
 pub type WriteMetrics = fn(&mut Sheet<'_>) -> fmt::Result;
@@ -85,7 +84,7 @@ pub struct Host<'a> {
     /// Resolves when this member may serve clients.
     pub may_serve: Shared<BoxFuture<'static, ()>>,
     /// They run until the server has drained.
-    pub tasks: &'a mut JoinSet<()>,
+    pub tasks: &'a mut Tasks,
     /// The client port's frequent gRPC services, which it dispatches first.
     pub router: Router,
     /// The client port's other gRPC services and HTTP routes.

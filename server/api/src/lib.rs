@@ -26,6 +26,7 @@ pub mod request_body;
 pub mod request_metrics;
 mod router;
 pub mod sheet;
+mod tasks;
 pub mod websocket;
 
 pub use self::budget::{Budget, Scope};
@@ -34,3 +35,4 @@ pub use self::grpc::always;
 pub use self::http::{BrowserPolicy, Origins};
 pub use self::request_metrics::Methods;
 pub use self::router::{Answer, Router};
+pub use self::tasks::Tasks;

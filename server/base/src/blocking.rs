@@ -1,5 +1,6 @@
 //! Work that may take long, away from the thread that serves others.
 
+use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::service_error::ServiceError;
@@ -8,12 +9,23 @@ use crate::service_error::ServiceError;
 pub async fn away<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
+    let (sender, receiver) = oneshot::channel();
+    run(Box::new(move || drop(sender.send(work())))).await?;
+    receiver.await.map_err(panicked)?
+}
+
+/// Not generic: tokio's task code is large, and would be compiled again for each caller.
+async fn run(work: Box<dyn FnOnce() + Send>) -> Result<(), ServiceError> {
     let permit = quorate_scheduler::blocking_permit().await;
     let work = move || {
         let _permit = permit;
-        work()
+        work();
     };
     AbortOnDropHandle::new(tokio::task::spawn_blocking(work))
         .await
-        .map_err(|error| ServiceError::internal(format!("a request handler panicked: {error}")))?
+        .map_err(panicked)
+}
+
+fn panicked(error: impl std::fmt::Display) -> ServiceError {
+    ServiceError::internal(format!("a request handler panicked: {error}"))
 }

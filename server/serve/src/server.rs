@@ -11,7 +11,7 @@ use quorate_raft::{ConsensusThread, Peers};
 use quorate_registry::{Planner, Registry, SystemClock};
 use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::http::HttpApi;
-use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, Origins, Router};
+use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, Origins, Router, Tasks};
 use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config as config;
 use quorate_server_config::{Config, Transport};
@@ -29,7 +29,6 @@ use quorate_server_node::tasks::{
     registry_rights, rollouts, silence_expiry, slot_placement, traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
@@ -65,7 +64,7 @@ pub(super) struct Server {
     addresses: Vec<(&'static str, Vec<SocketAddr>)>,
     accepting: listener::Accepting,
     /// Watching over time: leases, history, and the registry's sessions.
-    keepers: JoinSet<()>,
+    keepers: Tasks,
     stopping: CancellationToken,
 }
 
@@ -126,7 +125,7 @@ impl Server {
         )
         .map_err(|why| Failure::new(Exit::Usage, why))?;
         member.report_issuers_of(&auth);
-        let mut keepers = JoinSet::new();
+        let mut keepers = Tasks::default();
         keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
         keepers.spawn(auth_copy::await_copy(
             member.clone(),
@@ -174,22 +173,19 @@ impl Server {
         ));
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
-        keepers.spawn(Box::pin(rollouts::advance(
-            member.clone(),
-            registry.clone(),
-        )));
+        keepers.spawn(rollouts::advance(member.clone(), registry.clone()));
         if let Some((to, settings)) = destination.zip(config.backups.clone()) {
             // A shutdown waits for its last write to the log archive.
             member.spawn_chore(quorate_server_backup::run(member.clone(), to, settings));
         }
-        keepers.spawn(Box::pin(alert_rules::evaluate(
+        keepers.spawn(alert_rules::evaluate(
             member.clone(),
             registry.clone(),
             Arc::clone(member.backups()),
-        )));
-        keepers.spawn(Box::pin(config_releases::run(member.clone())));
+        ));
+        keepers.spawn(config_releases::run(member.clone()));
         keepers.spawn(alert_delivery::deliver(member.clone()));
-        keepers.spawn(Box::pin(silence_expiry::expire(member.clone())));
+        keepers.spawn(silence_expiry::expire(member.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
         keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));
@@ -202,12 +198,12 @@ impl Server {
             Some(renewal) => {
                 let keeping =
                     credentials::keep(member.clone(), auth.clone(), renewal, secured.clone());
-                keepers.spawn(Box::pin(keeping));
+                keepers.spawn(keeping);
             }
             None => secured.cancel(),
         }
         keepers.spawn(quota_alarm::keep(member.clone()));
-        keepers.spawn(Box::pin(disk_watch::watch(member.clone())));
+        keepers.spawn(disk_watch::watch(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
             let comparing =
                 corruption_check::compare_members(member.clone(), Arc::clone(&admission), interval);

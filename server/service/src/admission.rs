@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures::future::{self, BoxFuture, FutureExt as _};
 use quorate_auth::{AuthError, Rights};
+use quorate_opaque::Opaque;
 use quorate_proto::etcdserverpb::ResponseHeader;
 use quorate_registry::Registry;
 use quorate_server_base::service_error;
@@ -26,10 +27,10 @@ use super::{Caller, Permitted, RegistryService, Trusted, User};
 
 /// The operations of a server; cheap to clone.
 #[derive(Clone)]
-pub struct Service(Arc<Parts>);
+pub struct Service(Opaque<Parts>);
 
 struct Parts {
-    site: Arc<Site>,
+    site: Opaque<Site>,
     auth: Auth,
     registry: RegistryService,
     maintenance: Maintenance,
@@ -57,9 +58,9 @@ impl Service {
     }
 
     fn on(site: Site, auth: Auth, trace_url: &str) -> (Self, Trusted) {
-        let site = Arc::new(site);
-        let trusted = Trusted::new(Arc::clone(&site), auth.clone());
-        let service = Self(Arc::new(Parts {
+        let site = Opaque::new(site);
+        let trusted = Trusted::new(site.clone(), auth.clone());
+        let service = Self(Opaque::new(Parts {
             registry: RegistryService::new(
                 site.registry().clone(),
                 site.traffic().clone(),
@@ -67,7 +68,7 @@ impl Service {
                 trace_url,
                 Throttle(site.quotas().clone()),
                 {
-                    let site = Arc::clone(&site);
+                    let site = site.clone();
                     move || site.has_leader()
                 },
             ),
@@ -85,7 +86,7 @@ impl Service {
     /// `Unauthenticated` if authentication is on, and the caller has no valid credentials.
     pub fn permit(&self, caller: &Caller) -> Result<Permitted, Error> {
         let user = self.0.registry.user(caller)?;
-        Ok(Permitted::of_user(Arc::clone(&self.0.site), user))
+        Ok(Permitted::of_user(self.0.site.clone(), user))
     }
 
     /// Fails if the caller requires a leader and this member has none.

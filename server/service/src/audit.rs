@@ -5,6 +5,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures::FutureExt as _;
 use prost::Message;
 use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
@@ -121,7 +122,7 @@ fn outcome(status: &ServiceError) -> String {
 
 /// Waits briefly for a write, which then goes on waiting for its turn by itself.
 async fn finish(write: impl Future<Output = ()> + Send + 'static) {
-    drop(timeout(RECORD_TIMEOUT, tokio::spawn(write)).await);
+    drop(timeout(RECORD_TIMEOUT, tokio::spawn(write.boxed())).await);
 }
 
 /// Returns the name of the new record, if it was written.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::{self, Discover, Operate, Register};
 use quorate_auth::{Actor, AuthError};
+use quorate_opaque::Opaque;
 use quorate_proto::log::{Amendment, Document};
 
 use quorate_proto::{convert, v1};
@@ -40,7 +41,7 @@ use crate::{Caller, User, audit};
 /// An authenticated user's access, or anybody's while authentication is off. Each check reads the newest rights.
 #[derive(Clone)]
 pub struct Permitted {
-    site: Arc<Site>,
+    site: Opaque<Site>,
     /// `None` for the server itself.
     user: Option<User>,
 }
@@ -70,7 +71,7 @@ pub struct Replacement {
 
 /// The user and its rights.
 impl Permitted {
-    pub(crate) fn of_user(site: Arc<Site>, user: User) -> Self {
+    pub(crate) fn of_user(site: Opaque<Site>, user: User) -> Self {
         let user = Some(user);
         Self { site, user }
     }
@@ -409,7 +410,7 @@ impl Permitted {
 }
 
 impl Trusted {
-    pub(crate) fn new(site: Arc<Site>, auth: Auth) -> Self {
+    pub(crate) fn new(site: Opaque<Site>, auth: Auth) -> Self {
         let permitted = Permitted { site, user: None };
         Self { permitted, auth }
     }
@@ -488,7 +489,7 @@ impl Trusted {
     /// The access of the user that an [`actor`](Permitted::actor) recorded. An empty `user` is anonymous.
     pub fn recorded(&self, user: String, generation: u64, serial: Vec<u8>) -> Permitted {
         let user = User::known(&self.auth, Identity::recorded(user, generation, serial));
-        Permitted::of_user(Arc::clone(&self.site), user)
+        Permitted::of_user(self.site.clone(), user)
     }
 
     /// The caller that stands for all clients of a protocol without credentials: a user that the operator has named.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use quorate_auth::{AuthError, ServiceRight, all_services};
+use quorate_opaque::Opaque;
 use quorate_proto::{convert, v1};
 use quorate_registry::{Registry, Requester, Rights};
 use quorate_server_base::printable::printable;
@@ -23,8 +24,8 @@ pub const ALL_NAMESPACES: &str = "*";
 /// Registration and discovery; cheap to clone. It holds no member, so it cannot wait for a quorum.
 #[derive(Clone)]
 pub struct RegistryService {
-    registry: Registry,
-    traffic: Traffic,
+    registry: Opaque<Registry>,
+    traffic: Opaque<Traffic>,
     auth: Auth,
     /// Without a leader, this member may lack a newer user or grant.
     has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
@@ -43,8 +44,8 @@ impl RegistryService {
         has_leader: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self {
-            registry,
-            traffic,
+            registry: Opaque::new(registry),
+            traffic: Opaque::new(traffic),
             auth,
             has_leader: Arc::new(has_leader),
             trace_url: trace_url.into(),

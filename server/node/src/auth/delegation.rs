@@ -11,6 +11,7 @@ use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_auth::AuthError;
+use quorate_opaque::Opaque;
 use quorate_proto::v1::client_credentials::Kind;
 use quorate_proto::v1::{ClientIdentity, ClientPassword};
 use quorate_server_base::clock::now_ms;
@@ -56,7 +57,7 @@ impl Auth {
         let mut tokens = Tokens::new(0, Duration::ZERO, None);
         tokens.is_delegated = true;
         let ends = tokens.session_ends.insert(SessionEnds::default()).clone();
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Opaque::new(Inner {
             _session_timer: Some(AbortOnDropHandle::new(tokio::spawn(
                 ends.signal(feed.clone()),
             ))),

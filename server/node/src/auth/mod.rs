@@ -37,6 +37,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use quorate_auth::{AuthError, AuthState, External, Rights, ServiceRight};
+use quorate_opaque::Opaque;
 use quorate_proto::v1::IssuerReport;
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::clock::now_ms;
@@ -61,7 +62,7 @@ pub use self::tokens::{new_token_key, random_text};
 
 /// A member's authentication and authorization; cheap to clone.
 #[derive(Clone)]
-pub struct Auth(Arc<Inner>);
+pub struct Auth(Opaque<Inner>);
 
 struct Inner {
     feed: AuthFeed,
@@ -95,7 +96,7 @@ impl Auth {
             let ends = tokens.session_ends.insert(SessionEnds::default()).clone();
             AbortOnDropHandle::new(tokio::spawn(ends.signal(feed.clone())))
         });
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Opaque::new(Inner {
             _session_timer: timer,
             delegate: None,
             feed,

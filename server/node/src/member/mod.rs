@@ -34,6 +34,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use prost::Message;
 use quorate_auth::Actor;
+use quorate_opaque::Opaque;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse,
@@ -143,7 +144,7 @@ pub struct EtcdBehaviour {
 
 /// This member, as the doors see it; cheap to clone.
 #[derive(Clone)]
-pub struct Member(Arc<Inner>);
+pub struct Member(Opaque<Inner>);
 
 struct Inner {
     node: Node,
@@ -204,7 +205,7 @@ impl Member {
         options: MemberOptions,
         stopping: CancellationToken,
     ) -> Self {
-        Self(Arc::new(Inner {
+        Self(Opaque::new(Inner {
             disk_free: disk::FreeSpace::sample(node.config(), &options.data_dir).into(),
             node,
             store,
@@ -544,6 +545,7 @@ impl Member {
 
     /// Does something whose caller may go away meanwhile, or has gone.
     pub fn spawn_chore(&self, chore: impl Future<Output = ()> + Send + 'static) {
+        let chore: BoxFuture<'static, ()> = Box::pin(chore);
         self.0.chores.spawn_on(chore, &self.0.background);
     }
 

@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use quorate_proto::v1;
 use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::http::HttpApi;
-use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, IsLocal, Origins, Router};
+use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, IsLocal, Origins, Router, Tasks};
 use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config::{Config, Origin};
 use quorate_server_edge::gate;
@@ -20,7 +20,6 @@ use quorate_server_node::tls::Acceptor;
 use quorate_server_service::Service;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
@@ -174,7 +173,7 @@ async fn serve(
     let monitored = monitored.merge(monitoring::router(&node, &config.name, common));
     let (service, server) =
         Service::of_edge(node.edge.clone(), node.registry.clone(), node.auth.clone());
-    let mut tasks = JoinSet::new();
+    let mut tasks = Tasks::default();
     tasks.spawn(Arc::clone(&listeners.tls).refresh());
     let draining = CancellationToken::new();
     tasks.spawn(monitoring::report_health(

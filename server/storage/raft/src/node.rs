@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_opaque::Opaque;
 use quorate_proto::log::Command;
 use quorate_store::{Reply, Store};
 use quorate_wal::Disk;
@@ -42,7 +43,7 @@ use crate::vigil::Contact;
 /// has more to replay than after [`shutdown`](Self::shutdown). That blocks until its threads have ended.
 #[derive(Clone)]
 pub struct Node {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
 }
 
 struct Inner {
@@ -99,7 +100,7 @@ impl Node {
         peers: Arc<dyn Peers>,
         thread: ConsensusThread,
     ) -> Result<Self, RaftFault> {
-        let inner = Arc::new(start::start(disk, config, store, peers, thread)?);
+        let inner = Opaque::new(start::start(disk, config, store, peers, thread)?);
         Ok(Self { inner })
     }
 
@@ -118,7 +119,7 @@ impl Node {
         crate::simulation::begin();
         let (applier, setup) = start::recover(disk, config, store, peers)?;
         tokio::spawn(crate::simulation::apply(applier));
-        let inner = Arc::new(Box::pin(setup).await?);
+        let inner = Opaque::new(Box::pin(setup).await?);
         Ok(Self { inner })
     }
 
