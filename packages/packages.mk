@@ -3,7 +3,7 @@
 .PHONY: package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
 
 # The Linux architectures to build for: x86_64, aarch64 or both. The build machine is x86-64.
-ARCHES ?= x86_64
+ARCHES ?= x86_64 aarch64
 # With PROFILE_GUIDED=1, the server gets link-time optimization, and on x86-64 a recorded profile, for which it is compiled twice.
 GUIDED := $(filter-out 0 no false,$(PROFILE_GUIDED))
 SERVER_PROFILE := $(if $(GUIDED),packaged-server,packaged)
@@ -15,7 +15,7 @@ TOOLS := $(CURDIR)/target/tools
 WITH_TOOLS := PATH="$(TOOLS)/bin:$(CURDIR)/$(VENV)/bin:$$PATH"
 ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
 
-package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 Linux into dist/ (needs micromamba, Go and Maven); ARCHES='x86_64 aarch64' adds ARM
+package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba, Go and Maven); ARCHES=x86_64 is quicker
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
 
 test-packages: package
