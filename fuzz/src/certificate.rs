@@ -99,7 +99,7 @@ fn is_valid([root, middle, leaf]: &[Vec<u8>; 3]) -> bool {
     let roots = Roots::new([root.clone().into()]);
     let now = UnixTime::since_unix_epoch(Duration::from_secs(1_800_000_000));
     Certificate::parse(leaf).is_some_and(|leaf| {
-        let verified = roots.verify(&leaf, &[middle[..].into()], Usage::Server, now);
+        let verified = roots.verify(&leaf, &[middle[..].into()], Usage::Server, None, now);
         leaf.is_for_host("b.a.test") && verified.is_ok()
     })
 }

@@ -232,6 +232,7 @@ impl Connector {
             roots,
             uri_prefix: self.uri_prefix.clone(),
             check: self.check.clone(),
+            verified: OnceLock::new(),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions)
@@ -304,7 +305,7 @@ fn system_roots() -> Arc<Roots> {
     for error in &found.errors {
         tracing::warn!(%error, "cannot read some of the system's CAs");
     }
-    Arc::new(Roots::new(found.certs))
+    Arc::new(Roots::new(found.certs).of_system())
 }
 
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {

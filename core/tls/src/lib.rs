@@ -3,14 +3,16 @@
 //! - `files`, `pem`: certificates, keys and CAs from PEM files, checked so that a mistake shows before any connection;
 //! - `reloading`: a value that follows its files;
 //! - `x509`: which chains are valid, for both sides; `signature`, `signer`: the cryptography of certificates;
+//! - `legacy`: counts or forbids the certificates that need more than webpki;
 //! - `connector`, `verifier`, `stream`: the client's side of a connection;
 //! - `explain`: the cause and the fix of a failure.
 //!
-//! Nothing here is global or takes a lock, so a process that uses it can fork.
+//! Nothing here takes a lock, so a process that uses it can fork.
 
 mod connector;
 mod explain;
 mod files;
+pub mod legacy;
 pub mod pem;
 mod reloading;
 mod signature;
@@ -33,7 +35,7 @@ pub use self::signature::{signature_schemes, verify_handshake, verify_signature}
 pub use self::signer::rsa_pair;
 pub use self::stream::Stream;
 pub use self::verifier::{ServerCheck, has_uri_prefix, uri_names};
-pub use self::x509::{Certificate, Roots};
+pub use self::x509::{CLUSTER_CA_PREFIX, Certificate, Roots};
 
 /// The cryptography of every connection.
 #[must_use]

@@ -19,7 +19,7 @@ use crate::x509::reader::{CONSTRUCTED, INTEGER, NULL, OID, Reader, SEQUENCE};
 
 /// In bytes, so that the keys of old generators pass, which fall one bit short of 2048.
 const RSA_BYTES: std::ops::RangeInclusive<usize> = 2_048 / 8..=16_384 / 8;
-const RING_MAX_RSA_BYTES: usize = 8_192 / 8;
+pub(crate) const RING_MAX_RSA_BYTES: usize = 8_192 / 8;
 
 /// The prefixes of OIDs: 1.2.840.113549.1.1, 1.2.840.10045 and 2.16.840.1.101.3.4.2.
 const PKCS1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1];
@@ -229,8 +229,12 @@ impl<'a> PublicKey<'a> {
     /// From a SubjectPublicKeyInfo; `None` if it is malformed, or on an unknown curve.
     pub(crate) fn parse(info: &'a [u8]) -> Option<Self> {
         let mut info = Reader(info).enter(SEQUENCE)?;
-        let (id, mut parameters) = info.enter(SEQUENCE)?.algorithm()?;
-        let (key, is_whole) = info.bits()?;
+        Self::new(info.enter(SEQUENCE)?, info.bits()?)
+    }
+
+    /// From the contents of its AlgorithmIdentifier, and its [bits](Reader::bits).
+    pub(crate) fn new(identifier: Reader<'a>, (key, is_whole): (&'a [u8], bool)) -> Option<Self> {
+        let (id, mut parameters) = identifier.algorithm()?;
         let positive = |numbers: &mut Reader<'a>| numbers.unsigned().filter(|one| *one != [0]);
         match (id.strip_prefix(PKCS1), id.strip_prefix(X9_62)) {
             (Some([1]), _) => {
@@ -283,8 +287,8 @@ impl<'a> PublicKey<'a> {
     /// Fails, with the fix, for a key with which no signature is accepted.
     pub(crate) fn check(self) -> Result<(), CertificateError> {
         match self {
-            // Go takes no exponent of over 31 bits.
-            Self::Rsa { n, e } if RSA_BYTES.contains(&n.len()) && (e.len(), e[0]) < (4, 0x80) => {
+            // ring takes no exponent of over 33 bits.
+            Self::Rsa { n, e } if RSA_BYTES.contains(&n.len()) && (e.len(), e[0]) < (5, 2) => {
                 Ok(())
             }
             Self::Ecdsa(..) | Self::Ed25519(_) => Ok(()),

@@ -1,13 +1,14 @@
 //! Verifies a server's certificate: by its host name, by a URI, or not at all.
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, ProtocolVersion, SignatureScheme};
 
 use crate::explain::defect;
+use crate::legacy::Verified;
 use crate::{Certificate, Roots, Usage, signature_schemes, verify_handshake};
 
 /// Whether a certificate has exactly one URI among its names, as SPIFFE requires, and that begins with `prefix`.
@@ -33,6 +34,7 @@ pub trait ServerCheck: Debug + Send + Sync {
     fn objection(&self, leaf: &Certificate<'_>) -> Option<String>;
 }
 
+/// The verifier of one handshake.
 #[derive(Debug)]
 pub(crate) struct Verifier {
     /// `None`: any certificate passes.
@@ -40,6 +42,23 @@ pub(crate) struct Verifier {
     /// Replaces the check of the host name.
     pub(crate) uri_prefix: Option<Arc<str>>,
     pub(crate) check: Option<Arc<dyn ServerCheck>>,
+    pub(crate) verified: OnceLock<Verified>,
+}
+
+impl Verifier {
+    fn verify_signed(
+        &self,
+        version: ProtocolVersion,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let valid = verify_handshake(version, message, certificate, signature)?;
+        if let Some(verified) = self.verified.get() {
+            verified.record(certificate);
+        }
+        Ok(valid)
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -55,19 +74,13 @@ impl ServerCertVerifier for Verifier {
             return Ok(ServerCertVerified::assertion());
         };
         let leaf = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
-        roots.verify(&leaf, intermediates, Usage::Server, now)?;
-        match &self.uri_prefix {
-            None if leaf.is_for_host(&name.to_str()) => {}
-            None => {
-                let (expected, presented) = (name.to_owned(), leaf.names());
-                return Err(CertificateError::NotValidForNameContext {
-                    expected,
-                    presented,
-                }
-                .into());
-            }
-            Some(prefix) if has_uri_prefix(der, prefix) => {}
-            Some(_) => return Err(CertificateError::ApplicationVerificationFailure.into()),
+        let host = self.uri_prefix.is_none().then_some(name);
+        let verified = roots.verify(&leaf, intermediates, Usage::Server, host, now)?;
+        self.verified.get_or_init(|| verified);
+        if let Some(prefix) = &self.uri_prefix
+            && !has_uri_prefix(der, prefix)
+        {
+            return Err(CertificateError::ApplicationVerificationFailure.into());
         }
         match self.check.as_ref().and_then(|check| check.objection(&leaf)) {
             Some(why) => Err(defect(why).into()),
@@ -81,7 +94,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(ProtocolVersion::TLSv1_2, message, certificate, signature)
+        self.verify_signed(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -90,7 +103,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(ProtocolVersion::TLSv1_3, message, certificate, signature)
+        self.verify_signed(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -12,7 +12,12 @@ const URI: u8 = PRIMITIVE + 6;
 /// The default is a certificate without extensions.
 #[derive(Default)]
 pub(super) struct Extensions<'a> {
+    /// One is malformed or repeated. webpki may not mind, so the others are still read.
+    pub(super) is_malformed: bool,
+    /// Its extended key usages are an empty list, or its basic constraints have further fields.
+    pub(super) is_loose: bool,
     pub(super) has_unknown_critical: bool,
+    pub(super) has_basic_constraints: bool,
     pub(super) is_ca: bool,
     pub(super) max_intermediates: Option<usize>,
     /// It has key usages, and keyCertSign is not among them.
@@ -35,17 +40,29 @@ pub(super) struct Extensions<'a> {
 }
 
 impl<'a> Extensions<'a> {
-    /// `None` if one is malformed or repeated.
-    pub(super) fn parse(list: &'a [u8]) -> Option<Self> {
+    pub(super) fn parse(list: &'a [u8]) -> Self {
         let (mut all, mut seen) = (Self::default(), BTreeSet::new());
-        Reader(list).enter(SEQUENCE)?.all(|list| {
-            let mut extension = list.enter(SEQUENCE)?;
-            let (id, is_critical) = (extension.oid()?, extension.flag()?);
-            let is_known = all.add(id, is_critical, extension.enter(OCTET_STRING)?)?;
-            all.has_unknown_critical |= is_critical && !is_known;
-            seen.insert(id).then_some(())
-        })?;
-        Some(all)
+        let list = Reader(list)
+            .enter(SEQUENCE)
+            .and_then(|list| list.all(|list| list.enter(SEQUENCE)));
+        all.is_malformed = list.is_none();
+        for mut extension in list.into_iter().flatten() {
+            let mut read = || {
+                let (id, is_critical) = (extension.oid()?, extension.flag()?);
+                seen.insert(id).then_some(())?;
+                let is_known = all.add(id, is_critical, extension.enter(OCTET_STRING)?)?;
+                all.has_unknown_critical |= is_critical && !is_known;
+                Some(())
+            };
+            all.is_malformed |= read().is_none();
+        }
+        all
+    }
+
+    /// The tags and contents of the alternative names of all kinds.
+    pub(super) fn general_names(&self) -> impl Iterator<Item = (u8, &'a [u8])> + use<'a> {
+        let mut list = Reader(self.names_der).enter(SEQUENCE);
+        std::iter::from_fn(move || list.as_mut()?.any())
     }
 
     /// Returns whether the extension is understood in full. RFC 5280 forbids some to be critical.
@@ -74,18 +91,24 @@ impl<'a> Extensions<'a> {
             // subjectAltName
             17 => {
                 self.names_der = value.0;
-                let names = value.enter(SEQUENCE)?.all(Name::read)?;
-                self.names = names.into_iter().flatten().collect();
+                self.names = self
+                    .general_names()
+                    .filter_map(Name::new)
+                    .flatten()
+                    .collect();
+                value.enter(SEQUENCE)?.all(|list| Name::new(list.any()?))?;
                 let are_valid = self.names.iter().all(|name| name.is_well_formed());
                 return are_valid.then_some(!self.names.is_empty());
             }
             // basicConstraints
             19 => {
+                self.has_basic_constraints = true;
                 let mut fields = value.enter(SEQUENCE)?;
                 self.is_ca = fields.flag()?;
                 if fields.is_at(INTEGER) {
                     self.max_intermediates = Some(fields.count(INTEGER)??);
                 }
+                self.is_loose |= !fields.0.is_empty();
             }
             // nameConstraints
             30 => {
@@ -119,7 +142,10 @@ impl<'a> Extensions<'a> {
                 self.inhibit_policy_mapping = fields.count(PRIMITIVE + 1)?;
             }
             // extKeyUsage
-            37 => self.purposes = value.enter(SEQUENCE)?.all(Reader::oid)?,
+            37 => {
+                self.purposes = value.enter(SEQUENCE)?.all(Reader::oid)?;
+                self.is_loose |= self.purposes.is_empty();
+            }
             // inhibitAnyPolicy
             54 if value.is_at(INTEGER) => self.inhibit_any_policy = value.count(INTEGER)?,
             54 => return None,

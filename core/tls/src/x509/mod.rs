@@ -1,27 +1,58 @@
 //! X.509 certificates, and which chains of them are valid.
 //!
-//! The rules are those of Go's `crypto/x509`, and so etcd's; `make interop-x509` compares the two.
-//! `docs/internals/certificates.md` says why no library does this.
+//! webpki verifies chains. `docs/internals/certificates.md` says when the fallback does.
 //!
-//! - `reader`: DER; this file and `extensions`: the fields of a certificate;
-//! - `path`: finds and checks a path to a trusted CA, with the rules in `names`, `uri` and `policies`.
+//! - `reader`: DER; this file, `extensions` and `directory`: the fields of a certificate;
+//! - `roots`: the entry point;
+//! - `standard`: webpki, with more `algorithms`, and further `checks` such as `policies`;
+//! - `forms`: which paths reach the `fallback`, whose name constraints are in `names` and `uri`.
 
+mod algorithms;
+mod checks;
+mod directory;
 mod extensions;
+mod fallback;
+mod forms;
 mod names;
-mod path;
 mod policies;
 pub(crate) mod reader;
+mod roots;
+mod standard;
+#[cfg(test)]
+mod tests;
 mod uri;
 
 use std::net::IpAddr;
 
+use rustls::pki_types::{CertificateDer, UnixTime};
+
 use self::extensions::Extensions;
 use self::names::Name;
-pub use self::path::Roots;
-use self::reader::{CONSTRUCTED, INTEGER, PRIMITIVE, Reader, SEQUENCE, SET};
+use self::reader::{CONSTRUCTED, INTEGER, PRIMITIVE, Reader, SEQUENCE};
+pub use self::roots::{CLUSTER_CA_PREFIX, Roots};
+use crate::Usage;
 use crate::signature::{Curve, PublicKey, UNSUPPORTED_KEY};
 
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
+/// The issuers that a search for a path may try.
+const MAX_CANDIDATES: usize = 1_000;
+
+/// The input of one verification.
+struct Chain<'a> {
+    leaf: &'a Certificate<'a>,
+    /// The certificates that came with the leaf.
+    sent: &'a [CertificateDer<'a>],
+    /// Those of `sent` that can be parsed.
+    others: Vec<Certificate<'a>>,
+    roots: Vec<Certificate<'a>>,
+    usage: Usage,
+    now: UnixTime,
+}
+
+impl Chain<'_> {
+    fn is_pinned(&self) -> bool {
+        self.roots.iter().any(|root| root.der == self.leaf.der)
+    }
+}
 
 /// The fields of a certificate of any version. Nothing in it has been verified.
 pub struct Certificate<'a> {
@@ -45,8 +76,7 @@ pub struct Certificate<'a> {
     key_info: &'a [u8],
     is_version_3: bool,
     extensions: Extensions<'a>,
-    /// Why it must not even be sent along with a chain: a predicate, and the fix. It does not spoil the other
-    /// certificates of a CA file.
+    /// Why the fallback rejects any chain that is sent with it: a predicate, and the fix.
     flaw: Option<&'static str>,
 }
 
@@ -58,7 +88,6 @@ impl<'a> Certificate<'a> {
         let mut outer = input.enter(SEQUENCE)?;
         let signed = outer.whole(SEQUENCE)?;
         let (algorithm, (signature, is_whole)) = (outer.enter(SEQUENCE)?, outer.bits()?);
-        algorithm.algorithm()?;
 
         let mut fields = Reader(signed).enter(SEQUENCE)?;
         let version = match fields.optional(CONSTRUCTED)? {
@@ -67,6 +96,11 @@ impl<'a> Certificate<'a> {
             None => 0,
         };
         let serial = fields.read(INTEGER)?;
+        // Revocation lists are matched by this, also if it is negative or padded.
+        let mut digits = serial;
+        while let [0, _, ..] = digits {
+            digits = &digits[1..];
+        }
         let signed_algorithm = fields.read(SEQUENCE)?;
         let issuer = fields.whole(SEQUENCE)?;
         let mut validity = fields.enter(SEQUENCE)?;
@@ -80,30 +114,33 @@ impl<'a> Certificate<'a> {
         let is_version_3 = version == 2;
         let extensions = match is_version_3 && fields.is_at(CONSTRUCTED + 3) {
             true => Extensions::parse(fields.read(CONSTRUCTED + 3)?),
-            false => Some(Extensions::default()),
+            false => Extensions::default(),
         };
         if version > 2 || signed_algorithm != algorithm.0 || !input.0.is_empty() {
             return None;
         }
 
-        let name = common_name(issuer).and(common_name(subject));
+        let name = directory::parse(issuer).and(directory::parse(subject));
         let key = PublicKey::parse(key_info);
-        let flaw = match &extensions {
-            None => Some("has a malformed or repeated extension; issue it again"),
+        let flaw = match key {
+            _ if extensions.is_malformed => {
+                Some("has a malformed or repeated extension; issue it again")
+            }
             _ if name.is_none() => Some("has a malformed subject or issuer; issue it again"),
             _ if reader::unsigned(serial).is_none() => {
                 Some("has a negative serial number; issue it again")
             }
-            _ if key.is_none() => Some(UNSUPPORTED_KEY),
+            _ if algorithm.algorithm().is_none() => Some(checks::UNSUPPORTED_ALGORITHM),
+            None => Some(UNSUPPORTED_KEY),
             _ => None,
         };
         Some(Self {
             subject,
             issuer,
-            serial: reader::unsigned(serial).unwrap_or(serial),
+            serial: digits,
             not_before: validity.time()?,
             not_after: validity.time()?,
-            common_name: name.unwrap_or_default(),
+            common_name: directory::common_name(subject).unwrap_or_default(),
             key: key.unwrap_or(PublicKey::Unsupported),
             der,
             signed,
@@ -111,7 +148,7 @@ impl<'a> Certificate<'a> {
             signature: if is_whole { signature } else { &[] },
             key_info,
             is_version_3,
-            extensions: extensions.unwrap_or_default(),
+            extensions,
             flaw,
         })
     }
@@ -170,17 +207,4 @@ impl<'a> Certificate<'a> {
     pub(crate) fn is_ca(&self) -> bool {
         self.extensions.is_ca
     }
-}
-
-/// `None` if any attribute of the name is malformed.
-fn common_name(name: &[u8]) -> Option<String> {
-    let sets = Reader(name).enter(SEQUENCE)?.all(|sets| {
-        sets.enter(SET)?.all(|set| {
-            let mut attribute = set.enter(SEQUENCE)?;
-            Some((attribute.oid()?, attribute.text()?))
-        })
-    })?;
-    let mut attributes = sets.into_iter().flatten();
-    let last = attributes.rfind(|(kind, _)| *kind == COMMON_NAME);
-    Some(last.map(|(_, text)| text).unwrap_or_default())
 }

@@ -4,8 +4,16 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
+use rustls::pki_types::DnsName;
+
+use super::directory::{self, Directory};
 use super::reader::{CONSTRUCTED, Reader, SEQUENCE, ascii};
 use super::uri;
+
+/// Tags of general names.
+pub(super) const DNS: u8 = 0x82;
+pub(super) const IP: u8 = 0x87;
+pub(super) const DIRECTORY: u8 = 0xa4;
 
 /// An alternative name or a constraint on one.
 #[derive(Clone, Copy)]
@@ -19,13 +27,13 @@ pub(super) enum Name<'a> {
 }
 
 impl<'a> Name<'a> {
-    /// `Some(None)` for a name of another kind.
-    pub(super) fn read(list: &mut Reader<'a>) -> Option<Option<Self>> {
-        Some(match list.any()? {
+    /// From a tag and its contents; `Some(None)` for a name of another kind.
+    pub(super) fn new(element: (u8, &'a [u8])) -> Option<Option<Self>> {
+        Some(match element {
             (0x81, text) => Some(Self::Email(ascii(text)?)),
-            (0x82, text) => Some(Self::Dns(ascii(text)?)),
-            (0x86, text) => Some(Self::Uri(ascii(text)?)),
-            (0x87, bytes) => Some(Self::Ip(bytes)),
+            (DNS, text) => Some(Self::Dns(ascii(text)?)),
+            (0x86, text) => Some(Self::Uri(str::from_utf8(text).ok()?)),
+            (IP, bytes) => Some(Self::Ip(bytes)),
             _ => None,
         })
     }
@@ -34,7 +42,9 @@ impl<'a> Name<'a> {
     pub(super) fn is_well_formed(self) -> bool {
         match self {
             Self::Ip(bytes) => address(bytes).is_some(),
-            Self::Uri(text) => uri::host_and_port(text).is_some_and(|host| is_domain(&host)),
+            Self::Uri(text) => {
+                text.is_ascii() && uri::host_and_port(text).is_some_and(|host| is_domain(&host))
+            }
             Self::Email(_) | Self::Dns(_) => true,
         }
     }
@@ -72,28 +82,45 @@ impl fmt::Display for Name<'_> {
 pub(super) struct Constraints<'a> {
     permitted: Subtrees<'a>,
     excluded: Subtrees<'a>,
+    /// The tags of the constrained names.
+    pub(super) kinds: BTreeSet<u8>,
+    /// One has further fields, or [is loose](is_loose).
+    pub(super) is_loose: bool,
 }
 
 impl<'a> Constraints<'a> {
     /// Also returns whether all are of the kinds in [`Name`].
     pub(super) fn parse(mut value: Reader<'a>) -> Option<(Self, bool)> {
-        let (mut fields, mut is_complete, mut has_any) = (value.enter(SEQUENCE)?, true, false);
+        let (mut fields, mut is_complete, mut kinds) =
+            (value.enter(SEQUENCE)?, true, BTreeSet::new());
+        let mut has_loose = false;
         let mut subtrees = |tag| {
             let list = Reader(fields.optional(tag)?.unwrap_or_default());
-            let names = list.all(|list| Name::read(&mut list.enter(SEQUENCE)?))?;
-            is_complete &= names.iter().all(Option::is_some);
-            has_any |= !names.is_empty();
             let mut subtrees = Subtrees::default();
-            for name in names.into_iter().flatten() {
-                subtrees.add(name)?;
+            for mut subtree in list.all(|list| list.enter(SEQUENCE))? {
+                let (kind, contents) = subtree.any()?;
+                let base = contents.strip_prefix(b".").unwrap_or(contents);
+                let is_any_host = kind == DNS && base.is_empty();
+                has_loose |= !subtree.0.is_empty() || !is_any_host && is_loose(kind, base);
+                kinds.insert(kind);
+                match Name::new((kind, contents))? {
+                    Some(name) => subtrees.add(name)?,
+                    None => is_complete = false,
+                }
+                if kind == DIRECTORY {
+                    subtrees.directories.push(directory::parse(contents));
+                }
             }
             Some(subtrees)
         };
         let all = Self {
             permitted: subtrees(CONSTRUCTED)?,
             excluded: subtrees(CONSTRUCTED + 1)?,
+            kinds,
+            is_loose: has_loose,
         };
-        (has_any && value.0.is_empty() && fields.0.is_empty()).then_some((all, is_complete))
+        (!all.kinds.is_empty() && value.0.is_empty() && fields.0.is_empty())
+            .then_some((all, is_complete))
     }
 
     /// The comparisons that a name takes: domains are looked up, and ranges are scanned.
@@ -102,6 +129,19 @@ impl<'a> Constraints<'a> {
             Name::Ip(_) => self.permitted.ranges.len() + self.excluded.ranges.len(),
             _ => 1,
         }
+    }
+
+    pub(super) fn directory_cost(&self) -> usize {
+        self.permitted.directories.len() + self.excluded.directories.len()
+    }
+
+    /// `name` is a distinguished name in DER.
+    pub(super) fn allow_directory(&self, name: &[u8]) -> bool {
+        directory::is_allowed(
+            name,
+            &self.permitted.directories,
+            &self.excluded.directories,
+        )
     }
 
     /// A name that cannot be compared is not allowed, even if only other kinds are constrained.
@@ -126,6 +166,7 @@ struct Subtrees<'a> {
     dns: Domains,
     uris: Domains,
     emails: Domains,
+    directories: Vec<Option<Directory<'a>>>,
     mailboxes: BTreeSet<(String, String)>,
     /// Each is an address followed by a mask.
     ranges: Vec<&'a [u8]>,
@@ -185,6 +226,14 @@ impl Domains {
         let wildcard = parent(domain).filter(|_| is_excluded && domain.starts_with('*'));
         starts.any(|start| self.suffixes.contains(&domain[start..]))
             || wildcard.is_some_and(|parent| self.parents.contains(parent))
+    }
+}
+
+/// Whether a general name has an unknown tag, or is a DNS name that is no relative host name.
+pub(super) fn is_loose(tag: u8, name: &[u8]) -> bool {
+    match tag {
+        DNS => name.ends_with(b".") || DnsName::try_from(name).is_err(),
+        _ => !matches!(tag, 0xa0 | 0x81 | 0xa3..=0xa5 | 0x86..=0x88),
     }
 }
 

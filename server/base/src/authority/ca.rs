@@ -259,7 +259,7 @@ fn new_ca(now: Duration) -> Result<(Vec<u8>, KeyPair), Error> {
     let key = new_key()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
-    let name = format!("Quorate CA {}", hex(&random::<4>()?));
+    let name = format!("{}{}", quorate_tls::CLUSTER_CA_PREFIX, hex(&random::<4>()?));
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

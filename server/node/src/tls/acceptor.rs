@@ -120,6 +120,7 @@ impl Acceptor {
             settings: Arc::clone(&self.settings),
             revocations: self.revocations.clone(),
             rejection: OnceLock::new(),
+            verified: OnceLock::new(),
             signed: OnceLock::new(),
             binding: None,
             hints: None,

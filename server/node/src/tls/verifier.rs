@@ -6,6 +6,7 @@ use quorate_proto::v1::CertificateProof;
 use quorate_server_base::certificate::Certificate;
 use quorate_server_base::revocation::Revocations;
 use quorate_server_config::PortTls;
+use quorate_tls::legacy::Verified;
 use quorate_tls::{Roots, ServerCheck, Usage, has_uri_prefix, signature_schemes, verify_handshake};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -27,6 +28,7 @@ pub(super) struct Verifier {
     pub(super) revocations: Option<Arc<Revocations>>,
     /// Why the certificate was rejected, for the log. The other side gets only an alert.
     pub(super) rejection: OnceLock<String>,
+    pub(super) verified: OnceLock<Verified>,
     /// What the client has signed, without its chain; only with a `binding`.
     pub(super) signed: OnceLock<CertificateProof>,
     pub(super) binding: Option<Arc<Binding>>,
@@ -64,7 +66,11 @@ impl Verifier {
                 challenge: Some(binding.challenge.clone()),
             });
         }
-        verify_handshake(version, message, certificate, signature)
+        let valid = verify_handshake(version, message, certificate, signature)?;
+        if let Some(verified) = self.verified.get() {
+            verified.record(certificate);
+        }
+        Ok(valid)
     }
 
     /// What is wrong with the names of a verified certificate, as a predicate, and the fix.
@@ -152,9 +158,13 @@ impl ClientCertVerifier for Verifier {
             });
             Err(error.into())
         };
-        if let Err(error) = self.roots.verify(&leaf, intermediates, Usage::Client, now) {
-            return reject(error, None);
-        }
+        match self
+            .roots
+            .verify(&leaf, intermediates, Usage::Client, None, now)
+        {
+            Ok(verified) => self.verified.get_or_init(|| verified),
+            Err(error) => return reject(error, None),
+        };
         let chain = std::iter::once(&der[..]).chain(intermediates.iter().map(|der| &der[..]));
         if self
             .revocations
