@@ -34,6 +34,19 @@ BOTH, CLIENT, SERVER, NEITHER = ("client", "server"), ("client",), ("server",), 
 HOST, CA = "IP:127.0.0.1", authority()
 #: etcd accepts these, and Quorate does not.
 TOO_WEAK = {"key-rsa1024", "ca-rsa1024"}
+#: The sides on which Quorate accepts a certificate, where those are not etcd's.
+UNLIKE_ETCD = {
+    "uri-with-empty-label": BOTH,
+    "malformed-subject": BOTH,
+    "serial-negative": BOTH,
+    "root-without-constraints": BOTH,
+    "root-without-cert-sign": BOTH,
+    "root-unknown-critical": BOTH,
+    "root-only-server-auth": BOTH,
+    "directory-not-critical": NEITHER,
+}
+#: etcd and etcdctl cannot parse these leaves, and so cannot present them.
+UNREADABLE_BY_ETCD = {"uri-with-empty-label", "malformed-subject", "serial-negative"}
 
 
 @dataclasses.dataclass

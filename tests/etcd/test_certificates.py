@@ -5,7 +5,18 @@ import os
 from pathlib import Path
 
 import pytest
-from certificate_matrix import BOTH, CASES, HOST, TOO_WEAK, Trial, chain, context_of, quorate_connects, write
+from certificate_matrix import (
+    BOTH,
+    CASES,
+    HOST,
+    TOO_WEAK,
+    UNLIKE_ETCD,
+    Trial,
+    chain,
+    context_of,
+    quorate_connects,
+    write,
+)
 from pki import HOUR, Pki, authority, name, names, pem, revocation_list
 from servers import QUORATE, run
 
@@ -19,6 +30,9 @@ QUICK = [
     "forged-P-521",
     "forged-intermediate",
     "sha1-P-256",
+    "serial-negative",
+    "root-without-constraints",
+    "directory-not-critical",
     "root-expired",
     "root-pathlen-0",
     "middle-is-leaf",
@@ -52,7 +66,7 @@ def trial(module_servers, pki, chains):
 @pytest.mark.parametrize("case", QUICK)
 def test_the_verdict_is_etcds(trial, chains, case):
     accepted = tuple(side for side in BOTH if trial.accepts(side, chains[case], quorate_connects))
-    assert accepted == (() if case in TOO_WEAK else CASES[case][0])
+    assert accepted == (() if case in TOO_WEAK else UNLIKE_ETCD.get(case, CASES[case][0]))
 
 
 def test_a_list_revokes_a_version_1_certificate_of_a_p521_ca(servers, pki, tmp_path):

@@ -4,7 +4,20 @@ import functools
 import subprocess
 
 import pytest
-from certificate_matrix import BOTH, CASES, HOST, TOO_WEAK, Trial, chain, context_of, of, quorate_connects, write
+from certificate_matrix import (
+    BOTH,
+    CASES,
+    HOST,
+    TOO_WEAK,
+    UNLIKE_ETCD,
+    UNREADABLE_BY_ETCD,
+    Trial,
+    chain,
+    context_of,
+    of,
+    quorate_connects,
+    write,
+)
 from pki import Pki, names, revocation_list
 from servers import ETCDCTL, TIMEOUT
 
@@ -61,7 +74,10 @@ def test_the_verdict_is_etcds(trial, chains, case, version):
             for client, connects in CLIENTS.items():
                 verifier, holder = (kind, client) if side == "client" else (client, kind)
                 is_too_weak = case in TOO_WEAK and "quorate" in verifier + holder * case.startswith("key-")
-                expected[side, kind, client] = side in CASES[case][0] and not is_too_weak
+                sides = CASES[case][0]
+                if "quorate" in verifier and ("quorate" in holder or case not in UNREADABLE_BY_ETCD):
+                    sides = UNLIKE_ETCD.get(case, sides)
+                expected[side, kind, client] = side in sides and not is_too_weak
                 found[side, kind, client] = trial(kind, version).accepts(side, chains[case], connects)
     assert found == expected
 
