@@ -45,7 +45,7 @@ $(ETCD_34_DIR)/etcd:
 	cd $(INTEROP_DIR)/etcd-3.4 && apt-get download 'etcd-client=3.4.*' 'etcd-server=3.4.*' && \
 		dpkg-deb -x etcd-client_*.deb . && dpkg-deb -x etcd-server_*.deb .
 
-.PHONY: interop-certificates interop-x509
+.PHONY: interop-certificates interop-x509 test-x509
 INTEROP_PARTS += interop-certificates
 # Compare which certificates, chains and keys etcd 3.7 and the server accept.
 interop-certificates: $(INTEROP_NEEDS) interop-x509
@@ -59,6 +59,10 @@ interop-x509: debug $(X509_DIR)/compare $(X509_DIR)/limbo.json
 	rm -f $(X509_DIR)/*.pem
 	$(X509_DIR)/compare -verifier target/debug/examples/verdicts -goroot "$$(go env GOROOT)" \
 		-limbo $(X509_DIR)/limbo.json -out $(X509_DIR) $(X509)
+
+# A part of that comparison, for `make test-more`.
+test-x509: debug $(X509_DIR)/compare
+	$(X509_DIR)/compare -verifier target/debug/examples/verdicts -out $(X509_DIR) -seed 1 -count 2000
 
 $(X509_DIR)/compare: $(wildcard tests/interop/x509/*.go)
 	$(call need,go version,install Go to compare with its crypto/x509)

@@ -101,10 +101,17 @@ func (g generator) trial() trial {
 func (g generator) entity() entity {
 	digits := fmt.Sprint(1000 + g.IntN(9000))
 	name := sequence(tree(0x31, sequence(oid(2, 5, 4, 3), primitive(pick[byte](g.random, 0x0c, 0x12, 0x13, 0x14, 0x16, 0x1e), digits))))
+	if g.about == aboutNames {
+		name = sequence(g.organization(), name.children[0])
+	}
 	if g.about == aboutEncoding && g.oneIn(15) {
 		g.mutate(name)
 	}
 	return entity{name, pick(g.random, g.keys...)}
+}
+
+func (g generator) organization() *node {
+	return tree(0x31, sequence(oid(2, 5, 4, 10), primitive(pick[byte](g.random, 0x0c, 0x13), pick(g.random, "a b", "A  B ", "ab"))))
 }
 
 func (g generator) issue(issuer, subject entity, isCA, mutates bool) []byte {
@@ -119,7 +126,7 @@ func (g generator) issue(issuer, subject entity, isCA, mutates bool) []byte {
 		bits.bytes, bits.children = bits.bytes[:1], parse(bits.bytes[1:])
 	}
 	validity := sequence(g.moment("250101000000Z", "20250101000000Z"), g.moment("270101000000Z", "99991231235959Z"))
-	signed := sequence(version, integer(2, g.IntN(1000)), algorithm, issuer.name.clone(), validity, subject.name.clone(),
+	signed := sequence(version, integer(2, g.IntN(1000)-10), algorithm, issuer.name.clone(), validity, subject.name.clone(),
 		key, g.rarely(30, primitive(0x81, "\x00id")), g.rarely(30, primitive(0x82, "\x00id")), tree(0xa3, extensions))
 	isOuter := mutates && g.oneIn(20)
 	for again := mutates && !isOuter; again; again = g.oneIn(4) {
@@ -266,5 +273,5 @@ func (g generator) constraint() *node {
 	suffix := pick(g.random, "", "", ".") + g.domain()
 	_, network, _ := net.ParseCIDR(pick(g.random, "10.0.0.0/8", "10.0.0.0/16", "10.0.0.1/32", "0.0.0.0/0", "::/0", "fd00::/8", "::ffff:10.0.0.0/104"))
 	return pick(g.random, primitive(0x82, suffix), primitive(0x82, suffix), primitive(0x81, suffix), primitive(0x81, g.mailbox()),
-		primitive(0x86, suffix), primitive(0x87, string(network.IP)+string(network.Mask)), tree(0xa4, sequence()))
+		primitive(0x86, suffix), primitive(0x87, string(network.IP)+string(network.Mask)), tree(0xa4, sequence(pick(g.random, nil, g.organization(), g.organization()))))
 }

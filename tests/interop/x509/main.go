@@ -1,4 +1,4 @@
-// Compares the verdicts of core/tls on certificate chains with those of Go's crypto/x509.
+// Compares the verdicts of core/tls on certificate chains with those of Go's crypto/x509 and of plain webpki.
 package main
 
 import (
@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -38,7 +39,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// expected is the verdict of crypto/tls, except that RSA below 2048 bits is rejected.
+// expected is the verdict of crypto/tls, except that RSA below 2048 bits and violated directoryName constraints are rejected.
 func (t trial) expected() error {
 	options := x509.VerifyOptions{
 		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: t.now, DNSName: t.host,
@@ -73,6 +74,9 @@ func (t trial) expected() error {
 	if err == nil && !slices.ContainsFunc(paths, isStrong) {
 		return errors.New("RSA below 2048 bits")
 	}
+	if err == nil && len(slices.DeleteFunc(paths, violatesDirectories)) == 0 {
+		return errDirectory
+	}
 	return err
 }
 
@@ -94,7 +98,7 @@ func (t trial) isValidWithFewer() bool {
 func signsHandshakes(key any) bool {
 	switch key := key.(type) {
 	case *rsa.PublicKey:
-		return key.E < 1<<31
+		return key.E < 1<<33
 	case *ecdsa.PublicKey:
 		return key.Params().BitSize > 224
 	case ed25519.PublicKey:
@@ -135,8 +139,25 @@ func (t trial) save(directory string) {
 	}
 }
 
+// start runs a verifier, which ends when this program closes its input by exiting.
+func start(out, program string, arguments ...string) func(trial) string {
+	command := exec.Command(program, arguments...)
+	command.Stderr = os.Stderr
+	input, output := must(command.StdinPipe()), bufio.NewScanner(must(command.StdoutPipe()))
+	must(0, command.Start())
+	return func(t trial) string {
+		must(input.Write(t.encode()))
+		if !output.Scan() {
+			t.save(out)
+			log.Fatalf("%s: %s has ended", t.name, program)
+		}
+		return output.Text()
+	}
+}
+
 func main() {
 	verifier := flag.String("verifier", "", "the program of core/tls/examples/verdicts.rs")
+	released := flag.String("released", "", "that program of a release; the chains that it accepts count as Go's")
 	goroot := flag.String("goroot", "", "Go's root, which has NIST's PKITS")
 	limboFile := flag.String("limbo", "", "limbo.json of C2SP's x509-limbo")
 	seed := flag.Uint64("seed", 1, "the seed of the generated chains")
@@ -144,33 +165,32 @@ func main() {
 	out := flag.String("out", ".", "the directory for chains on which the verdicts differ")
 	flag.Parse()
 
-	command := exec.Command(*verifier)
-	command.Stderr = os.Stderr
-	input, output := must(command.StdinPipe()), bufio.NewScanner(must(command.StdoutPipe()))
-	must(0, command.Start())
+	quorate, webpki := start(*out, *verifier), start(*out, *verifier, "--webpki")
+	release := func(trial) string { return "" }
+	if *released != "" {
+		release = start(*out, *released)
+	}
 	hasFailed := false
 	compare := func(suite string, trials []trial) {
-		accepted, different := 0, 0
+		accepted, different, forms := 0, 0, map[string]int{}
 		for _, t := range trials {
-			must(input.Write(t.encode()))
-			expected := t.expected()
-			if !output.Scan() {
-				t.save(*out)
-				log.Fatalf("%s: the verifier has ended", t.name)
+			found, byGo, byWebpki := quorate(t), t.expected(), webpki(t)
+			if byGo != nil && byGo != errDirectory && strings.HasPrefix(release(t), "ok") {
+				byGo = nil
 			}
-			if expected != nil && output.Text() == "ok" && t.isValidWithFewer() {
-				expected = nil
-			}
-			if expected == nil {
+			if strings.HasPrefix(found, "ok") {
 				accepted++
 			}
-			if found := output.Text(); (found == "ok") != (expected == nil) {
+			if form, ok := strings.CutPrefix(found, "ok "); ok {
+				forms[form]++
+			}
+			if why := t.objection(found, byGo, byWebpki == "ok"); why != "" {
 				different++
 				t.save(*out)
-				fmt.Printf("%s (host %q)\n\tGo: %.200v\n\tQuorate: %s\n", t.name, t.host, expected, found)
+				fmt.Printf("%s (host %q): %s\n\tGo: %.200v\n\twebpki: %.200s\n\tQuorate: %s\n", t.name, t.host, why, byGo, byWebpki, found)
 			}
 		}
-		fmt.Printf("%s: %d chains, %d valid, %d differences\n", suite, len(trials), accepted, different)
+		fmt.Printf("%s: %d chains, %d valid, %d differences; legacy forms: %v\n", suite, len(trials), accepted, different, forms)
 		// A suite with only one verdict shows nothing.
 		hasFailed = hasFailed || different > 0 || accepted == 0 || accepted == len(trials)
 	}
@@ -181,8 +201,6 @@ func main() {
 		compare("x509-limbo", limbo(*limboFile))
 	}
 	compare("generated", generated(*seed, *count))
-	must(0, input.Close())
-	must(0, command.Wait())
 	if hasFailed {
 		os.Exit(1)
 	}
