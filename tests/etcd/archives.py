@@ -7,6 +7,15 @@ from servers import QUORATE, run, until
 
 #: For a server that archives each second, and evaluates its alerts often.
 ARCHIVING = ["--backup-log-interval", "1s", "--traffic-interval", "200ms"]
+#: Public keys with their private ones, which protect nothing but test data.
+AGE_KEYS = {
+    "age16c8kyldah6dt5rsrdhn0xhwxtp2c09maafl939lqrarykezuy53s40lvps": (
+        "AGE-SECRET-KEY-1W4ND4GEG454RGA99ZKGSS434EXG37XYX9E50V634A74Z0NX09H8SC73F9K"
+    ),
+    "age18jtex3jmvcnlqsp6azpx2l99x45ulh67et440r52nqnpvajcy9yqjktct7": (
+        "AGE-SECRET-KEY-16M9L8JTUNZU938VU52SKS8GLTV7MGGZWQV44RHZMPYMW70QHXZSQFFKET8"
+    ),
+}
 
 
 def put(server, key, value="v"):
@@ -40,3 +49,9 @@ def rejected(location, data, *flags, **options):
     done = run(QUORATE, "snapshot", "restore", location, "--data-dir", data, *flags, check=False, **options)
     assert done.returncode and not data.exists(), done
     return done.returncode, done.stderr
+
+
+def identity(directory, public):
+    """The flag for a file with the private key of one of `AGE_KEYS`."""
+    (file := directory / f"{public}.key").write_text(f"# public key: {public}\n{AGE_KEYS[public]}\n")
+    return ["--identity", file]

@@ -1,4 +1,4 @@
-"""Scheduled backups to a directory. tests/interop/test_s3.py has those to S3."""
+"""Scheduled backups to a directory. test_backups_in_s3.py has those to S3."""
 
 import json
 import re

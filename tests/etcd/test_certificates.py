@@ -69,6 +69,26 @@ def test_the_verdict_is_etcds(trial, chains, case):
     assert accepted == (() if case in TOO_WEAK else UNLIKE_ETCD.get(case, CASES[case][0]))
 
 
+def test_a_legacy_form_is_reported_and_can_be_forbidden(module_servers, tmp_path, trial, pki, chains):
+    legacy = chains["version-1"]
+    assert trial.accepts("client", legacy, quorate_connects)
+    metrics = trial.checking.http("/metrics")[1]
+    assert int(metrics.split('quorate_tls_legacy_certificates_total{form="version_1"}')[1].split()[0]) > 0
+    cert, key, _ = write(tmp_path / "legacy", legacy)
+    notes = trial.checking.quorate("doctor", "--tls-ca", trial.ca, "--tls-cert", cert, "--tls-key", key, check=False)
+    assert "note [legacy_certificates]" in notes.stderr and "version_1" in notes.stderr
+
+    strict = Trial(module_servers, pki, "serve", [legacy], "--strict-certificates")
+    assert not strict.accepts("client", legacy, quorate_connects)
+    strict.checking.until("the form is logged", lambda: "version_1" in strict.checking.output())
+
+
+def test_a_self_signed_server_among_the_systems_cas_is_trusted(servers, chains, tmp_path):
+    cert, key, ca = write(tmp_path / "tls", chains["self-signed-ca"])
+    server = servers.member("serve", "--cert-file", cert, "--key-file", key, scheme="https").start().wait(quorum=False)
+    assert server.quorate("put", "k", "v", "--request-timeout=60s", env={"SSL_CERT_FILE": str(ca)}).returncode == 0
+
+
 def test_a_list_revokes_a_version_1_certificate_of_a_p521_ca(servers, pki, tmp_path):
     kept = chain(pki, ca_key="P-521")
     ca = kept.path[-1]

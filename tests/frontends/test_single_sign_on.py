@@ -148,6 +148,46 @@ def test_a_wrong_id_token_adds_no_user(server, issuer, claims, status, message):
     assert "eve" not in users(server)
 
 
+def test_claims_that_the_token_lacks_come_from_user_info(server, issuer, monkeypatch):
+    def attempt(info, **claims):
+        monkeypatch.setattr(issuer, "info", info)
+        issuer.person = {"sub": "id-uma"} | claims
+        return sign_in(server)[1]
+
+    uma = person("uma", "dev")
+    issuer.hiccups = {"/token_endpoint", "/userinfo_endpoint"}
+    assert attempt(uma)["user"] == "sso:uma@example.com" and not issuer.hiccups
+    assert attempt(uma | {"email": "other"}, email=uma["email"])["user"] == "sso:uma@example.com"
+    assert "ID token's subject" in attempt(uma | {"sub": "other"})["message"]
+    assert "not verified" in attempt(uma | {"email_verified": False}, email_verified=True)["message"]
+    assert "has no role" in attempt(uma, groups=[])["message"]
+
+
+def test_unknown_groups_admit_nobody_and_end_no_session(server, issuer, monkeypatch):
+    token = session(server, issuer, "vic", "dev")
+    monkeypatch.setattr(issuer, "info", None)
+    for claims, cause in ({"_claim_names": {"groups": "src1"}}, "app roles"), ({}, "insufficient_scope"):
+        issuer.person = person("vic", groups=None, **claims)
+        assert cause in sign_in(server)[1]["message"]
+        assert call(server, "/v1/me", token=token)[1]["roles"] == ["dev"]
+    as_root(server, "user", "grant-role", "sso:vic@example.com", "service/shop")
+    assert call(server, "/v1/me", token=sign_in(server)[1]["token"])[1]["roles"] == ["service/shop"]
+
+
+def test_a_verified_email_address_can_be_required(servers):
+    issuer = Issuer(servers)
+    server = set_up(servers.start("serve", *CHEAP, *issuer.flags, "--oidc-require-verified-email"))
+    for claims, info, status in [
+        ({}, {}, 401),
+        ({"xms_edov": False}, {}, 401),
+        ({}, {"email": "other", "email_verified": True}, 401),
+        ({}, person("ann", email_verified=True), 200),
+        ({"xms_edov": True}, {}, 200),
+    ]:
+        issuer.person, issuer.info = person("ann", "dev", **claims), info
+        assert sign_in(server)[0] == status, (claims, info)
+
+
 def test_a_code_works_once_and_only_with_its_verifier(server, issuer):
     issuer.person = person("ann", "dev")
     grants = [grant_of(call(server, "/v1/login/sso/begin", {"redirect_uri": REDIRECT})[1]) for _ in range(2)]
@@ -356,7 +396,8 @@ def test_a_login_over_tls_does_not_replace_a_certificate(servers, issuer, monkey
     server.wait(ssl.create_default_context(cafile=ca))
     server.quorate("sso", "map", "dev", "root", "--credentials", root, "--request-timeout", TIMEOUT)
     issuer.person = person("ann", "dev")
-    assert browser_login(servers, "login", server.client, "--tls-ca", ca)[0] == 0
+    assert browser_login(servers, "login", server.client, "--tls-ca", ca, "--callback-host=localhost")[0] == 0
+    assert quote_plus("http://localhost:") in (servers.directory / "login.log").read_text()
     assert "User: sso:ann" in server.quorate("auth", "whoami", "--tls-ca", ca).stdout
     assert "User: root" in server.quorate("auth", "whoami", "--credentials", root).stdout
 

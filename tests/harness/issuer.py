@@ -83,11 +83,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Issuer:
-    """Logs in, without asking, whoever `person` describes; None denies the login. The first of `keys` signs."""
+    """Logs in, without asking, whoever `person` describes; None denies the login. The first of `keys` signs.
+
+    UserInfo has the person's subject and the claims in `info`; None fails it. Each path in `hiccups` fails once.
+    """
 
     def __init__(self, servers):
         self.directory, self.keys = servers.directory, [Key(servers.directory)]
         self.person, self.codes, self.is_down, self.key_fetches = person("ann", "dev"), {}, False, 0
+        self.info, self.hiccups = {}, set()
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         server.issuer, self.url = self, f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
@@ -106,14 +110,18 @@ class Issuer:
         return (key or self.keys[0]).sign(self.claims(**{"sub": f"system:serviceaccount:{account}"} | more))
 
     def respond(self, path, fields, headers):
-        if self.is_down:
+        if self.is_down or path in self.hiccups:
+            self.hiccups.discard(path)
             return 503, {}
         if path == "/.well-known/openid-configuration":
-            names = "authorization_endpoint", "token_endpoint", "jwks_uri"
+            names = "authorization_endpoint", "token_endpoint", "userinfo_endpoint", "jwks_uri"
             return 200, {"issuer": self.url} | {name: f"{self.url}/{name}" for name in names}
         if path == "/jwks_uri":
             self.key_fetches += 1
             return 200, {"keys": [key.jwk for key in self.keys]}
+        if path == "/userinfo_endpoint":
+            subject = headers["Authorization"].removeprefix("Bearer for-")
+            return (403, {"error": "insufficient_scope"}) if self.info is None else (200, {"sub": subject} | self.info)
         if path == "/authorization_endpoint":
             code = secrets.token_hex()
             self.codes[code] = fields, self.person
@@ -125,7 +133,8 @@ class Issuer:
         challenge = b64(hashlib.sha256(fields["code_verifier"].encode()).digest())
         if (request.get("code_challenge"), request.get("redirect_uri")) != (challenge, fields["redirect_uri"]):
             return 400, {"error": "invalid_grant"}
-        return 200, {"id_token": self.keys[0].sign(self.claims(nonce=request["nonce"]) | claims)}
+        token = self.keys[0].sign(self.claims(nonce=request["nonce"]) | claims)
+        return 200, {"id_token": token, "access_token": f"for-{claims['sub']}"}
 
 
 def person(name, *groups, **more):

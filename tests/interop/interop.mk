@@ -145,9 +145,13 @@ interop-dashboard: debug python $(INTEROP_DIR)/prometheus/bin/prometheus
 
 .PHONY: interop-s3
 INTEROP_PARTS += interop-s3
-# Store backups in SeaweedFS, and restore one.
-interop-s3: debug $(VENV)/created $(INTEROP_DIR)/seaweedfs/bin/weed
-	$(INTEROP_PYTEST) tests/interop/test_s3.py
+# Store backups in SeaweedFS and MinIO, and restore them. SEED selects the faults.
+interop-s3: debug $(VENV)/created $(INTEROP_DIR)/seaweedfs/bin/weed $(INTEROP_DIR)/minio/bin/minio
+	$(call need,tinyproxy -v,install tinyproxy: tinyproxy-bin on Debian and Ubuntu)
+	$(INTEROP_PYTEST) tests/interop/test_s3.py tests/interop/test_s3_faults.py
+
+$(INTEROP_DIR)/minio/bin/minio:
+	$(call conda,$(INTEROP_DIR)/minio,minio-server=2025.01.20 age=1.3)
 
 $(INTEROP_DIR)/seaweedfs/bin/weed:
 	$(call conda,$(INTEROP_DIR)/seaweedfs,seaweedfs=4.18)

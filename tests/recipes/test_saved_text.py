@@ -173,11 +173,14 @@ def test_a_value_from_stdin_stays_bytes(server, tmp_path, value):
     assert (bytes.fromhex(stored["hex"]) if isinstance(stored, dict) else stored.encode()) == value
 
 
-def test_further_lines_of_a_new_password_file_get_a_warning(server, tmp_path):
+def test_further_lines_of_a_new_password_file_get_a_warning_and_do_not_stop_a_login(server, tmp_path):
     case = Case(server, tmp_path, str.encode)
-    line = ["user", "add", case.name, "--new-password-file", case.file(f"{WORD}\n# note\n")]
+    line = ["user", "add", case.name, "--new-password-file", file := case.file(f"{WORD}\r\n# note\n")]
     assert "only the first line" in server.quorate(*line, "--user", "root", "--password-file", "-", stdin=WORD).stderr
     assert case.has_password(case.name)
+    assert case.name in server.quorate("auth", "whoami", "--user", case.name, "--password-file", file).stdout
+    for wrong in f"wrong\n{WORD}", f"{WORD}\n":
+        assert server.http("/v1/login", json.dumps({"user": case.name, "password": wrong}))[0] == 401
 
 
 def test_lines_that_are_not_text_stay_bytes(server, tmp_path):

@@ -2,6 +2,7 @@
 
 To write a release's fixture:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness:../etcd python test_log_archive_data.py log-archive/NAME.tar.xz
+Further arguments are for the server, such as --backup-encrypt-to with the first of `AGE_KEYS`.
 """
 
 import os
@@ -12,7 +13,7 @@ from pathlib import Path
 
 import observe
 import pytest
-from archives import ARCHIVING, archived, put, restore
+from archives import AGE_KEYS, ARCHIVING, archived, identity, put, restore
 from observe import cli, serving
 from servers import temporary_servers
 
@@ -24,8 +25,9 @@ ROOT_USER = {"QUORATE_USER": "root", "QUORATE_PASSWORD": "password"}
 def test_the_log_still_replays(archive, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     observe.extract(archive)
-    assert restore("backups", "latest")["keys"] == 0
-    reached = restore("backups", "data", "--to-revision", 3)
+    key = identity(tmp_path, next(iter(AGE_KEYS))) if "age" in archive.name else []
+    assert restore("backups", "latest", *key)["keys"] == 0
+    reached = restore("backups", "data", "--to-revision", 3, *key)
     assert (reached["keys"], reached["leases"]) == (2, 1)
     for name, value in ROOT_USER.items():
         monkeypatch.setenv(name, value)
@@ -38,7 +40,7 @@ def test_the_log_still_replays(archive, tmp_path, monkeypatch):
 def write_backups():
     backups = Path("backups").absolute()
     with temporary_servers() as servers:
-        server = servers.start("serve", "--bcrypt-cost", 4, "--backup-to", backups, *ARCHIVING)
+        server = servers.start("serve", "--bcrypt-cost", 4, "--backup-to", backups, *ARCHIVING, *sys.argv[2:])
         archived(backups, 1)
         archived(backups, put(server, "app/a"))
         put(server, "app/b")

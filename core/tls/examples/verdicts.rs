@@ -60,7 +60,9 @@ impl Case {
                 return Err("has an unreadable root".to_owned());
             }
             // The defect of webpki's path; the fallback may report that of another.
-            Err(_) => verify(&roots.of_system()).map_err(|error| certificate_defect(&error))?,
+            Err(_) => {
+                verify(&roots.without_fallback()).map_err(|error| certificate_defect(&error))?
+            }
         };
         Ok(verified.form().unwrap_or_default().to_owned())
     }

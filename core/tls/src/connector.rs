@@ -305,7 +305,7 @@ fn system_roots() -> Arc<Roots> {
     for error in &found.errors {
         tracing::warn!(%error, "cannot read some of the system's CAs");
     }
-    Arc::new(Roots::new(found.certs).of_system())
+    Arc::new(Roots::new(found.certs))
 }
 
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {

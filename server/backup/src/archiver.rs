@@ -7,7 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
-use quorate_server_archive::{LogFile, LogName, NO_HISTORY, Name, Range, blocking};
+use quorate_server_archive::{
+    FaultKind, LogFile, LogName, NO_HISTORY, Name, Range, Recipients, blocking,
+};
 use quorate_server_base::clock::now_ms;
 use quorate_server_node::member::Member;
 
@@ -15,6 +17,8 @@ use crate::leader::{Leader, RETRY_PAUSE, TICK};
 
 /// A write that takes longer counts as failed until it ends.
 const SLOW_WRITE: Duration = Duration::from_secs(30);
+/// A new history begins after so many attempts to read the end of the old one, in case only that file is unreadable.
+const MAX_READ_FAILURES: u32 = 3;
 
 /// Adds the applied entries to the file until it is full. Returns false if the log no longer has the next one. Blocks for the
 /// disk.
@@ -33,16 +37,36 @@ fn fill(member: &Member, file: &mut LogFile) -> bool {
     true
 }
 
+/// Identifies the log up to `index`, for files with this encryption. May block for the disk.
+pub(crate) fn fingerprint(
+    member: &Member,
+    recipients: Option<&Recipients>,
+    index: u64,
+) -> Option<u64> {
+    let log = member.node().history();
+    match recipients {
+        Some(recipients) => Some(recipients.fingerprint(&log.newest_commands(index)?)),
+        None => log.fingerprint(index),
+    }
+}
+
 impl Leader<'_> {
     /// Continues the history of the newest backup if possible, and otherwise begins a new one.
-    pub(crate) async fn first_log_file(&self, newest: Option<&Name>) -> LogFile {
+    pub(crate) async fn first_log_file(
+        &self,
+        newest: Option<&Name>,
+        failures: &mut u32,
+    ) -> anyhow::Result<LogFile> {
         let Some(newest) = newest.filter(|newest| newest.history != NO_HISTORY) else {
-            return self.begin_history();
+            return Ok(self.begin_history());
         };
-        match self.continue_history(newest).await {
-            Ok(file) => file,
-            Err(why) => self.begin_after_gap(&why),
-        }
+        self.continue_history(newest).await.or_else(|why| {
+            *failures += 1;
+            match FaultKind::of(&why) {
+                FaultKind::Transient if *failures < MAX_READ_FAILURES => Err(why),
+                _ => Ok(self.begin_after_gap(&why)),
+            }
+        })
     }
 
     async fn continue_history(&self, newest: &Name) -> anyhow::Result<LogFile> {
@@ -54,13 +78,13 @@ impl Leader<'_> {
             .last()
             .map_or_else(|| newest.start(), LogName::to_string);
         let (stored, index) = (
-            self.destination.read(&last).await?.fingerprint,
+            self.destination.fingerprint(&last).await?,
             range.last_index(),
         );
         let own = self.fingerprint(index).await?;
         ensure!(
             own == Some(stored),
-            "this member's log does not have its last entry, {index}"
+            "this member's log does not have its last entry, {index}, or --backup-encrypt-to has changed"
         );
         self.history.store(newest.history, Ordering::Relaxed);
         Ok(LogFile::after(
@@ -88,8 +112,8 @@ impl Leader<'_> {
     }
 
     async fn fingerprint(&self, index: u64) -> anyhow::Result<Option<u64>> {
-        let log = self.member.node().history();
-        blocking(move || Ok(log.fingerprint(index))).await
+        let (member, recipients) = (self.member.clone(), self.destination.recipients().cloned());
+        blocking(move || Ok(fingerprint(&member, recipients.as_ref(), index))).await
     }
 
     /// Returns when the term has ended, after a last write: there may be no next leader.

@@ -1,4 +1,4 @@
-//! Saves a member's snapshot in a temporary file, and verifies that.
+//! Saves a member's snapshot in a temporary file, verifies that, and encrypts it.
 
 use std::fs;
 use std::io::Write as _;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use quorate_proto::snapshot::{ArchiveFile, ReplayStart};
-use quorate_server_archive::{Name, create_private};
+use quorate_server_archive::{Name, Recipients, create_private};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::quota::DISK_RESERVE;
 use quorate_server_node::member::Member;
@@ -25,14 +25,17 @@ impl Saved {
     pub(crate) fn new(
         member: &Member,
         directory: &Path,
+        recipients: Option<&Recipients>,
         number: u64,
         history: u64,
     ) -> anyhow::Result<Self> {
         let options = member.options();
         let (mut source, start) = member.store().snapshot_for_replay()?;
         let index = start.place.as_ref().map_or(0, |place| place.index);
+        // The unencrypted file never reaches the destination.
+        let first_directory = recipients.map_or(directory, |_| &options.data_dir);
         let saved = Self {
-            path: directory.join(format!("backup-{:x}.partial", options.member_id)),
+            path: first_directory.join(format!("backup-{:x}.partial", options.member_id)),
             name: Name {
                 cluster_id: options.cluster_id,
                 number,
@@ -41,7 +44,7 @@ impl Saved {
                 index,
                 revision: source.revision(),
             },
-            fingerprint: member.node().history().fingerprint(index).unwrap_or(0),
+            fingerprint: crate::archiver::fingerprint(member, recipients, index).unwrap_or(0),
             start,
         };
         let mut write = || {
@@ -59,7 +62,22 @@ impl Saved {
         drop(source);
         inspect_snapshot(&saved.path, HashCheck::Require, &mut |_| {})
             .context("the snapshot fails verification")?;
-        Ok(saved)
+        let Some(recipients) = recipients else {
+            return Ok(saved);
+        };
+        let encrypted = Self {
+            path: directory.join(format!("encrypted-{:x}.partial", options.member_id)),
+            start: saved.start.clone(),
+            ..saved
+        };
+        let encrypt = || {
+            let mut from = fs::File::open(&saved.path)?;
+            let mut to = create_private(&encrypted.path, from.metadata()?.len() + DISK_RESERVE)?;
+            recipients.encrypt(None, &mut from, &mut to)?;
+            anyhow::Ok(to.sync_all()?)
+        };
+        encrypt().with_context(|| format!("cannot write {}", encrypted.path.display()))?;
+        Ok(encrypted)
     }
 
     pub(crate) fn start_file(&self) -> ArchiveFile {

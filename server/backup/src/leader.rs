@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate_server_archive::{Destination, LogFile, NO_HISTORY};
+use quorate_server_archive::{Destination, LogFile, NO_HISTORY, Recipients};
 use quorate_server_base::printable::printable;
 use quorate_server_config::BackupSettings;
 use quorate_server_node::member::Member;
@@ -15,7 +15,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// The pause after a failure of anything but a backup, unless an interval is shorter.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Of the cause in an alert, in characters. The storage may have written part of it.
-const MAX_CAUSE: usize = 400;
+const MAX_CAUSE: usize = 600;
 
 /// One term of a leader.
 pub(crate) struct Leader<'a> {
@@ -34,6 +34,18 @@ fn term(member: &Member) -> Option<u64> {
     member.node().leads_in().filter(|_| is_able)
 }
 
+/// Checks the settings, and contacts nothing.
+///
+/// # Errors
+/// The flag that is wrong, and the next step.
+pub fn destination(settings: &BackupSettings) -> Result<Destination, String> {
+    let recipients = Recipients::parse(&settings.encrypt_to)
+        .map_err(|why| format!("invalid --backup-encrypt-to: {why}"))?;
+    let destination =
+        Destination::new(&settings.to).map_err(|why| format!("invalid --backup-to: {why}"))?;
+    Ok(destination.encrypted_to(recipients))
+}
+
 /// Keeps [`Member::backups`] current. When the member stops, it archives the rest of the log and returns.
 pub async fn run(member: Member, destination: Destination, settings: BackupSettings) {
     if destination.is_inside(&member.options().data_dir) {
@@ -41,6 +53,7 @@ pub async fn run(member: Member, destination: Destination, settings: BackupSetti
             "--backup-to is inside the data directory, so the backups would be lost with it; choose another disk"
         );
     }
+    member.backups().lock().keys_id = destination.recipients().map(Recipients::id);
     while !member.stopping().is_cancelled() {
         member.backups().lock().stand_by();
         let Some(term) = term(&member) else {
@@ -83,10 +96,10 @@ impl Leader<'_> {
 
     /// `None` if the term ends first.
     async fn until_resumed(&self) -> Option<(Schedule<'_>, Option<LogFile>)> {
-        let mut next = Instant::now();
+        let (mut next, mut read_failures) = (Instant::now(), 0);
         while !self.has_ended() {
             if Instant::now() >= next {
-                match Box::pin(self.resume()).await {
+                match Box::pin(self.resume(&mut read_failures)).await {
                     Ok(resumed) => return Some(resumed),
                     Err(error) => self.record_backup(Err(error)),
                 }
@@ -98,11 +111,14 @@ impl Leader<'_> {
     }
 
     /// Finds out from the stored files where the backups and the log archive go on.
-    async fn resume(&self) -> anyhow::Result<(Schedule<'_>, Option<LogFile>)> {
+    async fn resume(
+        &self,
+        read_failures: &mut u32,
+    ) -> anyhow::Result<(Schedule<'_>, Option<LogFile>)> {
         let stored = self.stored_backups().await?;
         let mut log = None;
         if self.settings.log_interval.is_some() {
-            log = Some(self.first_log_file(stored.last()).await);
+            log = Some(self.first_log_file(stored.last(), read_failures).await?);
         }
         Ok((Schedule::resume(self, &stored), log))
     }

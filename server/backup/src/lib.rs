@@ -12,5 +12,5 @@ mod leader;
 mod retention;
 mod schedule;
 
-pub use leader::run;
+pub use leader::{destination, run};
 pub use quorate_server_archive::Destination;

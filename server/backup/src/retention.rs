@@ -17,12 +17,18 @@ pub(crate) async fn apply(
         stored.into_iter().partition(|old| old.index <= new.index);
     own.push(new);
     let (old, kept) = own.split_at(own.len().saturating_sub(keep));
-    for backup in old {
-        destination.delete(&backup.to_string()).await?;
+    let mut kept = [kept, &ahead[..]].concat();
+    for (at, backup) in old.iter().enumerate() {
+        if !destination.delete(&backup.to_string()).await? {
+            // The later ones are locked for longer.
+            kept.extend(&old[at..]);
+            break;
+        }
     }
-    let kept = [kept, &ahead[..]].concat();
     for path in unneeded(&destination.archive(new.cluster_id).await?, &kept, &new) {
-        destination.delete(&path).await?;
+        if !destination.delete(&path).await? {
+            break;
+        }
     }
     match ahead.last() {
         Some(old) => anyhow::bail!(

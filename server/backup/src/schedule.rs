@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use quorate_server_archive::{LogName, NO_HISTORY, Name, Range, blocking};
+use quorate_server_archive::{LogName, NO_HISTORY, Name, Range, Receipt, blocking};
 use quorate_server_base::clock::now_ms;
 
 use crate::file::Saved;
@@ -24,6 +24,8 @@ pub(crate) struct Schedule<'a> {
     history: u64,
     /// The earliest time of a backup for a new history.
     next_for_history: Instant,
+    /// A backup that is stored but could not be read back, and when it began. Until the next is due, only that read is repeated.
+    unverified: Option<(Receipt, Instant)>,
 }
 
 impl Leader<'_> {
@@ -38,6 +40,29 @@ impl Leader<'_> {
         self.member.read_barrier().await?;
         Ok(stored)
     }
+
+    async fn store_backup(&self, newest: Option<&Name>) -> anyhow::Result<Receipt> {
+        let Self {
+            member,
+            destination,
+            ..
+        } = *self;
+        let (number, history) = (
+            newest.map_or(1, |newest| newest.number.saturating_add(1)),
+            self.history(),
+        );
+        let (own, recipients) = (member.clone(), destination.recipients().cloned());
+        let directory = destination.staging(&member.options().data_dir).to_owned();
+        let saved =
+            blocking(move || Saved::new(&own, &directory, recipients.as_ref(), number, history))
+                .await?;
+        if history != NO_HISTORY {
+            destination
+                .write(saved.start_file(), member.options().member_id)
+                .await?;
+        }
+        destination.publish(&saved.path, saved.name).await
+    }
 }
 
 impl<'a> Schedule<'a> {
@@ -50,6 +75,7 @@ impl<'a> Schedule<'a> {
             newest: stored.last().copied(),
             history: leader.history(),
             next_for_history: now,
+            unverified: None,
         };
         // A time in the future comes from a wrong clock, and postpones nothing.
         let newest = stored
@@ -140,29 +166,29 @@ impl<'a> Schedule<'a> {
             settings,
             ..
         } = *self.leader;
-        let stored = self.leader.stored_backups().await?;
-        let number = stored
-            .last()
-            .map_or(1, |newest| newest.number.saturating_add(1));
-        let history = self.leader.history();
-        let (own, directory) = (
-            member.clone(),
-            destination.staging(&member.options().data_dir).to_owned(),
-        );
-        let saved = blocking(move || Saved::new(&own, &directory, number, history)).await?;
-        let name = saved.name;
-        if history != NO_HISTORY {
-            destination
-                .write(saved.start_file(), member.options().member_id)
-                .await?;
-        }
-        destination.publish(&saved.path, &name).await?;
-        drop(saved);
+        let mut stored = self.leader.stored_backups().await?;
+        let unverified = self.unverified.filter(|(Receipt { name, .. }, began)| {
+            began.elapsed() < settings.interval
+                && name.history == self.leader.history()
+                && stored.contains(name)
+        });
+        let (receipt, began) = match unverified {
+            Some(unverified) => unverified,
+            None => (
+                Box::pin(self.leader.store_backup(stored.last())).await?,
+                began,
+            ),
+        };
+        self.unverified = Some((receipt, began));
+        destination.verify(receipt).await?;
+        self.unverified = None;
+        let name = receipt.name;
+        stored.retain(|old| *old != name);
         tracing::info!(
             revision = name.revision,
             "stored the backup {name} in {destination}"
         );
-        (self.next, self.history) = (began + settings.interval, history);
+        (self.next, self.history) = (began + settings.interval, name.history);
         self.newest = Some(name);
         {
             let mut state = member.backups().lock();

@@ -70,6 +70,17 @@ pub fn is_local(address: &str) -> bool {
         || ip(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
+/// A URL that may be trusted with secrets and for keys: HTTPS, or HTTP on this machine.
+pub fn confidential_url(text: &str) -> Result<url::Url, &'static str> {
+    let is_confidential = |url: &url::Url| {
+        quorate_http::Target::of(url).is_some_and(|target| {
+            target.login.is_none() && (target.is_tls || is_local(&target.address))
+        })
+    };
+    let url = url::Url::parse(text).ok().filter(is_confidential);
+    url.ok_or("expected an https:// URL without a user; http:// works only for loopback")
+}
+
 /// Why an address cannot be used, as a clause. A loopback address is fine unless other machines are involved.
 pub fn defect(address: &str, spans_machines: bool) -> Option<&'static str> {
     if split(address).1.parse::<u16>() == Ok(0) && !is_unix(address) {

@@ -2,7 +2,7 @@
 //!
 //! - `service_error`: why a request failed; `status`: the same in gRPC; `failure`: why a process ends;
 //! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
-//! - `address`, `dial`, `peer_client`, `http_client`: outgoing connections; `certificate`, `revocation`: their checks;
+//! - `address`, `dial`, `peer_client`: outgoing connections; `certificate`, `revocation`: their checks;
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go; `resolver`: a DNS client;
 //! - `authority`: the certificate authority of `--secure`; `replacement`: how a file is rewritten;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
@@ -23,8 +23,6 @@ pub mod edge_json;
 pub mod extensions;
 pub mod failure;
 pub mod group;
-pub mod http_client;
-pub mod http_json;
 pub mod instance_event;
 pub mod links;
 pub mod peer_client;

@@ -3,7 +3,6 @@
 
 pub mod checks;
 mod http;
-mod lookup;
 mod pool;
 pub mod syntax;
 mod tls;
@@ -12,18 +11,18 @@ use std::error::Error as _;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use quorate_http::connect;
+pub use quorate_http::resolve;
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::v1::{CheckRequest, Probe};
 use quorate_tls::Connector;
 use quorate_types::{Error, ErrorCode};
-use tokio::net::TcpStream;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 pub use self::http::Busy;
-pub use self::lookup::resolve;
 pub use self::pool::{Lane, Pool, max_in_flight};
 pub use self::tls::check_version;
 use crate::dial::dial;
@@ -118,10 +117,6 @@ pub fn output(error: &anyhow::Error) -> String {
     let text = format!("{error:#}");
     let words: Vec<_> = text.split_whitespace().collect();
     printable(&words.join(" "), MAX_OUTPUT)
-}
-
-pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
-    Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 
 async fn ask_health(address: &str, service: &str, tls: Option<&Connector>) -> anyhow::Result<()> {

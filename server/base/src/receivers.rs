@@ -1,26 +1,23 @@
 //! The webhooks and Alertmanagers that alerts go to, and one request to one of them.
 //!
 //! Any part of a URL but its scheme, host and port may be a secret, so nothing else is ever shown. Neither is a
-//! response's body, which may repeat the path.
+//! response's body that repeats a part of the path.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use http::StatusCode;
-use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
+use http::Method;
 use quorate_alert::{Notification, Source};
+use quorate_http::{Client, Request, Route, Target};
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::Error;
 use ring::digest::{SHA256, digest};
 use url::{Position, Url};
 
-use crate::http_client::{self, Target};
-use crate::probe;
-
-/// For a whole request, from the name lookup to the response's status.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// The bytes of an error response's body that are read, and how long they are waited for.
+const MAX_BODY: usize = 16 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const ALERTMANAGER_PATH: &str = "/api/v2/alerts";
 
 /// A server's settings for the delivery of alerts.
@@ -53,7 +50,7 @@ pub struct Receiver {
 #[derive(Debug, thiserror::Error)]
 pub enum PostError {
     #[error("the response status is {0}")]
-    Rejected(StatusCode),
+    Rejected(String),
     #[error("{0}")]
     NoResponse(String),
 }
@@ -65,7 +62,7 @@ impl Receivers {
             ca: self.ca_file.clone(),
             ..ClientOptions::default()
         };
-        Connector::new(&options).map(Connector::for_http1)
+        Connector::new(&options)
     }
 
     pub fn ids(&self) -> Vec<u64> {
@@ -84,37 +81,23 @@ impl Receivers {
             Kind::Webhook => source.for_webhook(alerts, *omitted),
             Kind::Alertmanager => source.for_alertmanager(alerts),
         };
-        let posting = Box::pin(self.exchange(receiver, body.to_string()));
-        let why = match tokio::time::timeout(TIMEOUT, posting).await {
-            Ok(Ok(status)) if status.is_success() => return Ok(()),
-            Ok(Ok(status)) => return Err(PostError::Rejected(status)),
-            Ok(Err(error)) => probe::output(&error),
-            Err(_) => format!("no response within {TIMEOUT:?}"),
-        };
-        Err(PostError::NoResponse(why))
-    }
-
-    async fn exchange(&self, receiver: &Receiver, body: String) -> anyhow::Result<StatusCode> {
-        let target = &receiver.target;
-        let mut request = http::Request::post(&receiver.path)
-            .header(HOST, &target.authority)
-            .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
-            .header(CONTENT_TYPE, "application/json")
-            .header(CONNECTION, "close");
-        if let Some(login) = &target.login {
-            request = request.header(AUTHORIZATION, http_client::basic(login));
-        }
-        let request = request.body(body)?;
-        let tls = target.is_tls.then(|| self.connector()).transpose()?;
-        let socket = probe::connect(&target.address)
+        let Receiver { target, path, .. } = receiver;
+        let request = Request::to(Method::POST, target, path)
+            .login(target.login.as_ref())
+            .hiding_parts(&path.replace(ALERTMANAGER_PATH, ""))
+            .json(&body);
+        let tls = target.is_tls.then(|| self.connector()).transpose();
+        let tls = tls.map_err(|error| PostError::NoResponse(error.to_string()))?;
+        match Client::new(tls.unwrap_or_default(), Route::Environment)
+            .stream(&request)
             .await
-            .context("cannot connect")?;
-        let sent = http_client::send(socket, &target.address, tls.as_ref(), request).await;
-        let sent = sent.map_err(|error| match quorate_tls::explain(error.as_ref()) {
-            Some(why) => anyhow::Error::msg(why),
-            None => error,
-        });
-        Ok(sent?.0.status())
+        {
+            Ok(response) if response.status.is_success() => Ok(()),
+            Ok(response) => Err(PostError::Rejected(
+                request.explain(&response.start(MAX_BODY, BODY_TIMEOUT).await),
+            )),
+            Err(error) => Err(PostError::NoResponse(crate::probe::output(&error.into()))),
+        }
     }
 }
 

@@ -1,8 +1,11 @@
 //! `quorate doctor`: checks a cluster for common faults, and prints what to do about each.
 
+use std::io::Write as _;
+
 use clap::Args;
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_server_diagnosis::{Finding, Severity, check_services, diagnose};
+use quorate_server_base::printable::printable;
+use quorate_server_diagnosis::{Finding, Note, Severity, check_services, diagnose};
 use serde_json::{Value, json};
 
 use super::output::Format;
@@ -20,7 +23,8 @@ It checks the quorum, the number of voters, advertised addresses, replication la
 disk space, alarms, compaction, versions, certificate expiry, ports without TLS or authentication, and the services \
 that you may discover. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
 
-It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise.";
+It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise. Notes, such as on a cluster \
+without backups, go to stderr and never change the exit code.";
 
 #[derive(Args, Debug)]
 pub struct DoctorArguments {
@@ -56,6 +60,19 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
     let is_error = |finding: &&Finding| finding.severity == Severity::Error;
     let errors = findings.iter().filter(is_error).count();
     let warnings = findings.len() - errors;
+    // On stderr, so that a script sees only findings.
+    for Note {
+        code,
+        remark,
+        advice,
+    } in survey.clusters.iter().flat_map(|cluster| cluster.notes())
+    {
+        let _ = writeln!(
+            std::io::stderr(),
+            "note [{code}] {}\n    Fix: {advice}",
+            printable(&remark, 1_000)
+        );
+    }
     match context.printer.format() {
         Format::Json => context.printer.json(&json!(findings))?,
         Format::Table => {

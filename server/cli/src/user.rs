@@ -315,7 +315,8 @@ fn password_in(path: &Path) -> Result<String, String> {
         .then(|| quorate_server_config::open(path).and_then(text::secret));
     if !password.is_empty() && whole.is_some_and(|whole| whole.as_ref() != Ok(&password)) {
         warn(format!(
-            "the password is only the first line of {}; remove the other lines before you use it as --password-file",
+            "the password is only the first line of {}; a login with this file sends the other lines too, which etcd and \
+             servers before 0.3.0 reject",
             path.display()
         ));
     }

@@ -470,9 +470,14 @@ settings! {
     max_watches: Count,
 
     /// Directory, or s3://BUCKET/PREFIX, in which the leader stores a verified snapshot at each --backup-interval. S3
-    /// takes its keys, region and endpoint from the AWS_ variables. Use the same value on every voter [default: none]
+    /// takes its credentials, region and endpoint from the AWS_ variables. Use the same value on every voter [default: none]
     #[arg(long, env = "QUORATE_BACKUP_TO", value_name = "LOCATION", help_heading = "Backups", hide_env_values = true)]
     backup_to: String,
+
+    /// Comma-separated public keys from age-keygen, to which backups and the log archive are encrypted. A restore needs
+    /// the private key of one of them [default: none]
+    #[arg(long, env = "QUORATE_BACKUP_ENCRYPT_TO", value_name = "KEY", help_heading = "Backups", hide_env_values = true)]
+    backup_encrypt_to: Vec<String>,
 
     /// Time between two backups [default: 1h]
     #[arg(long, env = "QUORATE_BACKUP_INTERVAL", value_name = "DURATION",

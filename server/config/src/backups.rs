@@ -13,6 +13,8 @@ const DEFAULT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub struct BackupSettings {
     /// A directory, or `s3://BUCKET/PREFIX`.
     pub to: String,
+    /// Public keys, as they were given.
+    pub encrypt_to: Vec<String>,
     pub interval: Duration,
     /// At least 1.
     pub keep: usize,
@@ -25,10 +27,11 @@ impl BackupSettings {
     pub(super) fn of(settings: &ServeArguments) -> Result<Option<Self>, String> {
         let Some(to) = settings.backup_to.clone().filter(|to| !to.is_empty()) else {
             if settings.backup_interval.is_some()
+                || settings.backup_encrypt_to.is_some()
                 || settings.backup_keep.is_some()
                 || settings.backup_log_interval.is_some()
             {
-                return Err("'--backup-interval', '--backup-keep' and '--backup-log-interval' have no effect without '--backup-to'; set that too".to_owned());
+                return Err("'--backup-interval', '--backup-keep', '--backup-encrypt-to' and '--backup-log-interval' have no effect without '--backup-to'; set that too".to_owned());
             }
             return Ok(None);
         };
@@ -52,6 +55,7 @@ impl BackupSettings {
         let log_interval = Some(log_interval).filter(|time| !time.is_zero());
         Ok(Some(Self {
             to,
+            encrypt_to: settings.backup_encrypt_to.clone().unwrap_or_default(),
             interval,
             keep,
             log_interval,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use quorate_server_base::http_json::confidential_url;
+use quorate_server_base::address::confidential_url;
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::input;
 use url::Url;
@@ -49,11 +49,16 @@ settings! {
     #[arg(env = "QUORATE_OIDC_SCOPES", value_name = "SCOPE", value_delimiter = ',')]
     oidc_scopes: Vec<String>,
 
-    /// Claim of the ID token that names a person [default: email]
+    /// Claim of the ID token, or else of UserInfo, that names a person [default: email]
     #[arg(env = "QUORATE_OIDC_USER_CLAIM", value_name = "CLAIM")]
     oidc_user_claim: String,
 
-    /// Claim of the ID token that lists a person's groups; dots lead into a nested claim [default: groups]
+    /// Accept an email address as a name only if the claim email_verified, or Entra ID's xms_edov, is true [default: reject it
+    /// only if email_verified is false]
+    #[arg(env = "QUORATE_OIDC_REQUIRE_VERIFIED_EMAIL", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    oidc_require_verified_email: bool,
+
+    /// Claim that lists a person's groups; dots lead into a nested claim [default: groups]
     #[arg(env = "QUORATE_OIDC_GROUPS_CLAIM", value_name = "CLAIM")]
     oidc_groups_claim: String,
 
@@ -116,6 +121,7 @@ pub struct OidcOptions {
     pub client_secret_file: Option<PathBuf>,
     pub scopes: Option<Vec<String>>,
     pub user_claim: String,
+    pub requires_verified_email: bool,
     pub groups_claim: String,
     pub session_ttl: Duration,
 }
@@ -150,6 +156,7 @@ fn oidc(settings: &SsoArguments) -> Result<Option<OidcOptions>, String> {
         client_secret_file: secret("oidc-client-secret-file", &settings.oidc_client_secret_file)?,
         scopes,
         user_claim: text(&settings.oidc_user_claim).unwrap_or_else(|| "email".to_owned()),
+        requires_verified_email: settings.oidc_require_verified_email.unwrap_or_default(),
         groups_claim: text(&settings.oidc_groups_claim).unwrap_or_else(|| "groups".to_owned()),
         session_ttl: settings.oidc_session_ttl.unwrap_or(DEFAULT_SESSION_TTL),
     }))

@@ -49,6 +49,18 @@ impl ClusterView {
                 "set the same --backup-to on every voter",
             ));
         }
+        let keys = Vec::from_iter(
+            self.voters()
+                .filter_map(report)
+                .map(|report| report.keys_id),
+        );
+        if keys.iter().any(|id| *id != keys[0]) {
+            findings.push(warning(
+                "backup_keys_differ",
+                "whether and to which keys backups are encrypted depends on the voter that leads",
+                "set the same --backup-encrypt-to on every voter",
+            ));
+        }
         findings
     }
 }

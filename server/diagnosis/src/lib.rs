@@ -1,6 +1,7 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
 //! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `links`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
+//! - `notes`: what it mentions without failing;
 //! - `report`, `slots`, `edges`: the documents of `GET /v1/cluster` and the routes below it.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -10,6 +11,7 @@ mod checks;
 mod edges;
 mod issuers;
 mod links;
+mod notes;
 mod report;
 mod secrets;
 mod security;
@@ -21,6 +23,7 @@ mod view;
 
 pub use self::checks::{Finding, Severity, diagnose};
 pub use self::edges::ListedEdgeNode;
+pub use self::notes::Note;
 pub use self::report::ClusterReport;
 pub use self::services::{check_services, problems_of};
 pub use self::slots::{SlotNode, SlotReport};

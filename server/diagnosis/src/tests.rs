@@ -262,6 +262,33 @@ fn a_member_with_old_users_and_roles_is_found_only_while_they_are_in_use() {
 }
 
 #[test]
+fn notes_are_no_findings() {
+    let mut cluster = healthy(3);
+    let own = report(&mut cluster.members[0]);
+    own.legacy_certificate_forms = vec!["version_1".to_owned()];
+    own.issuers = vec![quorate_proto::v1::IssuerReport {
+        name: "https://login.microsoftonline.com/tenant/v2.0".to_owned(),
+        settings: vec!["--oidc-user-claim=email".to_owned()],
+        ..Default::default()
+    }];
+    let notes = Vec::from_iter(cluster.notes().iter().map(|note| note.code));
+    assert_eq!(
+        notes,
+        ["no_backups", "sso_email_unverified", "legacy_certificates"]
+    );
+    assert!(diagnose(&[cluster], &[]).is_empty());
+}
+
+#[test]
+fn voters_must_encrypt_backups_alike() {
+    let mut cluster = healthy(3);
+    for (member, keys_id) in cluster.members.iter_mut().zip([Some(1), None, Some(1)]) {
+        report(member).backups.insert(Default::default()).keys_id = keys_id;
+    }
+    assert_eq!(cluster.backup_findings()[0].code, "backup_keys_differ");
+}
+
+#[test]
 fn the_leader_reports_on_backups_and_every_voter_must_take_them() {
     let mut cluster = healthy(3);
     report(&mut cluster.members[1]).backups = Some(Default::default());

@@ -28,7 +28,6 @@ mod service_manager;
 mod signals;
 mod state;
 
-use quorate_server_backup::Destination;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +58,7 @@ pub fn label_requests(front_ends: &[Box<dyn FrontEnd>]) {
 /// # Errors
 /// When it cannot start, or cannot go on.
 pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result<(), Failure> {
+    config.tls.apply_to_process();
     bootstrap::proxy::configure(&mut config);
     secure::decide(&mut config)?;
     let initial = if config.from_etcd {
@@ -78,10 +78,13 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
         Some(Ok(_)) | None => {}
     }
-    let destination = config.backups.as_ref().map(|it| Destination::new(&it.to));
+    let destination = config
+        .backups
+        .as_ref()
+        .map(quorate_server_backup::destination);
     let destination = destination
         .transpose()
-        .map_err(|why| Failure::new(Exit::Usage, format!("invalid --backup-to: {why}")))?;
+        .map_err(|why| Failure::new(Exit::Usage, why))?;
     label_requests(&front_ends);
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;

@@ -3,6 +3,7 @@
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DistinguishedName};
 
+use super::reader::{Reader, SEQUENCE};
 use super::{Certificate, Chain, fallback, forms, standard};
 use crate::Usage;
 use crate::legacy::Verified;
@@ -15,7 +16,17 @@ pub const CLUSTER_CA_PREFIX: &str = "Quorate CA ";
 pub struct Roots {
     certificates: Vec<CertificateDer<'static>>,
     subjects: Vec<DistinguishedName>,
-    is_system: bool,
+    has_no_fallback: bool,
+}
+
+/// Whether it is neither a public CA nor one that Quorate has generated. Its file does not say: operators add their own to the
+/// system's.
+fn is_an_operators(root: &Certificate<'_>) -> bool {
+    let subject = Reader(root.subject).read(SEQUENCE);
+    !root.common_name.starts_with(CLUSTER_CA_PREFIX)
+        && !webpki_roots::TLS_SERVER_ROOTS
+            .iter()
+            .any(|public| Some(&*public.subject) == subject)
 }
 
 impl Roots {
@@ -31,10 +42,10 @@ impl Roots {
         roots
     }
 
-    /// Marks them as the system's CAs, which have no fallback.
+    /// Leaves every chain to webpki, for comparisons with it.
     #[must_use]
-    pub fn of_system(mut self) -> Self {
-        self.is_system = true;
+    pub fn without_fallback(mut self) -> Self {
+        self.has_no_fallback = true;
         self
     }
 
@@ -79,10 +90,8 @@ impl Roots {
             return Ok(Verified(None));
         };
 
-        let is_final = self.is_system || forms::is_final(&rejection.cause, &chain);
-        chain
-            .roots
-            .retain(|root| !root.common_name.starts_with(CLUSTER_CA_PREFIX));
+        let is_final = self.has_no_fallback || forms::is_final(&rejection.cause, &chain);
+        chain.roots.retain(is_an_operators);
         if is_final || chain.roots.is_empty() {
             return Err(rejection.error);
         }

@@ -168,7 +168,7 @@ fn explain(cause: &Error, chain: &Chain<'_>) -> CertificateError {
             Some(defect(checks::TOO_COMPLEX))
         }
         Error::CaUsedAsEndEntity => Some(defect(
-            "has CA:TRUE, which is accepted only with your own CA file; issue it again with CA:FALSE",
+            "has CA:TRUE, which is accepted only under your own CA; issue it again with CA:FALSE",
         )),
         _ => None,
     };

@@ -238,7 +238,7 @@ impl OldArguments {
             key: self.registry_key.clone(),
             ..ClientOptions::default()
         });
-        let tls = tls.map_err(|error| failure(&error))?.for_http1();
+        let tls = tls.map_err(|error| failure(&error))?;
         let http = Http::new(self.kind.title(), urls, tls, bridge.context.timeout)?;
         let file = self.registry_credentials.as_deref();
         let secret = file.map(|path| read_text(path, "credentials", MAX_CREDENTIALS_BYTES));

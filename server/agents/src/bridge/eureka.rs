@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use http::Method;
-use quorate_server_base::http_client::basic;
+use quorate_http::basic;
 use quorate_types::instance::DEFAULT_WEIGHT;
 use quorate_types::{Instance, InstanceStatus};
 use serde::{Deserialize, Serialize};

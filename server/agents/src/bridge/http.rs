@@ -1,37 +1,28 @@
 //! Requests to the servers of an old registry, over connections that are kept open.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
 use bytes::Bytes;
-use http::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
-use http::{Method, StatusCode};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
-use quorate_server_base::address;
+use http::Method;
+use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
+use quorate_http::{Client, Response, Route, Target};
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_base::http_client::Target;
-use quorate_server_base::printable::printable;
-use quorate_tls::{Connector, Stream};
+use quorate_tls::Connector;
 use quorate_types::input;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
-use url::{Position, Url, form_urlencoded};
+use url::{Url, form_urlencoded};
 
 use super::registry::Trouble;
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
-/// Of a response's text in an error.
-const MAX_QUOTED: usize = 200;
 
 pub(super) struct Http {
     title: &'static str,
     servers: Vec<Server>,
     /// The server that responded last.
     current: Cell<usize>,
-    tls: Connector,
+    client: Client,
     timeout: Duration,
     /// The name and the value of a header with credentials.
     pub(super) credentials: Option<(&'static str, String)>,
@@ -40,10 +31,7 @@ pub(super) struct Http {
 struct Server {
     url: Url,
     target: Target,
-    idle: RefCell<Vec<Connection>>,
 }
-
-type Connection = (SendRequest<Body>, AbortOnDropHandle<hyper::Result<()>>);
 
 /// Every request may be sent twice.
 #[derive(Clone)]
@@ -87,8 +75,7 @@ impl Request {
     }
 
     pub(super) fn hiding(mut self, secret: &str) -> Self {
-        let encoded = form_urlencoded::byte_serialize(secret.as_bytes()).collect();
-        self.secrets.extend([secret.to_owned(), encoded]);
+        self.secrets.push(secret.to_owned());
         self
     }
 }
@@ -117,7 +104,6 @@ impl Http {
             servers.push(Server {
                 target: Target::of(&url).ok_or_else(invalid)?,
                 url,
-                idle: RefCell::default(),
             });
         }
         if servers.is_empty() {
@@ -127,7 +113,7 @@ impl Http {
             title,
             servers,
             current: Cell::new(0),
-            tls,
+            client: Client::new(tls, Route::Environment).with_keep_alive(),
             timeout,
             credentials: None,
         })
@@ -146,20 +132,19 @@ impl Http {
         let (title, first, mut why) = (self.title, self.current.get(), String::new());
         for index in (first..self.servers.len()).chain(0..first) {
             let server = &self.servers[index];
-            let exchange = Box::pin(self.exchange(server, request));
-            let error = match tokio::time::timeout(self.timeout, exchange).await {
-                Err(_) => format!("no response within {:?}", self.timeout),
-                Ok(Err(error)) => format!("{error:#}"),
-                Ok(Ok((status, body))) if matches!(status.as_u16(), 429 | 502..=504) => {
-                    self.describe(request, status, &body)
+            let sent = self.addressed(server, request);
+            let error = match self.client.send(&sent).await {
+                Err(error) => error.to_string(),
+                Ok(response) if matches!(response.status.as_u16(), 429 | 502..=504) => {
+                    describe(request, &sent, &response)
                 }
-                Ok(Ok((status, body))) => {
+                Ok(response) => {
                     self.current.set(index);
-                    if status.is_success() {
-                        return Ok(body);
+                    if response.status.is_success() {
+                        return Ok(response.body);
                     }
-                    let why = format!("{title}: {}", self.describe(request, status, &body));
-                    return Err(Trouble::Rejected(status.as_u16(), why));
+                    let why = format!("{title}: {}", describe(request, &sent, &response));
+                    return Err(Trouble::Rejected(response.status.as_u16(), why));
                 }
             };
             why = format!("cannot reach {title} at {}: {error}", server.target.address);
@@ -176,76 +161,46 @@ impl Http {
         })
     }
 
-    fn describe(&self, request: &Request, status: StatusCode, body: &[u8]) -> String {
-        let start = format!("{} {} got {status}", request.method, request.path.join("/"));
-        if matches!(status.as_u16(), 401 | 403) {
-            return format!("{start}; check --registry-credentials and its rights");
-        }
-        let text = String::from_utf8_lossy(body);
-        let mut secrets = (request.secrets.iter()).chain(self.credentials.iter().map(|one| &one.1));
-        if text.is_empty() || secrets.any(|secret| text.contains(secret)) {
-            return start;
-        }
-        format!("{start}: {}", printable(text.trim(), MAX_QUOTED))
-    }
-
-    async fn exchange(
-        &self,
-        server: &Server,
-        request: &Request,
-    ) -> anyhow::Result<(StatusCode, Bytes)> {
-        let idle = server.idle.borrow_mut().pop();
-        // The server may have closed it meanwhile.
-        if let Some(connection) = idle
-            && let Ok(response) = self.exchange_on(connection, server, request).await
-        {
-            return Ok(response);
-        }
-        let target = &server.target;
-        let socket = TcpStream::connect(&target.address).await?;
-        socket.set_nodelay(true)?;
-        let stream = match target.is_tls {
-            true => Box::pin(self.tls.connect(address::split(&target.address).0, socket)).await?,
-            false => Stream::from(socket),
-        };
-        let (requests, driver) = handshake(TokioIo::new(stream)).await?;
-        let connection = (requests, AbortOnDropHandle::new(tokio::spawn(driver)));
-        self.exchange_on(connection, server, request).await
-    }
-
-    async fn exchange_on(
-        &self,
-        mut connection: Connection,
-        server: &Server,
-        request: &Request,
-    ) -> anyhow::Result<(StatusCode, Bytes)> {
+    fn addressed(&self, server: &Server, request: &Request) -> quorate_http::Request {
         let mut url = server.url.clone();
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().extend(&request.path);
         }
         url.set_query(Some(&*request.query).filter(|query| !query.is_empty()));
-        let mut head = http::Request::builder()
-            .method(&request.method)
-            .uri(&url[Position::BeforePath..Position::AfterQuery])
-            .header(HOST, &server.target.authority)
+        let mut sent = quorate_http::Request::new(request.method.clone(), &url)
             .header(ACCEPT, "application/json")
             .header(
                 USER_AGENT,
                 concat!("quorate-bridge/", env!("CARGO_PKG_VERSION")),
-            );
+            )
+            .timeout(self.timeout)
+            .max_bytes(MAX_RESPONSE_BYTES);
         if let Some((name, value)) = &self.credentials {
-            head = head.header(*name, value);
+            sent = sent.header(*name, value).hiding(value);
         }
-        let message = match &request.body {
-            Some((kind, body)) => head.header(CONTENT_TYPE, *kind).body(body.clone().into()),
-            None => head.body(Body::empty()),
-        };
-        connection.0.ready().await?;
-        let (head, body) = connection.0.send_request(message?).await?.into_parts();
-        let body = to_bytes(Body::new(body), MAX_RESPONSE_BYTES).await?;
-        server.idle.borrow_mut().push(connection);
-        Ok((head.status, body))
+        if let Some((kind, body)) = &request.body {
+            sent = sent.header(CONTENT_TYPE, kind).body(body.clone());
+        }
+        request
+            .secrets
+            .iter()
+            .fold(sent, |sent, secret| sent.hiding(secret))
     }
+}
+
+fn describe(request: &Request, sent: &quorate_http::Request, response: &Response) -> String {
+    let outcome = match response.status.as_u16() {
+        401 | 403 => format!(
+            "{}; check --registry-credentials and its rights",
+            response.status
+        ),
+        _ => sent.explain(response),
+    };
+    format!(
+        "{} {} got {outcome}",
+        request.method,
+        request.path.join("/")
+    )
 }
 
 /// Takes 404 for success.

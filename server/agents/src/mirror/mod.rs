@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use quorate_http::Backoff;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::job::Signals;
 use quorate_server_cli::output::{Output, Printer};
@@ -56,7 +57,6 @@ A Quorate destination must be empty or a standby. It keeps the source's revision
 is stored in the destination, so a mirror continues after any interruption. Users and roles are not mirrored: to \
 carry them over, start from 'quorate snapshot restore --standby'. Both users need the role root.";
 
-const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The longest pause of a mirror's background work.
 const MAX_REPEAT_PAUSE: Duration = Duration::from_secs(10);
@@ -162,10 +162,10 @@ async fn connect(source: &Side, destination: &Side) -> Result<(Cluster, Cluster)
 impl Mirror {
     /// Runs sessions until one completes `--once`, or fails for good.
     async fn run(&self, source: &Side, destination: &Side) -> Result<(), Failure> {
-        let (mut pause, mut reported) = (MIN_PAUSE, String::new());
+        let (mut backoff, mut reported) = (Backoff::up_to(MAX_PAUSE), String::new());
         let mut progressed = Instant::now();
         loop {
-            let (start, writes) = (Instant::now(), self.lag.writes());
+            let writes = self.lag.writes();
             let stop = match Box::pin(self.session(source, destination)).await {
                 Ok(()) => return Ok(()),
                 Err(Stop::Fatal(failure)) => return Err(failure),
@@ -173,9 +173,6 @@ impl Mirror {
             };
             if self.lag.writes() > writes {
                 progressed = Instant::now();
-            }
-            if start.elapsed() > MAX_PAUSE {
-                pause = MIN_PAUSE;
             }
             let is_hopeless = match stop {
                 Stop::Unreachable(_) if !self.is_attached.get() => true,
@@ -190,8 +187,7 @@ impl Mirror {
             }
             self.lag.set_activity(Some(format!("retrying: {why}")));
             reported = why;
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
+            backoff.wait().await;
         }
     }
 

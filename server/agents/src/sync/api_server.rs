@@ -2,17 +2,16 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
 use bytes::Bytes;
 use futures::TryFutureExt as _;
-use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
-use http::{HeaderMap, StatusCode};
+use http::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
+use http::{HeaderMap, Method, StatusCode};
+use quorate_http::{Body, Client, Request, Route};
 use quorate_tls::Connector;
 use serde::Deserialize;
 use url::{Position, Url};
 
 use super::credentials::Credentials;
-use super::transport::{self, Connection, Proxy};
 
 /// For a response's head, and again for its body.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,17 +20,13 @@ const MAX_ERROR_BYTES: usize = 64 << 10;
 
 pub(super) struct ApiServer {
     pub(super) url: Url,
-    pub(super) proxy: Option<Proxy>,
+    pub(super) route: Route,
     pub(super) tls: Connector,
     pub(super) credentials: Credentials,
     pub(super) impersonation: HeaderMap,
 }
 
-/// The body of a successful response.
-pub(super) struct Response {
-    pub(super) body: Body,
-    _connection: Connection,
-}
+pub(super) type Response = quorate_http::Response<Body>;
 
 /// The body of an error response, or the object of a watch's `ERROR` event.
 #[derive(Default, Deserialize)]
@@ -48,7 +43,7 @@ pub(super) enum ApiError {
     Connection(String),
     /// The response broke off, as when a load balancer closes an idle connection.
     #[error("cannot read the API server's response: {0}")]
-    Interrupted(axum::Error),
+    Interrupted(quorate_http::Error),
     /// With the response's `Retry-After`.
     #[error("the API server responded with {0}: {1}{advice}", advice = advice(*.0))]
     Status(StatusCode, String, Option<Duration>),
@@ -76,54 +71,38 @@ impl ApiServer {
             .login(&self.tls)
             .await
             .map_err(ApiError::Connection)?;
-        let mut request = http::Request::builder().header(ACCEPT, accept);
-        for (name, value) in &self.impersonation {
-            request = request.header(name, value);
-        }
-        if let Some(authorization) = login.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        let send = transport::send(
-            &url,
-            self.proxy.as_ref(),
-            &login.tls,
-            request,
-            String::new(),
-        );
-        let (response, connection) = timed(send).await?.map_err(|error| {
-            let address = &url[Position::BeforeHost..Position::AfterPort];
-            ApiError::Connection(format!(
-                "cannot reach the API server at {address}: {error:#}"
+        let request = Request::new(Method::GET, &url)
+            .header(ACCEPT, accept)
+            .header(
+                USER_AGENT,
+                concat!("quorate-sync/", env!("CARGO_PKG_VERSION")),
+            )
+            .headers(self.impersonation.clone())
+            .headers(HeaderMap::from_iter(
+                login.authorization.map(|value| (AUTHORIZATION, value)),
             ))
+            .timeout(TIMEOUT);
+        let client = Client::new(login.tls, self.route.clone());
+        let response = client.stream(&request).await.map_err(|error| {
+            let address = &url[Position::BeforeHost..Position::AfterPort];
+            ApiError::Connection(format!("cannot reach the API server at {address}: {error}"))
         })?;
-        let (head, body) = response.into_parts();
-        let response = Response {
-            body,
-            _connection: connection,
-        };
-        if head.status == StatusCode::OK {
+        if response.status == StatusCode::OK {
             return Ok(response);
         }
-        if head.status == StatusCode::UNAUTHORIZED {
+        if response.status == StatusCode::UNAUTHORIZED {
             self.credentials.forget().await;
         }
-        let seconds = head
-            .headers
-            .get(RETRY_AFTER)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
-        let retry_after = seconds.map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER));
-        let body = response.bytes(MAX_ERROR_BYTES).await.unwrap_or_default();
-        let body: ApiStatus = serde_json::from_slice(&body).unwrap_or_default();
-        Err(ApiError::Status(head.status, body.message, retry_after))
+        let retry_after = response.retry_after().map(|time| time.min(MAX_RETRY_AFTER));
+        let response = response.start(MAX_ERROR_BYTES, TIMEOUT).await;
+        let body: ApiStatus = serde_json::from_slice(&response.body).unwrap_or_default();
+        Err(ApiError::Status(response.status, body.message, retry_after))
     }
 }
 
-impl Response {
-    pub(super) async fn bytes(self, limit: usize) -> Result<Bytes, ApiError> {
-        timed(axum::body::to_bytes(self.body, limit))
-            .await?
-            .map_err(ApiError::Interrupted)
-    }
+pub(super) async fn body(response: Response, limit: usize) -> Result<Bytes, ApiError> {
+    let whole = timed(response.whole(limit)).await?;
+    Ok(whole.map_err(ApiError::Interrupted)?.body)
 }
 
 impl ApiError {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use http::HeaderValue;
-use quorate_server_base::http_client::basic;
+use quorate_http::basic;
 use quorate_server_cli::input_file::read_text;
 use quorate_tls::Connector;
 

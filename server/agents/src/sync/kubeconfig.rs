@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_http::{Proxy, Route, Target};
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_server_base::http_client::Target;
 use quorate_tls::{ClientOptions, Connector};
 use url::Url;
 
@@ -15,7 +15,6 @@ use super::credentials::Credentials;
 use super::exec_plugin::Plugin;
 use super::kubeconfig_file::{Entry, File};
 use super::oidc::Oidc;
-use super::transport::Proxy;
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const CA: &str = "certificate-authority";
@@ -70,8 +69,8 @@ fn in_cluster(host: &str) -> Result<ApiServer, String> {
     let tls = tls.map_err(|error| format!("{error}, and automountServiceAccountToken"))?;
     Ok(ApiServer {
         url: server_url(&server)?,
-        proxy: None,
-        tls: tls.for_http1(),
+        route: Route::Direct,
+        tls,
         credentials: Credentials::TokenFile(directory.join("token"), None),
         impersonation: HeaderMap::new(),
     })
@@ -103,9 +102,13 @@ fn api_server(files: &[File], context: Option<&str>) -> Result<ApiServer, String
         Entry::null()
     });
     let url = server_url(cluster.text("server").unwrap_or_default())?;
-    let proxy = match cluster.text("proxy-url") {
-        Some(proxy) => Some(Proxy::parse(proxy)?),
-        None => Proxy::from_environment(&url),
+    // The error does not quote the URL, which may have a password.
+    let route = match cluster.text("proxy-url") {
+        Some(proxy) => Route::Through(Box::new(
+            Proxy::parse(proxy)
+                .ok_or("proxy-url must be a URL with the scheme http, https or socks5")?,
+        )),
+        None => Route::Environment,
     };
     // As kubectl does, send no user's credentials in clear text.
     let (tls, credentials) = if url.scheme() == "https" {
@@ -123,8 +126,8 @@ fn api_server(files: &[File], context: Option<&str>) -> Result<ApiServer, String
     };
     Ok(ApiServer {
         url,
-        proxy,
-        tls: tls.for_http1(),
+        route,
+        tls,
         credentials,
         impersonation: impersonation(user)
             .ok_or("a setting of impersonation has a control character")?,

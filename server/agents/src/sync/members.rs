@@ -239,7 +239,9 @@ impl Follower<'_> {
         let namespace = &self.connection.namespace;
         let path = format!("apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale");
         let response = self.api.get(&path, &[], "application/json").await?;
-        match serde_json::from_slice::<Scale>(&response.bytes(MAX_RESPONSE_BYTES).await?) {
+        match serde_json::from_slice::<Scale>(
+            &super::api_server::body(response, MAX_RESPONSE_BYTES).await?,
+        ) {
             Ok(scale) if scale.kind == "Scale" => Ok(scale.spec.replicas),
             _ => Err(ApiError::Invalid(
                 "the response is no Scale object; check the API server's address".to_owned(),

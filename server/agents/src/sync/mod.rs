@@ -4,7 +4,7 @@
 //! starts each term with new lists: a standby's old view could remove what the previous leader registered.
 //!
 //! - `arguments`: the flags; `kubeconfig`, `kubeconfig_file`: the settings for Kubernetes;
-//! - `credentials`, `exec_plugin`, `oidc`: the login; `transport`, `api_server`: the requests;
+//! - `credentials`, `exec_plugin`, `oidc`: the login; `api_server`: the requests;
 //! - `reflector`: one list and watch; `writer`: the changes in Quorate; `health`: problems and metrics;
 //! - `members`: `quorate sync members`, which shares the client for Kubernetes.
 //!
@@ -20,7 +20,6 @@ mod kubeconfig_file;
 mod members;
 mod oidc;
 mod reflector;
-mod transport;
 mod writer;
 
 use std::convert::Infallible;
@@ -32,6 +31,7 @@ use futures::future::select_all;
 use parking_lot::Mutex;
 use quorate::ErrorCode;
 use quorate::election::{Election, Leadership};
+use quorate_http::Backoff;
 use quorate_kubernetes::Reconciler;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::elect::default_value;
@@ -40,7 +40,6 @@ use quorate_server_cli::{Context, Ending, With, failure, held};
 use quorate_types::DEFAULT_NAMESPACE;
 use serde_json::json;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use self::api_server::ApiServer;
 pub(super) use self::arguments::{EXAMPLES, SyncArguments};
@@ -53,7 +52,6 @@ use self::writer::Writer;
 const ELECTIONS: &str = "/_quorate/sync/kubernetes/";
 const MISSING_RIGHTS: &str = "the sync's user needs the right 'operate' on the services, and 'readwrite' on the key \
                               prefix /_quorate/sync/";
-const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// What the reflectors and the writer of one term of leadership share.
@@ -71,29 +69,6 @@ impl Term {
             updated: Notify::new(),
             health,
         }
-    }
-}
-
-/// Exponential backoff with jitter. It starts over after an attempt that lasted.
-struct Backoff {
-    pause: Duration,
-    resumed: Instant,
-}
-
-impl Backoff {
-    fn new() -> Self {
-        Self {
-            pause: MIN_PAUSE,
-            resumed: Instant::now(),
-        }
-    }
-
-    async fn wait(&mut self) {
-        if self.resumed.elapsed() > MAX_PAUSE {
-            self.pause = MIN_PAUSE;
-        }
-        tokio::time::sleep(self.pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
-        (self.pause, self.resumed) = ((self.pause * 2).min(MAX_PAUSE), Instant::now());
     }
 }
 
@@ -160,7 +135,7 @@ struct Syncer<'a> {
 
 impl Syncer<'_> {
     async fn run(&self, election: &Election) -> Result<Infallible, Failure> {
-        let (cluster, mut backoff) = (&self.arguments.cluster, Backoff::new());
+        let (cluster, mut backoff) = (&self.arguments.cluster, Backoff::up_to(MAX_PAUSE));
         warn(format_args!("waiting to lead the sync of {cluster}"));
         loop {
             let leadership = self.campaign(election).await?;
@@ -178,7 +153,7 @@ impl Syncer<'_> {
     async fn campaign(&self, election: &Election) -> Result<Leadership, Failure> {
         use ErrorCode::{InvalidArgument, PermissionDenied, Unauthenticated};
         const SUBJECT: &str = "the election";
-        let mut backoff = Backoff::new();
+        let mut backoff = Backoff::up_to(MAX_PAUSE);
         loop {
             // A campaign can wait for days, so only a request that ends shows that the servers respond.
             let attempt = async {

@@ -9,10 +9,9 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::request::Builder;
+use http::Method;
+use quorate_http::{Client, Request, Route};
 use quorate_server_base::failure::warn;
-use quorate_server_base::http_client::basic;
 use quorate_tls::Connector;
 use serde_json::Value;
 use tokio::sync::Mutex;
@@ -20,10 +19,8 @@ use url::{Url, form_urlencoded};
 
 use super::credentials::is_fresh;
 use super::kubeconfig_file::{Entry, File};
-use super::transport::{self, Proxy};
 
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(60);
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const ID_TOKEN: &str = "id-token";
 const REFRESH_TOKEN: &str = "refresh-token";
 
@@ -52,7 +49,7 @@ struct Tokens {
 impl Oidc {
     pub(super) fn of(name: &str, user: Entry<'_>) -> Result<Self, String> {
         let config = user.child("auth-provider").child("config");
-        let mut tls = Connector::default().for_http1();
+        let mut tls = Connector::default();
         if let Some(pem) = config.pem("idp-certificate-authority")? {
             tls = tls.with_ca_pem(&pem).map_err(|error| error.to_string())?;
         }
@@ -120,36 +117,33 @@ impl Oidc {
             "{}/.well-known/openid-configuration",
             self.issuer.trim_end_matches('/')
         );
-        let metadata = self.call(&discovery, Builder::new(), String::new()).await?;
+        let metadata = self
+            .call(Request::new(Method::GET, &Url::parse(&discovery)?).retried())
+            .await?;
         let endpoint = metadata["token_endpoint"]
             .as_str()
             .context("the issuer has no token_endpoint")?;
-        let post = || {
-            Builder::new()
-                .method("POST")
-                .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-        };
-        let form = |client: &[(&str, &str)]| {
-            form_urlencoded::Serializer::new(String::new())
-                .extend_pairs([("grant_type", "refresh_token"), ("refresh_token", token)])
-                .extend_pairs(client.iter().filter(|(_, value)| !value.is_empty()))
-                .finish()
+        let endpoint = Url::parse(endpoint)?;
+        let post = |client: &[(&str, &str)]| {
+            let mut form = vec![("grant_type", "refresh_token"), ("refresh_token", token)];
+            form.extend(client.iter().filter(|(_, value)| !value.is_empty()));
+            Request::new(Method::POST, &endpoint)
+                .form(&form)
+                .hiding(token)
+                .hiding(&self.client_secret)
         };
         // Issuers take the client's credentials in the header or in the body (RFC 6749, section 2.3.1).
         let escaped =
             |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
-        let login = basic(&(escaped(&self.client_id), escaped(&self.client_secret)));
-        let response = match self
-            .call(endpoint, post().header(AUTHORIZATION, login), form(&[]))
-            .await
-        {
+        let login = (escaped(&self.client_id), escaped(&self.client_secret));
+        let response = match self.call(post(&[]).login(Some(&login))).await {
             Ok(response) => response,
             Err(_) => {
                 let client = [
                     ("client_id", &*self.client_id),
                     ("client_secret", &*self.client_secret),
                 ];
-                self.call(endpoint, post(), form(&client)).await?
+                self.call(post(&client)).await?
             }
         };
         let text = |key: &str| response[key].as_str().filter(|text| !text.is_empty());
@@ -161,24 +155,18 @@ impl Oidc {
         })
     }
 
-    async fn call(&self, url: &str, request: Builder, body: String) -> anyhow::Result<Value> {
-        let url = Url::parse(url)?;
-        let proxy = Proxy::from_environment(&url);
-        let (response, _connection) = Box::pin(transport::send(
-            &url,
-            proxy.as_ref(),
-            &self.tls,
-            request,
-            body,
-        ))
-        .await?;
-        let status = response.status();
+    async fn call(&self, request: Request) -> anyhow::Result<Value> {
+        let request = request.timeout(REFRESH_TIMEOUT);
+        let response = Client::new(self.tls.clone(), Route::Environment)
+            .send(&request)
+            .await?;
         ensure!(
-            status.is_success(),
-            "the issuer responded with {status}; log in again if this lasts"
+            response.status.is_success(),
+            "the issuer responded with {}; log in again if this lasts",
+            request.explain(&response)
         );
-        let body = axum::body::to_bytes(response.into_body(), MAX_RESPONSE_BYTES).await?;
-        serde_json::from_slice(&body).map_err(|_| anyhow!("the issuer's response is not JSON"))
+        serde_json::from_slice(&response.body)
+            .map_err(|_| anyhow!("the issuer's response is not JSON"))
     }
 }
 

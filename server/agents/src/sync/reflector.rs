@@ -6,7 +6,6 @@
 
 use std::time::{Duration, Instant};
 
-use futures::StreamExt;
 use http::StatusCode;
 use quorate_kubernetes::{EndpointSlice, Pod, Reconciler, SERVICE_LABEL, Update};
 use quorate_server_base::failure::{Exit, Failure, warn};
@@ -14,8 +13,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
-use super::api_server::{ApiError, ApiServer, ApiStatus, Response, timed};
-use super::{Backoff, Term};
+use super::api_server::{ApiError, ApiServer, ApiStatus, Response, body, timed};
+use super::{Backoff, MAX_PAUSE, Term};
 
 const SLICES: &str = "endpointslices";
 const PAGE_SIZE: usize = 250;
@@ -127,7 +126,8 @@ impl Reflector<'_> {
     ) -> Result<(), Failure> {
         let (subject, health) = (self.subject(&resource), &self.term.health);
         let new_list = || Step::List(Vec::new(), String::new());
-        let (mut step, mut page_size, mut backoff) = (new_list(), PAGE_SIZE, Backoff::new());
+        let (mut step, mut page_size, mut backoff) =
+            (new_list(), PAGE_SIZE, Backoff::up_to(MAX_PAUSE));
         let mut is_repeated_page = false;
         let mut listed = Instant::now();
         loop {
@@ -141,7 +141,7 @@ impl Reflector<'_> {
                 }
                 if std::mem::take(&mut is_repeated_page) {
                     health.recover(&subject);
-                    backoff = Backoff::new();
+                    backoff.reset();
                 }
                 if matches!(step, Step::Check(_)) {
                     backoff.wait().await;
@@ -241,7 +241,7 @@ impl Reflector<'_> {
             .api
             .get(&self.path(resource), query, resource.list_type)
             .await?;
-        parse(&response.bytes(MAX_BYTES).await?)
+        parse(&body(response, MAX_BYTES).await?)
     }
 
     /// Takes the objects of all pages of a consistent list.
@@ -266,9 +266,8 @@ impl Reflector<'_> {
         response: Response,
         version: &mut String,
     ) -> Result<(), ApiError> {
-        let (mut chunks, mut line) = (response.body.into_data_stream(), Vec::new());
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(ApiError::Interrupted)?;
+        let (mut chunks, mut line) = (response.body, Vec::new());
+        while let Some(chunk) = chunks.chunk().await.map_err(ApiError::Interrupted)? {
             for part in chunk.split_inclusive(|&byte| byte == b'\n') {
                 line.extend_from_slice(part);
                 if line.len() > MAX_BYTES {

@@ -17,7 +17,7 @@ use quorate_server_cli::admin::{answer, query};
 use quorate_server_cli::{Context, failure};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{Backoff, MISSING_RIGHTS, Term};
+use super::{Backoff, MAX_PAUSE, MISSING_RIGHTS, Term};
 
 const SUBJECT: &str = "writing to Quorate";
 /// Keeps a deadline from overflowing.
@@ -52,7 +52,7 @@ impl<'a> Writer<'a> {
 
     /// Keeps the registry equal to the reconciler's endpoints.
     pub(super) async fn run(&self, resync_interval: Duration) -> Infallible {
-        let mut backoff = Backoff::new();
+        let mut backoff = Backoff::up_to(MAX_PAUSE);
         loop {
             // A failed write may have taken effect, so the next round reads the registry again, too.
             if let Err(failure) = self.round(resync_interval.min(MAX_RESYNC_INTERVAL)).await {

@@ -9,13 +9,25 @@ use std::path::{self, Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use quorate_proto::snapshot::ArchiveFile;
 use quorate_server_base::quota::DISK_RESERVE;
+use ring::digest::Digest;
 
 use crate::name::log_folder;
 use crate::s3::S3;
-use crate::{Name, blocking, format};
+use crate::{FaultKind, Identities, Name, Recipients, blocking, encryption, format};
 
 /// The value of `--backup-to`.
-pub struct Destination(Kind);
+pub struct Destination {
+    kind: Kind,
+    recipients: Option<Recipients>,
+}
+
+/// A stored backup that is yet to be read back.
+#[derive(Clone, Copy)]
+pub struct Receipt {
+    pub name: Name,
+    /// Only in S3.
+    hash: Option<Digest>,
+}
 
 enum Kind {
     Directory(PathBuf),
@@ -42,11 +54,28 @@ impl Destination {
                 "give a directory or s3://BUCKET/PREFIX; the address of other storage than AWS's goes in AWS_ENDPOINT_URL"
             )),
         };
-        kind.map(Self).map_err(|why| format!("{why:#}"))
+        kind.map(|kind| Self {
+            kind,
+            recipients: None,
+        })
+        .map_err(|why| format!("{why:#}"))
     }
 
     pub fn directory(path: &Path) -> Self {
-        Self(Kind::Directory(path.to_owned()))
+        Self {
+            kind: Kind::Directory(path.to_owned()),
+            recipients: None,
+        }
+    }
+
+    #[must_use]
+    pub fn encrypted_to(self, recipients: Option<Recipients>) -> Self {
+        Self { recipients, ..self }
+    }
+
+    /// The keys to which every new file is encrypted. For a snapshot, that is up to the caller of [`publish`](Self::publish).
+    pub fn recipients(&self) -> Option<&Recipients> {
+        self.recipients.as_ref()
     }
 
     pub fn is_inside(&self, other: &Path) -> bool {
@@ -57,12 +86,12 @@ impl Destination {
                     .starts_with(path::absolute(other).ok()?),
             )
         };
-        matches!(&self.0, Kind::Directory(own) if is_inside(own) == Some(true))
+        matches!(&self.kind, Kind::Directory(own) if is_inside(own) == Some(true))
     }
 
     /// Creates the directories for a cluster's files.
     pub async fn prepare(&self, cluster_id: u64, has_log: bool) -> anyhow::Result<()> {
-        let Kind::Directory(directory) = &self.0 else {
+        let Kind::Directory(directory) = &self.kind else {
             return Ok(());
         };
         let directory = directory.clone();
@@ -96,7 +125,7 @@ impl Destination {
     }
 
     async fn list(&self, folder: &str) -> anyhow::Result<Vec<String>> {
-        match &self.0 {
+        match &self.kind {
             Kind::Directory(directory) => {
                 let (path, folder) = (directory.join(folder), folder.to_owned());
                 blocking(move || match fs::read_dir(path) {
@@ -114,24 +143,39 @@ impl Destination {
 
     /// The directory in which a backup waits for [`publish`](Self::publish).
     pub fn staging<'a>(&'a self, data_dir: &'a Path) -> &'a Path {
-        match &self.0 {
+        match &self.kind {
             Kind::Directory(directory) => directory,
             Kind::S3(_) => data_dir,
         }
     }
 
     /// Stores a verified snapshot, whole or not at all.
-    pub async fn publish(&self, file: &Path, name: &Name) -> anyhow::Result<()> {
-        match &self.0 {
+    pub async fn publish(&self, file: &Path, name: Name) -> anyhow::Result<Receipt> {
+        let hash = match &self.kind {
             Kind::Directory(directory) => {
                 let (from, to) = (file.to_owned(), directory.join(name.to_string()));
-                blocking(move || rename(&from, &to)).await
+                blocking(move || rename(&from, &to)).await?;
+                None
             }
-            Kind::S3(storage) => storage
-                .upload(file, &name.to_string())
-                .await
-                .context("cannot upload the backup"),
-        }
+            Kind::S3(storage) => Some(
+                storage
+                    .upload(file, &name.to_string())
+                    .await
+                    .context("cannot upload the backup")?,
+            ),
+        };
+        Ok(Receipt { name, hash })
+    }
+
+    /// Reads an uploaded backup back, and deletes it if it is [`FaultKind::Damaged`].
+    pub async fn verify(&self, Receipt { name, hash }: Receipt) -> anyhow::Result<()> {
+        let (Kind::S3(storage), Some(hash)) = (&self.kind, hash) else {
+            return Ok(());
+        };
+        storage
+            .verify(&name.to_string(), hash)
+            .await
+            .context("cannot read the new backup back")
     }
 
     /// A local file with this backup. One from S3 is downloaded into `scratch`.
@@ -142,7 +186,7 @@ impl Destination {
         progress: impl Fn(u64),
     ) -> anyhow::Result<PathBuf> {
         let name = name.to_string();
-        match &self.0 {
+        match &self.kind {
             Kind::Directory(directory) => Ok(directory.join(name)),
             Kind::S3(storage) => {
                 let (path, mut done) = (scratch.join(&name), 0);
@@ -164,8 +208,17 @@ impl Destination {
     /// Stores a file of the log archive, whole or not at all.
     pub async fn write(&self, file: ArchiveFile, member_id: u64) -> anyhow::Result<()> {
         let name = file.name.clone();
-        let bytes = blocking(move || Ok(format::encode(&file))).await?;
-        let written = match &self.0 {
+        let recipients = self.recipients.clone();
+        let encoding = blocking(move || {
+            let (plain, mut encrypted) = (format::encode(&file), Vec::new());
+            let Some(recipients) = recipients else {
+                return Ok(plain);
+            };
+            recipients.encrypt(Some(file.fingerprint), &mut &plain[..], &mut encrypted)?;
+            Ok(encrypted)
+        });
+        let bytes = encoding.await?;
+        let written = match &self.kind {
             Kind::Directory(directory) => {
                 let path = directory.join(name);
                 // The file of a member that has crashed is replaced by that member's next one of this kind.
@@ -185,36 +238,66 @@ impl Destination {
     }
 
     /// Reads a file of the log archive, and verifies it.
-    pub async fn read(&self, name: &str) -> anyhow::Result<ArchiveFile> {
+    pub async fn read(&self, name: &str, identities: &Identities) -> anyhow::Result<ArchiveFile> {
+        let identities = identities.clone();
+        self.parse(name, move |name, bytes| {
+            if !bytes.starts_with(encryption::MAGIC) {
+                return decode(name, bytes);
+            }
+            let mut plain = Vec::new();
+            identities.decrypt(&mut &*bytes, &mut plain)?;
+            decode(name, &plain)
+        })
+        .await
+    }
+
+    /// The fingerprint in a file of the log archive. It needs no key.
+    pub async fn fingerprint(&self, name: &str) -> anyhow::Result<u64> {
+        self.parse(name, |name, bytes| {
+            match encryption::fingerprint_in(bytes) {
+                Some(fingerprint) => Ok(fingerprint),
+                None => Ok(decode(name, bytes)?.fingerprint),
+            }
+        })
+        .await
+    }
+
+    async fn parse<T: Send + 'static>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str, &[u8]) -> anyhow::Result<T> + Send + 'static,
+    ) -> anyhow::Result<T> {
         let reading = async {
-            let bytes = match &self.0 {
-                Kind::Directory(directory) => {
-                    let path = directory.join(name);
-                    blocking(|| Ok(fs::read(path)?)).await?
-                }
+            let bytes = match &self.kind {
+                Kind::Directory(directory) => tokio::fs::read(directory.join(name)).await?,
                 Kind::S3(storage) => storage.read(name).await?,
             };
             let name = name.to_owned();
-            blocking(move || format::decode(&name, &bytes)).await
+            blocking(move || parse(&name, &bytes)).await
         };
         reading.await.with_context(|| format!("cannot use {name}"))
     }
 
-    /// A file that is gone already is no error: the previous leader may have deleted it.
-    pub async fn delete(&self, name: &str) -> anyhow::Result<()> {
-        let deleted = match &self.0 {
-            Kind::Directory(directory) => {
-                let path = directory.join(name);
-                blocking(|| match fs::remove_file(path) {
-                    Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-                    removed => Ok(removed?),
-                })
+    /// Returns false if a retention rule of the storage keeps the file. One that is gone already is no error: the previous
+    /// leader may have deleted it.
+    pub async fn delete(&self, name: &str) -> anyhow::Result<bool> {
+        let deleted = match &self.kind {
+            Kind::Directory(directory) => tokio::fs::remove_file(directory.join(name))
                 .await
-            }
+                .map_err(Into::into),
             Kind::S3(storage) => storage.delete(name).await,
         };
-        deleted.with_context(|| format!("cannot delete the old file {name}"))
+        let Err(error) = deleted else { return Ok(true) };
+        match FaultKind::of(&error) {
+            FaultKind::Missing => Ok(true),
+            FaultKind::Locked => Ok(false),
+            _ => Err(error.context(format!("cannot delete the old file {name}"))),
+        }
     }
+}
+
+fn decode(name: &str, bytes: &[u8]) -> anyhow::Result<ArchiveFile> {
+    Ok(format::decode(name, bytes).map_err(|why| FaultKind::Damaged.because(why))?)
 }
 
 /// Creates or empties a file that only its owner can read. Blocks for the disk.
@@ -245,7 +328,7 @@ fn rename(from: &Path, to: &Path) -> anyhow::Result<()> {
 
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
+        match &self.kind {
             Kind::Directory(directory) => directory.display().fmt(f),
             Kind::S3(storage) => storage.fmt(f),
         }

@@ -69,6 +69,18 @@ struct Stamp {
     proposed_at_ms: u64,
 }
 
+/// When an entry was proposed; `None` if it has no commands.
+pub(crate) fn time_of(entry: &LogEntry) -> Option<u64> {
+    let Some(Payload::Batch(batch)) = &entry.payload else {
+        return None;
+    };
+    Some(
+        Stamp::decode(batch.clone())
+            .unwrap_or_default()
+            .proposed_at_ms,
+    )
+}
+
 /// A log file that is being filled.
 pub struct LogFile {
     name: LogName,
@@ -126,14 +138,7 @@ impl LogFile {
     /// Takes the next entry, unless the file is full. It is also full where the clock steps back, so that the names show
     /// every time at which a restore can stop.
     pub fn push(&mut self, entry: LogEntry) {
-        let stamp = match &entry.payload {
-            Some(Payload::Batch(batch)) => Some(
-                Stamp::decode(batch.clone())
-                    .unwrap_or_default()
-                    .proposed_at_ms,
-            ),
-            _ => None,
-        };
+        let stamp = time_of(&entry);
         self.is_full |=
             stamp.is_some_and(|ms| ms.saturating_add(CLOCK_TOLERANCE_MS) < self.name.until_ms);
         if self.is_full {

@@ -4,11 +4,14 @@
 //! the names of its backups and log files. Files of different histories are never combined.
 //!
 //! - `destination`: a directory, or `s3`; `name`: the files' names; `format`: the content of the archive's files;
+//! - `encryption`: the age format around any file; `fault`: the kinds of errors;
 //! - `range`: the states that a set of files can restore; `plan`: the files for one of them. Both are pure.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
 mod destination;
+mod encryption;
+mod fault;
 mod format;
 mod name;
 mod plan;
@@ -17,7 +20,9 @@ mod s3;
 #[cfg(test)]
 mod tests;
 
-pub use destination::{Destination, create_private};
+pub use destination::{Destination, Receipt, create_private};
+pub use encryption::{Identities, Recipients, is_encrypted};
+pub use fault::FaultKind;
 pub use format::{LogFile, batch_of};
 pub use name::{LogName, NO_HISTORY, Name};
 pub use plan::{Plan, Stop, Target};

@@ -87,7 +87,7 @@ impl<'a> Plan<'a> {
             };
             let advice = match newest.ends_at_gap {
                 true => {
-                    "the log archive lacks a file after that, so choose one inside or put the file back"
+                    "the log archive lacks a file after that, so put the file back, or choose one inside, which loses all later changes"
                 }
                 false => "choose one inside, or give none for the newest state",
             };
@@ -111,7 +111,7 @@ impl<'a> Plan<'a> {
         if target == Target::Latest && range.ends_at_gap {
             let message = format!(
                 "the log archive lacks the entries after index {}, and has later ones; put the missing file back, or restore \
-                 {range} with --to-revision {}",
+                 {range} with --to-revision {}, which loses all later changes",
                 range.last_index(),
                 range.last_revision()
             );

@@ -6,18 +6,15 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use axum::body::Body;
-use futures::StreamExt;
-use http::header::{
-    ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING, UPGRADE, USER_AGENT,
-};
+use http::header::{ACCEPT, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING, UPGRADE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use quorate_http::{Client, Request, Route, Target};
 use quorate_proto::v1::CheckRequest;
 use quorate_tls::Connector;
 use url::{Position, Url};
 
-use super::{connect, tls};
-use crate::{address, http_client};
+use super::tls;
+use crate::address;
 
 /// Redirects that an HTTP probe follows before it fails.
 const MAX_REDIRECTS: usize = 10;
@@ -61,33 +58,41 @@ pub(super) async fn probe(
         path: format!("{path}{}", secrets.query),
     };
     for _ in 0..=MAX_REDIRECTS {
-        let mut sent = http::Request::new(body.clone());
-        (*sent.method_mut(), *sent.uri_mut()) = (method.clone(), hop.path.parse()?);
-        *sent.headers_mut() = headers.clone();
-        let host = HeaderValue::from_str(&hop.authority)?;
-        sent.headers_mut().entry(HOST).or_insert(host);
         if hop.is_tls && tls.is_none() {
             let settings = request.upgrade.clone().unwrap_or_default();
             tls = Some(tls::connector(&settings, own, &hop.authority)?);
         }
-        let connector = tls.clone().map(|tls| tls.for_http1());
-        let socket = connect(&hop.address).await?;
-        let (response, _connection) =
-            http_client::send(socket, &hop.address, connector.as_ref(), sent).await?;
-        let status = response.status();
+        let target = Target {
+            address: hop.address.clone(),
+            authority: hop.authority.clone(),
+            is_tls: hop.is_tls,
+            login: None,
+        };
+        // The probe's timeout covers all hops.
+        let sent = Request::to(method.clone(), &target, &hop.path)
+            .headers(headers.clone())
+            .body(body.clone())
+            .timeout(Duration::MAX);
+        let client = Client::new(tls.as_ref().unwrap_or(own).clone(), Route::Direct);
+        let response = client.stream(&sent).await?;
+        let status = response.status;
         if !status.is_redirection() {
             return match status {
                 _ if status.is_success() => Ok(()),
                 StatusCode::TOO_MANY_REQUESTS if check.is_some() => Err(Busy.into()),
                 // An error page may quote the request.
                 _ if request.secrets.is_some() => bail!("the response status is {status}"),
-                _ => match start_of(response.into_body()).await.trim() {
+                _ => match String::from_utf8_lossy(
+                    &response.start(MAX_BODY, BODY_TIMEOUT).await.body,
+                )
+                .trim()
+                {
                     "" => bail!("the response status is {status}"),
                     body => bail!("the response status is {status}: {body}"),
                 },
             };
         }
-        let location = response.headers().get(LOCATION);
+        let location = response.headers.get(LOCATION);
         let next = location
             .filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308))
             .and_then(|location| hop.redirect(location.as_bytes(), check));
@@ -120,7 +125,6 @@ pub(super) fn head(request: &CheckRequest) -> anyhow::Result<(Method, HeaderMap)
             headers.try_append(name, value)?;
         }
     }
-    headers.insert(CONNECTION, HeaderValue::from_static("close"));
     for (name, default) in [(USER_AGENT, "quorate-probe"), (ACCEPT, "*/*")] {
         let default = HeaderValue::from_static(default);
         headers.entry(name).or_insert(default);
@@ -154,20 +158,6 @@ impl Hop {
             path: to[Position::BeforePath..Position::AfterQuery].to_owned(),
         })
     }
-}
-
-/// As much of a body as arrives in time, up to [`MAX_BODY`] bytes.
-async fn start_of(body: Body) -> String {
-    let (mut chunks, mut start) = (body.into_data_stream(), Vec::new());
-    let reading = async {
-        while start.len() < MAX_BODY
-            && let Some(Ok(chunk)) = chunks.next().await
-        {
-            start.extend(chunk.into_iter().take(MAX_BODY - start.len()));
-        }
-    };
-    drop(tokio::time::timeout(BODY_TIMEOUT, reading).await);
-    String::from_utf8_lossy(&start).into_owned()
 }
 
 #[cfg(test)]

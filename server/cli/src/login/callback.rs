@@ -35,8 +35,8 @@ impl Callback {
         Ok(Self { listener, address })
     }
 
-    pub(super) fn uri(&self) -> String {
-        format!("http://{}/callback", self.address)
+    pub(super) fn uri(&self, host: &str) -> String {
+        format!("http://{host}:{}/callback", self.address.port())
     }
 
     /// Waits for the redirect with this state. Any other is ignored: every web page and local user can send one.

@@ -8,9 +8,12 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
+use http::Method;
+use quorate_http::{Client, Request, Route};
+use quorate_server_base::address::confidential_url;
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_server_base::http_json::{JsonRequest, confidential_url};
 use quorate_server_base::readable;
+use quorate_tls::Connector;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -41,6 +44,9 @@ pub struct LoginArguments {
     /// Port of http://127.0.0.1:PORT/callback, to which the provider redirects the browser; 0 takes a free one
     #[arg(long, value_name = "PORT", default_value = "8379")]
     callback_port: u16,
+    /// Host in that address. Entra ID's portal accepts only localhost
+    #[arg(long, value_name = "HOST", default_value = "127.0.0.1", value_parser = ["127.0.0.1", "localhost"], ignore_case = true)]
+    callback_host: String,
 }
 
 #[derive(Deserialize)]
@@ -64,7 +70,7 @@ pub(super) async fn log_in(
     }: With<LoginArguments>,
 ) -> Ending {
     let callback = Callback::listen(arguments.callback_port).await?;
-    let redirect_uri = callback.uri();
+    let redirect_uri = callback.uri(&arguments.callback_host.to_lowercase());
     let begun: Begun = post(&connection, "begin", json!({"redirect_uri": redirect_uri})).await?;
     // A browser is not given a file or another program's scheme.
     let url = confidential_url(&begun.url)
@@ -118,6 +124,9 @@ async fn post<T: DeserializeOwned>(
     body: Value,
 ) -> Result<T, Failure> {
     let mut failure = no_server("no endpoint given");
+    let tls =
+        Connector::new(&connection.security.tls()).map_err(|error| no_server(error.message()))?;
+    let client = Client::new(tls, Route::Direct);
     for origin in saved::origins(connection) {
         let url = Url::parse(&format!("{origin}/v1/login/sso/{step}"));
         let url = url.map_err(|_| {
@@ -126,15 +135,12 @@ async fn post<T: DeserializeOwned>(
                 "a login needs --endpoints in the form HOST:PORT",
             )
         })?;
-        let request = JsonRequest {
-            url: &url,
-            tls: &connection.security.tls(),
-            authorization: None,
-            body: Some(("application/json", body.to_string())),
-            timeout: connection.request_timeout.saturating_add(PROVIDER_TIMEOUT),
-        };
-        let (status, response) = match request.send().await {
-            Ok(response) => response,
+        let timeout = connection.request_timeout.saturating_add(PROVIDER_TIMEOUT);
+        let request = Request::new(Method::POST, &url)
+            .json(&body)
+            .timeout(timeout);
+        let (status, response) = match client.send(&request).await {
+            Ok(response) => (response.status, response.json()),
             Err(why) => {
                 failure = no_server(&format!("{origin}: {why}"));
                 continue;

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quorate_server_archive::{Destination, LogName, Name, Range};
+use quorate_proto::snapshot::ArchiveFile;
+use quorate_server_archive::{Destination, Identities, LogName, Name, Range};
 use quorate_server_base::failure::{Exit, Failure};
 use serde_json::Value;
 
@@ -40,6 +41,7 @@ pub(super) struct ListArguments {
 /// A directory or a prefix in S3, or one backup in it.
 pub(super) struct Location {
     pub(super) destination: Destination,
+    pub(super) identities: Identities,
     pub(super) backup: Option<Name>,
     cluster_id: Option<u64>,
 }
@@ -50,7 +52,11 @@ pub(super) fn is_location(path: &Path) -> bool {
 }
 
 impl Location {
-    pub(super) fn new(path: &Path, cluster: ClusterFlag) -> Result<Self, Failure> {
+    pub(super) fn new(
+        path: &Path,
+        cluster: ClusterFlag,
+        identities: Identities,
+    ) -> Result<Self, Failure> {
         let backup = path
             .file_name()
             .and_then(|name| Name::parse(name.to_str()?));
@@ -68,6 +74,7 @@ impl Location {
             .map_err(|why| Failure::new(Exit::Usage, format!("invalid backup location: {why}")))?;
         Ok(Self {
             destination,
+            identities,
             backup,
             cluster_id: cluster.cluster_id,
         })
@@ -103,7 +110,11 @@ impl Location {
         Ok(ranges)
     }
 
-    pub(super) fn failure(&self, error: &anyhow::Error) -> Failure {
+    pub(super) async fn read(&self, name: &str) -> anyhow::Result<ArchiveFile> {
+        self.destination.read(name, &self.identities).await
+    }
+
+    fn failure(&self, error: &anyhow::Error) -> Failure {
         Failure::new(
             Exit::Storage,
             format!(
@@ -115,7 +126,11 @@ impl Location {
 }
 
 pub(super) async fn list(arguments: ListArguments) -> Ending {
-    let location = Location::new(&arguments.location, arguments.cluster)?;
+    let location = Location::new(
+        &arguments.location,
+        arguments.cluster,
+        Identities::default(),
+    )?;
     let (ranges, printer) = (location.ranges(true).await?, Printer::new(arguments.output));
     let owner = |name: &Name| {
         [

@@ -1,6 +1,8 @@
-//! `quorate snapshot save`, `status`, `list` and `restore`.
+//! `quorate snapshot save`, `status`, `list`, `restore` and `rehearse`.
 
+mod encryption;
 mod location;
+mod rehearse;
 mod replay;
 mod restore;
 mod save;
@@ -8,12 +10,15 @@ mod target;
 mod work;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_server_archive::{FaultKind, is_encrypted};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_store::snapshot::{HashCheck, SnapshotError, SnapshotSummary};
 use quorate_types::ErrorCode;
 
+use self::encryption::IdentityFlag;
 use self::replay::Reached;
 use self::work::Cancellation;
 use super::output::{Output, Printer};
@@ -36,6 +41,8 @@ Examples:
       Show the revisions and times that scheduled backups can restore
   quorate snapshot restore /mnt/backups --to-time '10m ago' --data-dir restored
       Restore the state of ten minutes ago, from a backup and the archived log
+  quorate snapshot rehearse s3://ops/quorate/ --identity backup.key
+      Prove that encrypted backups restore, and show how far and how fast
 
 A snapshot contains the keys with their history, leases, overrides, policies and persistent instances. It does not \
 contain instances registered by clients. Status and restore also take the snapshots of etcd 3.4 to 3.7.
@@ -59,6 +66,8 @@ enum SnapshotCommand {
     List(location::ListArguments),
     /// Create the data directory of a new cluster from a snapshot file, or from scheduled backups
     Restore(Box<restore::RestoreArguments>),
+    /// Restore into a scratch directory, print the newest point reached and the time taken, and remove the directory
+    Rehearse(rehearse::RehearseArguments),
 }
 
 #[derive(Args, Debug)]
@@ -68,6 +77,9 @@ struct SaveArguments {
     /// Format of the file
     #[arg(long, value_enum, default_value_t = FileFormat::Native)]
     format: FileFormat,
+    /// Comma-separated public keys from age-keygen, to which the file is encrypted. It is verified in TMPDIR first
+    #[arg(long, value_name = "KEY")]
+    encrypt_to: Vec<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -105,6 +117,8 @@ struct StatusArguments {
     #[command(flatten)]
     hash: HashFlag,
     #[command(flatten)]
+    identity: IdentityFlag,
+    #[command(flatten)]
     output: Output,
 }
 
@@ -114,15 +128,19 @@ pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
         SnapshotCommand::Save(SaveArguments {
             file,
             format,
+            encrypt_to,
             connection,
         }) => {
-            let saving = save::save(&connection, &file, format);
+            let saving = save::save(&connection, &file, format, &encrypt_to);
             (connection.output, cancellation.run(saving).await)
         }
-        SnapshotCommand::Status(StatusArguments { file, hash, output }) => (
-            output,
-            cancellation.run(work::verify(&file, hash.check())).await,
-        ),
+        SnapshotCommand::Status(arguments) => {
+            (arguments.output, cancellation.run(status(&arguments)).await)
+        }
+        SnapshotCommand::Rehearse(arguments) => {
+            let ending = rehearse::rehearse(arguments, &mut cancellation).await;
+            return cancellation.ending(ending);
+        }
         SnapshotCommand::List(arguments) => {
             let ending = cancellation.run(location::list(arguments)).await;
             return cancellation.ending(ending);
@@ -130,14 +148,41 @@ pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
         SnapshotCommand::Restore(arguments) => {
             let printer = Printer::new(arguments.output());
             let restored = restore::restore(*arguments, &mut cancellation).await;
-            return cancellation
-                .ending(restored.and_then(|(summary, reached)| tell(&printer, &summary, reached)));
+            return cancellation.ending(
+                restored.and_then(|(summary, reached)| tell(&printer, &summary, reached, None)),
+            );
         }
     };
-    cancellation.ending(summary.and_then(|summary| tell(&Printer::new(format), &summary, None)))
+    cancellation
+        .ending(summary.and_then(|summary| tell(&Printer::new(format), &summary, None, None)))
 }
 
-fn tell(printer: &Printer, summary: &SnapshotSummary, reached: Option<Reached>) -> Ending {
+async fn status(
+    StatusArguments {
+        file,
+        hash,
+        identity,
+        ..
+    }: &StatusArguments,
+) -> Result<SnapshotSummary, Failure> {
+    if !is_encrypted(file) {
+        return work::verify(file, hash.check()).await;
+    }
+    let scratch = encryption::scratch(None)?;
+    let plain = encryption::decrypted(file, &identity.read()?, scratch.path()).await;
+    work::verify(
+        &plain.map_err(|error| unusable(&error, INTACT_COPY))?,
+        hash.check(),
+    )
+    .await
+}
+
+fn tell(
+    printer: &Printer,
+    summary: &SnapshotSummary,
+    reached: Option<Reached>,
+    duration: Option<Duration>,
+) -> Ending {
     let mut cells: Vec<(&str, serde_json::Value)> = vec![
         ("revision", summary.revision.into()),
         ("compacted_revision", summary.compacted_revision.into()),
@@ -153,6 +198,7 @@ fn tell(printer: &Printer, summary: &SnapshotSummary, reached: Option<Reached>) 
         cells.push(("reached_at_ms", reached.unix_ms.into()));
         cells.push(("backup_number", reached.backup.number.into()));
     }
+    cells.extend(duration.map(|time| ("duration_ms", (time.as_millis() as u64).into())));
     let (columns, row): (Vec<_>, Vec<_>) = cells.into_iter().unzip();
     printer.rows(&columns, vec![row])?;
     Ok(0.into())
@@ -164,6 +210,23 @@ fn failure(error: &SnapshotError) -> Failure {
         _ => Exit::Storage,
     };
     Failure::new(exit, error)
+}
+
+const INTACT_COPY: &str = "use an intact copy of it";
+
+/// `if_lost` is the next step if the file is damaged or missing. It may lose data, so no other cause gets that advice.
+fn unusable(error: &anyhow::Error, if_lost: &str) -> Failure {
+    let next_step = match FaultKind::of(error) {
+        FaultKind::Damaged | FaultKind::Missing => if_lost,
+        FaultKind::Encrypted => "give the file with its private key in --identity",
+        FaultKind::Transient => {
+            "the file may be intact, so run the same command again when that has passed"
+        }
+        FaultKind::Refused | FaultKind::Locked => {
+            "the file may be intact, so check your access to it, and run the same command again"
+        }
+    };
+    Failure::new(Exit::Storage, format!("{error:#}; {next_step}"))
 }
 
 fn io_failure(action: &str, path: &Path, error: &std::io::Error) -> Failure {

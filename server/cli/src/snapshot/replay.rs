@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context as _, anyhow, ensure};
 use quorate_proto::snapshot::ArchiveFile;
 use quorate_server_archive::{
-    LogName, Name, Plan, Stop, Target, batch_of, blocking, create_private,
+    FaultKind, LogName, Name, Plan, Stop, Target, batch_of, blocking, create_private,
 };
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable::size;
@@ -16,7 +16,7 @@ use quorate_store::CommandWithTime;
 use quorate_store::snapshot::{HashCheck, Progress, Replay, RevisionBump, restore_snapshot};
 
 use super::location::Location;
-use super::{failure, work};
+use super::{INTACT_COPY, encryption, failure, unusable, work};
 use crate::progress;
 
 /// The state that a restore from a location has reached.
@@ -60,16 +60,23 @@ pub(super) async fn snapshot(
             after,
             unix_ms,
         } => {
-            let index = last_index_until(location, &log, after, unix_ms).await;
-            (
-                index.map_err(|error| {
-                    stopped(&error, "use an intact copy of it, or choose another time")
-                })?,
-                i64::MAX,
-            )
+            let advice = format!(
+                "{INTACT_COPY}, or choose an earlier time, which loses the changes in between"
+            );
+            let file = location
+                .read(&log.to_string())
+                .await
+                .map_err(|error| unusable(&error, &advice))?;
+            let index = last_index_until(file, &log, after, unix_ms);
+            (index.map_err(|error| stopped(&error, &advice))?, i64::MAX)
         }
     };
     let (backup, logs) = plan.files(max_index, max_revision);
+    let last_revision = plan.range.last_revision();
+    let earlier = format!(
+        "give an earlier backup instead of the location, with your target or --to-revision {last_revision}: without a target, \
+         the restore loses all changes after that backup"
+    );
     let bytes = AtomicU64::new(0);
     let fetching = location.destination.fetch(&backup, scratch, |done| {
         bytes.store(done, Ordering::Relaxed)
@@ -77,7 +84,10 @@ pub(super) async fn snapshot(
     let downloading = || format!("downloading: {}", size(bytes.load(Ordering::Relaxed)));
     let file = progress::during(downloading, Box::pin(fetching))
         .await
-        .map_err(|error| location.failure(&error))?;
+        .map_err(|error| unusable(&error, &earlier))?;
+    let file = encryption::decrypted(&file, &location.identities, scratch)
+        .await
+        .map_err(|error| unusable(&error, &earlier))?;
     let reached = Reached {
         backup,
         index: backup.index,
@@ -89,7 +99,7 @@ pub(super) async fn snapshot(
     }
 
     let store = scratch.join("store");
-    let replay = open(location, &backup, file, &store, max_revision).await?;
+    let replay = open(location, &backup, file, &store, max_revision, earlier).await?;
     let replaying = Replaying {
         replay,
         reached,
@@ -113,17 +123,22 @@ pub(super) async fn snapshot(
     Ok((file, reached))
 }
 
+/// Whether a file's storage has failed, and not just the file. A disk reports both alike.
+fn is_outage(error: &anyhow::Error) -> bool {
+    FaultKind::of(error) == FaultKind::Transient && !error.is::<std::io::Error>()
+}
+
 fn stopped(error: &anyhow::Error, next_step: &str) -> Failure {
     Failure::new(Exit::Storage, format!("{error:#}; {next_step}"))
 }
 
-async fn last_index_until(
-    location: &Location,
+fn last_index_until(
+    file: ArchiveFile,
     log: &LogName,
     after: u64,
     unix_ms: u64,
 ) -> anyhow::Result<u64> {
-    for entry in location.destination.read(&log.to_string()).await?.entries {
+    for entry in file.entries {
         let (index, batch) = batch_of(entry)?;
         if index > after && batch.proposed_at_ms > unix_ms {
             return Ok(index - 1);
@@ -132,18 +147,18 @@ async fn last_index_until(
     Ok(log.last)
 }
 
-/// Restores the backup in `file` into the scratch store.
+/// Restores the backup in `file` into the scratch store. `earlier` is the advice if it is damaged.
 async fn open(
     location: &Location,
     backup: &Name,
     file: PathBuf,
     store: &Path,
     max_revision: i64,
+    earlier: String,
 ) -> Result<Replay, Failure> {
-    const EARLIER: &str = "to replay from an earlier backup, give that one instead of the location";
-    let start = location.destination.read(&backup.start()).await;
+    let start = location.read(&backup.start()).await;
     let start = start.and_then(|file| file.start.context("the backup's start file is empty"));
-    let start = start.map_err(|error| stopped(&error, EARLIER))?;
+    let start = start.map_err(|error| unusable(&error, &earlier))?;
     let (store, backup) = (store.to_owned(), *backup);
     work::blocking("loading the backup", move |report| {
         let summary = restore_snapshot(
@@ -153,11 +168,11 @@ async fn open(
             HashCheck::Require,
             report,
         );
-        let summary = summary.map_err(|error| stopped(&anyhow!("{error}"), EARLIER))?;
+        let summary = summary.map_err(|error| stopped(&anyhow!("{error}"), &earlier))?;
         if summary.revision != backup.revision {
             return Err(stopped(
                 &anyhow!("{backup} has the content of another file"),
-                EARLIER,
+                &earlier,
             ));
         }
         if file.parent() == store.parent() {
@@ -208,17 +223,17 @@ impl Replaying {
             for log in logs {
                 let revision = self.reached.revision;
                 let intact = format!(
-                    "the log is intact up to revision {revision}, which --to-revision {revision} restores"
+                    "{INTACT_COPY}, or stop before it with --to-revision {revision}, which loses all later changes"
                 );
-                let file = match location.destination.read(&log.to_string()).await {
+                let file = match location.read(&log.to_string()).await {
                     Ok(file) => file,
-                    Err(error) if revision == max_revision => {
+                    Err(error) if revision == max_revision && !is_outage(&error) => {
                         warn(format_args!(
-                            "{error:#}; stopping before it, at revision {revision}"
+                            "{error:#}; stopping before it, at revision {revision}, which loses any later changes of users, leases and policies"
                         ));
                         break;
                     }
-                    Err(error) => return Err(stopped(&error, &intact)),
+                    Err(error) => return Err(unusable(&error, &intact)),
                 };
                 let last = log.last;
                 let applied = blocking(move || self.apply(file, last).map(|()| self)).await;

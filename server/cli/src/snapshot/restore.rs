@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use quorate_server_archive::is_encrypted;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_config::{Config, InitialMember, PeerUrl, ServeArguments};
 use quorate_server_data_dir as data_dir;
@@ -14,24 +15,34 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::super::output::Output;
+use super::encryption::{IdentityFlag, decrypted};
 use super::location::{ClusterFlag, Location, is_location};
 use super::replay::{self, Reached};
 use super::target::TargetFlags;
 use super::work::{self, Cancellation};
-use super::{HashFlag, failure, io_failure};
+use super::{HashFlag, INTACT_COPY, failure, io_failure, unusable};
 
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
 const MAX_BUMP: f64 = 1e15;
 
+// The state to restore.
 #[derive(Args, Debug)]
-pub(super) struct RestoreArguments {
+pub(super) struct Source {
     /// Snapshot file, of Quorate or of etcd 3.4 to 3.7; or the directory or s3://BUCKET/PREFIX of scheduled backups, or
-    /// one backup in it. S3 takes its keys, region and endpoint from the AWS_ variables
+    /// one backup in it. S3 takes its credentials, region and endpoint from the AWS_ variables
     file: PathBuf,
     #[command(flatten)]
     target: TargetFlags,
     #[command(flatten)]
     cluster: ClusterFlag,
+    #[command(flatten)]
+    identity: IdentityFlag,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct RestoreArguments {
+    #[command(flatten)]
+    source: Source,
     /// Data directory to fill. It must be new or empty; lost+found and dot files may be in it
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -89,6 +100,25 @@ fn parse_bump(text: &str) -> Result<i64, String> {
 }
 
 impl RestoreArguments {
+    /// For a cluster of one, with no other option.
+    pub(super) fn single(source: Source, data_dir: PathBuf, output: Output) -> Self {
+        Self {
+            source,
+            data_dir,
+            name: None,
+            initial_cluster: None,
+            initial_cluster_token: None,
+            advertise_peer: None,
+            bump_revision: None,
+            mark_compacted: false,
+            standby: false,
+            hash: HashFlag {
+                skip_hash_check: false,
+            },
+            output,
+        }
+    }
+
     pub(super) fn output(&self) -> Output {
         self.output
     }
@@ -100,8 +130,14 @@ pub(super) async fn restore(
     cancellation: &mut Cancellation,
 ) -> Result<(SnapshotSummary, Option<Reached>), Failure> {
     data_dir::restore::require_empty(&arguments.data_dir)?;
-    let (file, target) = (&arguments.file, arguments.target.target());
-    if !is_location(file) && target.is_none() && arguments.cluster.cluster_id.is_none() {
+    let source = &arguments.source;
+    let (file, target, identities) = (
+        &source.file,
+        source.target.target(),
+        source.identity.read()?,
+    );
+    let is_file = !is_location(file) && target.is_none() && source.cluster.cluster_id.is_none();
+    if is_file && !is_encrypted(file) {
         // The file is checked before anything is made.
         let identity = cancellation.run(arguments.identity(file, None)).await?;
         let summary = data_dir::restore::create(&arguments.data_dir, |store| {
@@ -112,7 +148,9 @@ pub(super) async fn restore(
         });
         return Ok((summary?, None));
     }
-    let location = Location::new(file, arguments.cluster)?;
+    let location = (!is_file)
+        .then(|| Location::new(file, source.cluster, identities.clone()))
+        .transpose()?;
     // The flags are checked before the long work.
     arguments.initial_cluster(String::from("unknown"))?;
     if arguments
@@ -120,22 +158,34 @@ pub(super) async fn restore(
         .as_ref()
         .is_some_and(|all| all.len() > 1)
     {
-        arguments.target.require_fixed()?;
+        source.target.require_fixed()?;
     }
     let mut reached = None;
     let summary = data_dir::restore::create(&arguments.data_dir, |store| {
         complete(cancellation, async {
             let scratch = store.join("replay");
             fs::create_dir(&scratch).map_err(|error| io_failure("create", &scratch, &error))?;
-            let (file, point) = Box::pin(replay::snapshot(&location, target, &scratch)).await?;
-            // One backup without a target is the same as its downloaded file.
-            let index = Some(point.index).filter(|_| location.backup.is_none() || target.is_some());
+            let (file, index) = match &location {
+                Some(location) => {
+                    let (file, point) =
+                        Box::pin(replay::snapshot(location, target, &scratch)).await?;
+                    reached = Some(point);
+                    // One backup without a target is the same as its downloaded file.
+                    (
+                        file,
+                        Some(point.index).filter(|_| location.backup.is_none() || target.is_some()),
+                    )
+                }
+                None => {
+                    let plain = decrypted(file, &identities, &scratch).await;
+                    (plain.map_err(|error| unusable(&error, INTACT_COPY))?, None)
+                }
+            };
             let filled = (
                 arguments.identity(&file, index).await?,
                 arguments.fill(&file, store).await?,
             );
             fs::remove_dir_all(&scratch).map_err(|error| io_failure("remove", &scratch, &error))?;
-            reached = Some(point);
             Ok(filled)
         })
     })?;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use quorate_server_admin::{Admin, Responses};
+use quorate_server_archive::Recipients;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::replacement;
 use quorate_server_base::service_error::ServiceError;
@@ -21,7 +22,7 @@ use tonic::metadata::MetadataValue;
 
 use super::super::reach::first;
 use super::super::{Connection, progress};
-use super::{FileFormat, failure, io_failure, work};
+use super::{FileFormat, encryption, failure, io_failure, work};
 
 /// How long the next piece may take, once there was a first one.
 const STALLED: Duration = Duration::from_secs(60);
@@ -32,13 +33,24 @@ pub(super) async fn save(
     connection: &Connection,
     file: &Path,
     format: FileFormat,
+    encrypt_to: &[String],
 ) -> Result<SnapshotSummary, Failure> {
+    let recipients = Recipients::parse(encrypt_to)
+        .map_err(|why| Failure::new(Exit::Usage, format!("invalid --encrypt-to: {why}")))?;
     let pieces = first(connection, connection.request_timeout, begin).await?;
     if file.is_dir() {
         return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
     }
     let file = &replacement::target_of(file).map_err(|error| io_failure("write", file, &error))?;
-    let mut unfinished = Unfinished::create(file)?;
+    // The unencrypted file never reaches the target's directory.
+    let scratch = recipients
+        .as_ref()
+        .map(|_| encryption::scratch(None))
+        .transpose()?;
+    let plain = scratch
+        .as_ref()
+        .map(|scratch| scratch.path().join("snapshot"));
+    let mut unfinished = Unfinished::create(plain.as_ref().unwrap_or(file))?;
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
     progress::during(|| work::describe("saving", latest.get()), receiving).await?;
@@ -46,7 +58,12 @@ pub(super) async fn save(
     if format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
         unfinished = unfinished.converted().await?;
     }
-    unfinished.finish(file).await
+    let summary = work::verify(&unfinished.path, HashCheck::Require).await?;
+    if let Some(recipients) = recipients {
+        unfinished = unfinished.encrypted(recipients, file).await?;
+    }
+    unfinished.finish(file).await?;
+    Ok(summary)
 }
 
 async fn begin(channel: Admin) -> Result<Responses<SnapshotResponse>, ServiceError> {
@@ -133,15 +150,25 @@ impl Unfinished {
         Ok(converted)
     }
 
-    /// Checks it, and puts it where it is wanted.
-    async fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
+    /// Its encrypted form, beside `wanted`.
+    async fn encrypted(self, recipients: Recipients, wanted: &Path) -> Result<Self, Failure> {
+        let encrypted = Self::create(wanted)?;
+        let (from, to) = (File::open(&self.path), encrypted.file.try_clone());
+        let done = work::blocking("encrypting", move |_| {
+            recipients.encrypt(None, &mut from?, &mut to?)
+        });
+        done.await
+            .map_err(|error| io_failure("write", &encrypted.path, &error))?;
+        Ok(encrypted)
+    }
+
+    /// Puts it where it is wanted.
+    async fn finish(self, wanted: &Path) -> Result<(), Failure> {
         let file = self.file.try_clone();
         let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
-        let summary = work::verify(&self.path, HashCheck::Require).await?;
         replacement::put_in_place(&self.file, &self.path, wanted)
-            .map_err(|error| io_failure("write", wanted, &error))?;
-        Ok(summary)
+            .map_err(|error| io_failure("write", wanted, &error))
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) const INERT: &[Flag] = &[
     Flag::new("pre-vote", Switch, "true", Absent("pre-vote is always enabled")),
     Flag::new("enable-pprof", Switch, "false", Absent("pprof profiles the Go runtime; use perf")),
     Flag::new("enable-distributed-tracing", Switch, "false", Absent("there is no distributed tracing")),
-    Flag::new("discovery-proxy", Text, "", Absent("the discovery service is contacted directly")),
+    Flag::new("discovery-proxy", Text, "", Absent("set HTTPS_PROXY or HTTP_PROXY instead")),
     Flag::new("discovery-auth-token", Text, "", Absent("the login at the discovery service needs a user and a password")),
     Flag::new("enable-v2v3", Text, "", Absent("v2 keys are always kept in the v3 store, under a fixed prefix; set --enable-v2")),
     Flag::new("log-package-levels", Text, "", Absent("it names Go packages; --log-level takes directives such as info,openraft=debug")),

@@ -119,6 +119,11 @@ settings! {
     #[arg(env = "QUORATE_ALLOW_PLAINTEXT", value_name = "PORT", value_enum, value_delimiter = ',')]
     allow_plaintext: Vec<PortKind>,
 
+    /// Reject the legacy forms of certificates, such as version 1, that webpki does not verify. 'quorate doctor' shows
+    /// whether any are in use
+    #[arg(env = "QUORATE_STRICT_CERTIFICATES", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    strict_certificates: bool,
+
     /// Oldest TLS version for clients and members [default: TLS1.2]
     #[arg(env = "QUORATE_TLS_MIN_VERSION", value_name = "VERSION", value_enum, ignore_case = true)]
     tls_min_version: TlsVersion,

@@ -21,6 +21,7 @@ pub struct TlsSettings {
     pub max_version: TlsVersion,
     /// Empty: all.
     pub cipher_suites: Vec<CipherSuite>,
+    pub strict_certificates: bool,
     pub self_signed_years: u16,
     /// For the probes of persistent instances.
     pub probe: ClientOptions,
@@ -73,6 +74,13 @@ impl std::fmt::Debug for Issued {
 }
 
 impl TlsSettings {
+    /// Makes `--strict-certificates` hold for every connection, incoming or outgoing.
+    pub fn apply_to_process(&self) {
+        if self.strict_certificates {
+            quorate_tls::legacy::forbid();
+        }
+    }
+
     pub(super) fn of(given: TlsArguments) -> Self {
         // As in etcd, an empty path is none.
         let path = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
@@ -108,6 +116,7 @@ impl TlsSettings {
             min_version: given.tls_min_version.unwrap_or(TlsVersion::Tls12),
             max_version: given.tls_max_version.unwrap_or(TlsVersion::Tls13),
             cipher_suites: given.cipher_suites.unwrap_or_default(),
+            strict_certificates: given.strict_certificates.unwrap_or_default(),
             self_signed_years: given.self_signed_cert_validity.map_or(1, Into::into),
             probe: ClientOptions {
                 ca: path(given.probe_trusted_ca_file),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_http::Backoff;
 use quorate_proto::v1::edge_message::Body;
 use quorate_proto::v1::{EdgeLoad, EdgeMessage, UpstreamStatus, edge_request, edge_response};
 use quorate_registry::Registry;
@@ -43,7 +44,7 @@ pub(super) async fn connect(
     known: &Known,
     rejected: impl Fn(&Status),
 ) -> Result<Opened, Failure> {
-    let (mut pause, mut warn_at) = (MIN_RETRY, Instant::now());
+    let (mut backoff, mut warn_at) = (Backoff::new(MIN_RETRY, MAX_RETRY), Instant::now());
     loop {
         let errors = match dialer
             .first_of(dialer.urls(&known.status), known, |_| true)
@@ -77,8 +78,7 @@ pub(super) async fn connect(
             tracing::warn!("cannot connect to any member; still trying: {reasons}");
             warn_at = Instant::now() + WARNING_INTERVAL;
         }
-        sleep(pause.mul_f64(0.5 + fastrand::f64())).await;
-        pause = MAX_RETRY.min(2 * pause);
+        sleep(backoff.pause()).await;
     }
 }
 

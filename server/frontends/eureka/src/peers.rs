@@ -9,19 +9,19 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
-use quorate_server_base::http_client::{self, Target};
+use http::Method;
+use http::header::ACCEPT;
+use quorate_http::{Client, Request, Route, Target};
 use quorate_server_base::probe;
-use quorate_tls::{ClientOptions, Connector};
+use quorate_tls::Connector;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::directory::{Directory, Entry, Snapshot};
 use crate::registration::Status;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-const TIMEOUT: Duration = Duration::from_secs(10);
 const BATCH: usize = 250;
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// Eureka's self-preservation expects a heartbeat this often.
@@ -71,8 +71,7 @@ impl Peer {
                 continue;
             };
             for batch in self.due(&snapshot).chunks(BATCH) {
-                let sent = timeout(TIMEOUT, Box::pin(self.send(batch))).await;
-                let sent = sent.context("no response").and_then(|sent| sent);
+                let sent = self.send(batch).await;
                 if std::mem::replace(&mut is_failing, sent.is_err()) != is_failing {
                     FAILING.fetch_add(if is_failing { 1 } else { -1 }, Ordering::Relaxed);
                     let peer = &self.target.address;
@@ -125,9 +124,7 @@ impl Peer {
             .iter()
             .map(|(action, entry)| replication(*action, entry))
             .unzip();
-        let response = self
-            .post(json!({"replicationList": entries}).to_string())
-            .await?;
+        let response = self.post(&json!({"replicationList": entries})).await?;
         let responses = response["responseList"]
             .as_array()
             .filter(|all| all.len() == batch.len());
@@ -145,32 +142,21 @@ impl Peer {
         Ok(())
     }
 
-    async fn post(&self, body: String) -> anyhow::Result<Value> {
-        let target = &self.target;
-        let mut request = http::Request::post(&self.path)
-            .header(HOST, &target.authority)
-            .header(CONTENT_TYPE, "application/json")
+    async fn post(&self, body: &Value) -> anyhow::Result<Value> {
+        let request = Request::to(Method::POST, &self.target, &self.path)
+            .login(self.target.login.as_ref())
             .header(ACCEPT, "application/json")
-            .header(CONNECTION, "close");
-        if let Some(login) = &target.login {
-            request = request.header(AUTHORIZATION, http_client::basic(login));
-        }
-        let tls = target
-            .is_tls
-            .then(|| Connector::new(&ClientOptions::default()).map(Connector::for_http1))
-            .transpose()?;
-        let socket = probe::connect(&target.address)
-            .await
-            .context("cannot connect")?;
-        let (response, _connection) =
-            http_client::send(socket, &target.address, tls.as_ref(), request.body(body)?).await?;
+            .json(body)
+            .max_bytes(MAX_RESPONSE_BYTES);
+        let response = Client::new(Connector::default(), Route::Direct)
+            .send(&request)
+            .await?;
         ensure!(
-            response.status().is_success(),
+            response.status.is_success(),
             "the response status is {}",
-            response.status()
+            request.explain(&response)
         );
-        let body = axum::body::to_bytes(response.into_body(), MAX_RESPONSE_BYTES).await?;
-        Ok(serde_json::from_slice(&body).unwrap_or_default())
+        Ok(response.json())
     }
 }
 

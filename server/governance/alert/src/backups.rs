@@ -14,6 +14,8 @@ pub(crate) const NAMES: [&str; 2] = ["BackupFailed", "BackupLate"];
 pub struct Backups {
     /// Whether it has `--backup-to`.
     pub is_enabled: bool,
+    /// A hash of the keys in `--backup-encrypt-to`.
+    pub keys_id: Option<u64>,
     /// Whether it leads, and has finished its first look at the stored backups. Until then alerts neither fire nor resolve.
     pub is_known: bool,
     /// Why the latest backup has failed, if it has.
@@ -39,6 +41,7 @@ impl Backups {
     pub fn stand_by(&mut self) {
         *self = Self {
             is_enabled: true,
+            keys_id: self.keys_id,
             failures: self.failures,
             log_failures: self.log_failures,
             log_gaps: self.log_gaps,
@@ -51,6 +54,7 @@ impl Backups {
         self.is_enabled.then(|| BackupReport {
             failure: self.failure.clone().or_else(|| self.log_failure.clone()),
             is_late: self.late_from.is_some_and(|from| now >= from),
+            keys_id: self.keys_id,
             stored_at_ms: self.stored_at_ms,
             archived_at_ms: self.archived_at_ms,
         })

@@ -6,13 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::Method;
+use http::header::ACCEPT;
+use quorate_http::{Client, Request, Response, Route};
 use quorate_proto::v1::IssuerReport;
+use quorate_server_base::address::confidential_url;
 use quorate_server_base::blocking::away;
-use quorate_server_base::http_json::{JsonRequest, confidential_url};
 use quorate_server_base::printable::printable;
 use quorate_server_base::readable::duration;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_config::sso::{IssuerOptions, KeySource, read_secret};
+use quorate_tls::Connector;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -22,8 +26,6 @@ use url::Url;
 use super::jwks::{Keys, Rejection};
 use super::saved_keys::KeyFile;
 
-/// Of each request to an issuer.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Of the cause of a failure, which may quote the issuer.
 pub(super) const MAX_FAILURE_CHARS: usize = 500;
 /// How long a login waits for a round: less than the SDKs wait for the login.
@@ -262,16 +264,39 @@ async fn fetch(options: &IssuerOptions) -> Result<Published, String> {
 
 async fn get(options: &IssuerOptions, url: &Url) -> Result<Value, String> {
     let token = secret(&options.token_file).await?;
-    let request = JsonRequest {
+    let bearer = token.map(|token| format!("Bearer {token}"));
+    document(
+        options,
         url,
-        tls: &options.tls,
-        authorization: token.map(|token| format!("Bearer {token}")),
-        body: None,
-        timeout: REQUEST_TIMEOUT,
-    };
-    match request.send().await {
-        Ok((status, document)) if status.is_success() => Ok(document),
-        Ok((status, _)) => Err(format!("{url}: HTTP status {status}")),
+        request(Method::GET, url).authorization(bearer.as_deref()),
+    )
+    .await
+}
+
+pub(super) fn request(method: Method, url: &Url) -> Request {
+    Request::new(method, url)
+        .header(ACCEPT, "application/json, application/jwk-set+json")
+        .retried()
+}
+
+/// Reads the CA file for each request, so that a new one takes effect.
+pub(super) async fn send(options: &IssuerOptions, request: &Request) -> Result<Response, String> {
+    let tls = Connector::new(&options.tls).map_err(|error| error.message().to_owned())?;
+    Client::new(tls, Route::Environment)
+        .send(request)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// The JSON of a successful response.
+pub(super) async fn document(
+    options: &IssuerOptions,
+    url: &Url,
+    request: Request,
+) -> Result<Value, String> {
+    match send(options, &request).await {
+        Ok(response) if response.status.is_success() => Ok(response.json()),
+        Ok(response) => Err(format!("{url}: HTTP status {}", request.explain(&response))),
         Err(why) => Err(format!("{url}: {why}")),
     }
 }

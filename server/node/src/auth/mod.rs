@@ -14,6 +14,7 @@
 mod attached_edge;
 mod certificate_proofs;
 mod certificate_tickets;
+mod claims;
 mod delegation;
 mod identity;
 mod issuer;

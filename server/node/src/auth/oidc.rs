@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
+use http::Method;
 use parking_lot::Mutex;
-use quorate_auth::{PERSON_PREFIX, Person};
+use quorate_auth::Person;
 use quorate_proto::v1::IssuerReport;
-use quorate_server_base::http_client;
-use quorate_server_base::http_json::JsonRequest;
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_code, too_many_requests};
 use quorate_server_base::turns::Turns;
@@ -17,9 +16,10 @@ use quorate_server_config::sso::OidcOptions;
 use quorate_types::ErrorCode;
 use serde_json::Value;
 use tokio::sync::Semaphore;
-use url::form_urlencoded::{Serializer, byte_serialize};
+use url::form_urlencoded::byte_serialize;
 
-use super::issuer::{Issuer, MAX_FAILURE_CHARS, REQUEST_TIMEOUT, endpoint, secret};
+use super::claims::{needs_user_info, person, strings};
+use super::issuer::{self, Issuer, MAX_FAILURE_CHARS, endpoint, secret};
 use super::jwks::Rejection;
 use super::passwords::{LoginSource, network};
 use super::tokens::{random_text, sha256};
@@ -30,6 +30,8 @@ const MAX_EXCHANGES: usize = 8;
 const MAX_PER_ADDRESS: usize = 64;
 /// An address makes at most one request to the provider in this time.
 const EXCHANGE_INTERVAL: Duration = Duration::from_millis(50);
+/// With the exchange, less than `quorate login` waits.
+const USER_INFO_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub struct Oidc {
     options: OidcOptions,
@@ -78,6 +80,11 @@ impl Oidc {
             format!("--oidc-user-claim={}", options.user_claim),
             format!("--oidc-groups-claim={}", options.groups_claim),
         ];
+        settings.extend(
+            options
+                .requires_verified_email
+                .then(|| "--oidc-require-verified-email=true".to_owned()),
+        );
         let scopes = options.scopes.iter();
         settings.extend(scopes.map(|scopes| format!("--oidc-scopes={}", scopes.join(","))));
         let unusable = self.issuer.cached().and_then(|published| {
@@ -135,7 +142,7 @@ impl Oidc {
 
     /// Exchanges a code for an ID token, and returns the person whom that names.
     pub async fn finish(&self, source: LoginSource, grant: &Grant) -> Result<Person, ServiceError> {
-        let token = {
+        let (token, access_token) = {
             let place = self.by_address.first(source.address.map(network)).await;
             let _place = place.ok_or_else(too_many_requests)?;
             // Before the request, so that a client cannot skip it by leaving.
@@ -151,16 +158,48 @@ impl Oidc {
             }
             Err(Rejection::Claims(why)) => Err(why),
         };
-        let person = claims.and_then(|claims| person(&claims, &grant.verifier, &self.options));
-        person.map_err(|why| {
+        let rejected = |why| {
             from_code(
                 ErrorCode::Unauthenticated,
                 &format!("the provider's ID token {why}"),
             )
-        })
+        };
+        let claims = claims
+            .and_then(|claims| of_this_login(claims, &grant.verifier, &self.options))
+            .map_err(rejected)?;
+        let info = match access_token.filter(|_| needs_user_info(&claims, &self.options)) {
+            Some(access_token) => Box::pin(self.user_info(&claims["sub"], &access_token)).await,
+            None => Ok(Value::Null),
+        };
+        let person = person(&claims, info, &self.options).map_err(rejected)?;
+        if let Some(why) = &person.why_groups_are_unknown {
+            tracing::warn!(user = ?person.user, why, "a person's groups are unknown");
+        }
+        Ok(person)
     }
 
-    async fn exchange(&self, grant: &Grant) -> Result<String, ServiceError> {
+    /// Null if the provider has no such endpoint.
+    async fn user_info(&self, subject: &Value, access_token: &str) -> Result<Value, String> {
+        let published = self.issuer.cached();
+        let Some(published) = published.filter(|one| !one.discovery["userinfo_endpoint"].is_null())
+        else {
+            return Ok(Value::Null);
+        };
+        let url = endpoint(&published.discovery, "userinfo_endpoint")?;
+        let request = issuer::request(Method::GET, &url)
+            .authorization(Some(&format!("Bearer {access_token}")))
+            .timeout(USER_INFO_TIMEOUT);
+        let info = issuer::document(&self.options.issuer, &url, request).await?;
+        if info["sub"] != *subject {
+            return Err(format!(
+                "{url} does not return JSON with the ID token's subject"
+            ));
+        }
+        Ok(info)
+    }
+
+    /// Returns the ID token and the access token.
+    async fn exchange(&self, grant: &Grant) -> Result<(String, Option<String>), ServiceError> {
         let published = self.issuer.published().await?;
         let url = endpoint(&published.discovery, "token_endpoint");
         let url = url.map_err(ServiceError::failed_precondition)?;
@@ -179,51 +218,59 @@ impl Oidc {
         // RFC 6749, section 2.3.1.
         let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
         let basic = secret.as_deref().filter(|_| takes_basic);
-        let authorization = basic.map(|secret| http_client::basic(&(encoded(id), encoded(secret))));
-        if authorization.is_none() {
+        let login = basic.map(|secret| (encoded(id), encoded(secret)));
+        if login.is_none() {
             form.push(("client_id", id));
             form.extend(secret.as_deref().map(|secret| ("client_secret", secret)));
         }
-        let form = Serializer::new(String::new()).extend_pairs(form).finish();
-        let request = JsonRequest {
-            url: &url,
-            tls: &self.options.issuer.tls,
-            authorization,
-            body: Some(("application/x-www-form-urlencoded", form)),
-            timeout: REQUEST_TIMEOUT,
-        };
-        let error = match request.send().await {
-            Ok((status, response)) => {
-                match (response["id_token"].as_str(), response["error"].as_str()) {
-                    (Some(token), _) if status.is_success() => {
-                        *self.failure.lock() = None;
-                        return Ok(token.to_owned());
-                    }
-                    // Only the code: a description may quote the request.
-                    (_, Some(code)) if status.is_client_error() => {
-                        let advice = match code {
-                            "invalid_grant" => "log in again",
-                            _ => {
-                                "check the server's --oidc-client-id and --oidc-client-secret-file"
-                            }
-                        };
-                        let why = format!(
-                            "the provider rejected the login with {:?}; {advice}",
-                            printable(code, 64)
-                        );
-                        // Anybody can cause the other errors, with a wrong code.
-                        if code == "invalid_client" {
-                            *self.failure.lock() =
-                                Some(format!("{url} rejects the client's ID or secret"));
-                        }
-                        return Err(from_code(ErrorCode::Unauthenticated, &why));
-                    }
-                    _ => format!("HTTP status {status}, without an ID token"),
-                }
+        // A repetition is harmless: if the first attempt has spent the code, the provider rejects it.
+        let request = issuer::request(Method::POST, &url)
+            .login(login.as_ref())
+            .form(&form)
+            .hiding(secret.as_deref().unwrap_or_default())
+            .hiding(&grant.code)
+            .hiding(&grant.verifier);
+        let response = issuer::send(&self.options.issuer, &request).await;
+        let response = response.map_err(|why| self.failed(&format!("{url}: {why}")))?;
+        let (status, document) = (response.status, response.json());
+        let text = |field: &str| document[field].as_str().map(str::to_owned);
+        match (text("id_token"), text("error")) {
+            (Some(token), _) if status.is_success() => {
+                *self.failure.lock() = None;
+                Ok((token, text("access_token")))
             }
-            Err(why) => why,
-        };
-        Err(self.failed(&format!("{url}: {error}")))
+            (_, Some(code)) if status.is_client_error() => {
+                // Only operators see it. A client could guess the secret by what is left out.
+                let description = text("error_description").and_then(|text| request.quote(&text));
+                let description = description
+                    .map(|text| format!(": {text}"))
+                    .unwrap_or_default();
+                let code = printable(&code, 64);
+                tracing::info!("the provider rejected a login with {code:?}{description}");
+                // Anybody can cause the other errors, with a wrong code. Keycloak sends the second for a wrong secret.
+                if matches!(&*code, "invalid_client" | "unauthorized_client") {
+                    *self.failure.lock() = Some(format!(
+                        "{url} rejects the client's ID or secret{description}"
+                    ));
+                }
+                let advice = match &*code {
+                    "invalid_grant" => "log in again",
+                    _ => {
+                        "see the server's log, and check its --oidc-client-id and --oidc-client-secret-file"
+                    }
+                };
+                let why = format!("the provider rejected the login with {code:?}; {advice}");
+                Err(from_code(ErrorCode::Unauthenticated, &why))
+            }
+            // The body may have other tokens.
+            _ if status.is_success() => {
+                Err(self.failed(&format!("{url}: HTTP status {status}, without an ID token")))
+            }
+            _ => Err(self.failed(&format!(
+                "{url}: HTTP status {}",
+                request.explain(&response)
+            ))),
+        }
     }
 
     /// Records why an exchange has failed, and returns the error for its client.
@@ -236,7 +283,7 @@ impl Oidc {
 }
 
 /// The checks of an ID token that are left after [`Issuer::verify`]. The error continues "the ID token".
-fn person(claims: &Value, verifier: &str, options: &OidcOptions) -> Result<Person, String> {
+fn of_this_login(claims: Value, verifier: &str, options: &OidcOptions) -> Result<Value, String> {
     if claims["nonce"] != nonce(verifier) {
         return Err("has the nonce of another login; log in again".to_owned());
     }
@@ -246,45 +293,7 @@ fn person(claims: &Value, verifier: &str, options: &OidcOptions) -> Result<Perso
     {
         return Err("was issued to another client".to_owned());
     }
-    let user_claim = &options.user_claim;
-    let name = claim(claims, user_claim).as_str();
-    let Some(name) = name.filter(|name| !name.is_empty()) else {
-        return Err(format!(
-            "has no claim {user_claim:?}; check the server's --oidc-scopes and --oidc-user-claim"
-        ));
-    };
-    // Some providers send it as text, and some not at all.
-    let is_unverified = claims
-        .get("email_verified")
-        .is_some_and(|is| *is != true && *is != "true");
-    if user_claim == "email" && is_unverified {
-        return Err(
-            "has an email address that is not verified; verify it at the provider".to_owned(),
-        );
-    }
-    let subject = claims["sub"].as_str().unwrap_or_default();
-    Ok(Person {
-        user: format!("{PERSON_PREFIX}{name}"),
-        subject: sha256(format!("{}\n{subject}", options.issuer.name)),
-        groups: strings(claim(claims, &options.groups_claim))
-            .map(str::to_owned)
-            .collect(),
-    })
-}
-
-/// A claim's own name may have dots, as a URL has.
-fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
-    claims
-        .get(name)
-        .unwrap_or_else(|| name.split('.').fold(claims, |outer, part| &outer[part]))
-}
-
-/// The items of a list, or a single text.
-fn strings(value: &Value) -> impl Iterator<Item = &str> {
-    let items = value
-        .as_array()
-        .map_or(std::slice::from_ref(value), Vec::as_slice);
-    items.iter().filter_map(Value::as_str)
+    Ok(claims)
 }
 
 fn nonce(verifier: &str) -> String {

@@ -84,6 +84,11 @@ impl Member {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             commit: quorate_server_base::commit::get().map(str::to_owned),
             certificates: self.options().tls.certificates(),
+            legacy_certificate_forms: quorate_tls::legacy::accepted()
+                .into_iter()
+                .filter(|(_, count)| *count > 0)
+                .map(|(form, _)| form.to_owned())
+                .collect(),
             listeners: self.options().tls.listeners.clone(),
             status: Some(self.status()),
             disk_free_bytes: self.disk_free().least(),

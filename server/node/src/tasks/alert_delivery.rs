@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_alert::Outbox;
+use quorate_http::Backoff;
 use quorate_proto::v1::Alert;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::receivers::{Kind, PostError, Receiver};
@@ -60,15 +61,19 @@ impl Delivery {
     async fn run(mut self) {
         let tick = self.member.traffic().interval().min(MAX_TICK);
         let (mut pause, mut last_term) = (tick, None);
+        let mut backoff = Backoff::new(2 * tick, MAX_PAUSE);
         loop {
             tokio::time::sleep(pause).await;
             let term = leading::term(&self.member);
             // A new leader skips a round, in which its predecessor can record its last delivery.
             let is_in_charge = std::mem::replace(&mut last_term, term) == term && term.is_some();
             match Box::pin(self.round(is_in_charge)).await {
-                Ok(()) => pause = tick,
+                Ok(()) => {
+                    backoff.reset();
+                    pause = tick;
+                }
                 Err(why) => {
-                    pause = MAX_PAUSE.min(pause * 2);
+                    pause = backoff.pause();
                     tracing::warn!(receiver = ?self.receiver, why, retry_in = ?pause, "cannot deliver alerts");
                 }
             }

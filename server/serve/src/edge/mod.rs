@@ -43,6 +43,7 @@ use crate::{CHORES_WITHIN, advertised, label_requests, service_manager};
 /// When it cannot start, or cannot go on.
 pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result<(), Failure> {
     let arguments: EdgeArguments = config.front_ends.parse()?;
+    config.tls.apply_to_process();
     arguments.check(&config)?;
     settings::restrict(&mut config)?;
     label_requests(&front_ends);

@@ -15,7 +15,7 @@ pub const SHARED_FLAGS: &str = "config name zone join join-token-file tls-san ce
     listen-client listen-metrics-urls advertise-client cors \
     host-whitelist ready-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
     client-cert-allowed-hostname client-crl-file allow-plaintext tls-min-version tls-max-version cipher-suites \
-    push-interval eviction-budget eviction-refill drain-timeout max-connections max-streams-per-connection max-namespaces \
+    strict-certificates push-interval eviction-budget eviction-refill drain-timeout max-connections max-streams-per-connection max-namespaces \
     max-services-per-namespace max-instances max-instances-per-service max-sessions client-threads log-format log-level";
 
 #[derive(Args, Default)]

@@ -106,6 +106,8 @@ pub struct Person {
     pub subject: String,
     /// All of the person's groups.
     pub groups: Vec<String>,
+    /// Set if `groups` is empty only because the provider has not supplied them. It ends with the next step.
+    pub why_groups_are_unknown: Option<String>,
 }
 
 impl AuthState {
@@ -126,6 +128,14 @@ impl AuthState {
             return Err(Error::new(ErrorCode::ResourceExhausted, why));
         }
         let denied = |why: String| Err(Error::new(ErrorCode::PermissionDenied, why));
+        // Stored groups never admit a person. One who needs them is rejected, and keeps them and its sessions.
+        if let Some(why) = &person.why_groups_are_unknown
+            && self
+                .user(user)
+                .is_none_or(|known| known.stored.roles.is_empty())
+        {
+            return denied(format!("the groups of user {user:?} are unknown: {why}"));
+        }
         let no_role = || {
             denied(format!(
                 "user {user:?} has no role: {}",
@@ -290,6 +300,7 @@ mod tests {
 
     fn person(name: &str, groups: &[&str]) -> Person {
         Person {
+            why_groups_are_unknown: None,
             user: format!("{PERSON_PREFIX}{name}"),
             subject: name.to_owned(),
             groups: groups.iter().map(|&group| group.to_owned()).collect(),

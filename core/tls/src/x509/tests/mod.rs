@@ -99,13 +99,16 @@ fn unsafe_chains_that_webpki_allows_are_rejected() {
 fn each_legacy_form_passes_only_with_an_operators_ca() {
     for (form, case) in legacy_cases() {
         assert_eq!(case.verdict(), Ok(Some(form)));
-        let system = Roots::new([case.trusted()]).of_system();
-        assert!(case.verdict_of(&system).is_err(), "{form}");
+        let plain = Roots::new([case.trusted()]).without_fallback();
+        assert!(case.verdict_of(&plain).is_err(), "{form}");
     }
+    let public: Edit = |c| c.root().subject = seq(&[&webpki_roots::TLS_SERVER_ROOTS[0].subject]);
+    assert_eq!(Case::new(0).with(public).verdict(), Ok(None));
     let own: Edit = |c| c.root().subject = name(&["Corp", "Quorate CA 01020304"]);
     assert_eq!(Case::new(0).with(own).verdict(), Ok(None));
     for (form, case) in issued_legacy_cases() {
         assert!(case.with(own).verdict().is_err(), "{form}");
+        assert!(case.with(public).verdict().is_err(), "{form}");
     }
 }
 
@@ -164,7 +167,7 @@ fn the_search_among_cas_of_one_name_is_bounded() {
         ca.subject = name(&["Same"]);
     }
     case.path[7].not_after = PAST;
-    let verdict = case.verdict_of(&Roots::new([case.trusted()]).of_system());
+    let verdict = case.verdict_of(&Roots::new([case.trusted()]).without_fallback());
     assert!(verdict.unwrap_err().contains("takes too long"));
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_http::{Target, basic};
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::v1::{CheckHeader, CheckProbe, CheckRequest, CheckSecrets, Probe, TlsProbe};
 use quorate_server_base::address;
-use quorate_server_base::http_client::{Target, basic};
 use quorate_types::{Error, Instance, Ttl, input};
 use serde::Deserialize;
 use serde_json::Value;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_http::Backoff;
 use quorate_proto::v1;
 use quorate_proto::v1::links_client::LinksClient;
 use quorate_registry::SourceId;
@@ -25,7 +26,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member responds to a ping every second.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
-const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Enough for 40 MB/s at a round trip of 200 ms.
 const STREAM_WINDOW: u32 = 8 << 20;
@@ -47,7 +47,7 @@ pub(super) async fn keep_open(
     events: mpsc::Sender<Event>,
 ) {
     static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-    let (mut pause, mut logged) = (MIN_PAUSE, String::new());
+    let (mut backoff, mut logged) = (Backoff::up_to(MAX_PAUSE), String::new());
     loop {
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let read = async {
@@ -68,7 +68,7 @@ pub(super) async fn keep_open(
                     .map_err(reason)?;
                 let response = response.ok_or("the stream has ended")?;
                 drop(events.send(Event::Response(id, response)).await);
-                pause = MIN_PAUSE;
+                backoff.reset();
                 logged.clear();
             }
         };
@@ -83,8 +83,7 @@ pub(super) async fn keep_open(
             logged.clone_from(&error);
         }
         drop(events.send(Event::Failed(id, error)).await);
-        sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
-        pause = (pause * 2).min(MAX_PAUSE);
+        sleep(backoff.pause()).await;
     }
 }
 

@@ -4,17 +4,13 @@
 
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_server_base::http_client;
-use quorate_server_base::http_client::Target;
+use quorate_http::{Backoff, Client, Request, Response, Route, Target, is_transient};
 use quorate_server_base::printable::printable;
 use quorate_server_config::{PeerUrl, V2Discovery};
 use quorate_server_data_dir::InitialCluster;
 use quorate_tls::Connector;
 use serde::Deserialize;
-use tokio::net::TcpStream;
 use url::Url;
 
 use super::{Gathered, Place, decide, line, member_id, read_size};
@@ -24,7 +20,6 @@ use crate::bootstrap::joining;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Registers a member that the others reach at `own`, and waits until the list is complete. Without `own`, as for a
 /// proxy, it only waits.
@@ -38,7 +33,7 @@ pub(in crate::bootstrap) async fn gather(
 ) -> Result<Place, String> {
     let service = Directory::new(discovery)?;
     if let Some(own) = own {
-        let address = service.address.parse::<PeerUrl>().ok();
+        let address = service.target.address.parse::<PeerUrl>().ok();
         joining::refuse_local(address.as_slice(), own)?;
         if name.contains(['=', ',']) {
             return Err(format!(
@@ -46,7 +41,7 @@ pub(in crate::bootstrap) async fn gather(
             ));
         }
     }
-    let failed = |why: String| format!("discovery at {} failed: {why}", service.address);
+    let failed = |why: String| format!("discovery at {} failed: {why}", service.target.address);
     let Gathered { founders, own } = service.complete(name, own).await.map_err(failed)?;
     match own {
         Some(own) => InitialCluster::new(&founders, &own, &service.path)
@@ -60,14 +55,10 @@ pub(in crate::bootstrap) async fn gather(
 
 /// A client of the token's directory.
 struct Directory {
-    /// `HOST:PORT`.
-    address: String,
-    /// The `Host` header, which omits a default port.
-    authority: String,
+    target: Target,
     /// Without a trailing slash.
     path: String,
-    tls: Option<Connector>,
-    authorization: Option<String>,
+    client: Client,
 }
 
 #[derive(Default, Deserialize)]
@@ -100,7 +91,7 @@ impl Directory {
             "invalid --discovery: expected a URL such as http://HOST:2379/v2/keys/discovery/TOKEN";
         let url = Url::parse(discovery.url.trim()).map_err(|_| invalid)?;
         let target = Target::of(&url).ok_or(invalid)?;
-        let login = match target.login {
+        let login = match target.login.clone() {
             None => discovery.access.login()?,
             given => given,
         };
@@ -109,17 +100,15 @@ impl Directory {
             format!("invalid TLS settings for --discovery: {}", error.message())
         })?;
         Ok(Self {
-            address: target.address,
-            authority: target.authority,
+            target: Target { login, ..target },
             path: url.path().trim_end_matches('/').to_owned(),
-            tls: tls.map(Connector::for_http1),
-            authorization: login.as_ref().map(http_client::basic),
+            client: Client::new(tls.unwrap_or_default(), Route::Environment),
         })
     }
 
     async fn complete(&self, name: &str, own: Option<&[String]>) -> Result<Gathered, String> {
         let size = self
-            .call(Method::GET, "/_config/size?quorum=true", "")
+            .call(Method::GET, "/_config/size?quorum=true", &[])
             .await?;
         let size = size.node.ok_or(
             "the cluster size is not set; for three members, run 'curl -X PUT URL/_config/size -d value=3' with the \
@@ -130,7 +119,7 @@ impl Directory {
         let id = id.map(|id| format!("{id:x}")).unwrap_or_default();
         let mut unregistered = own;
         loop {
-            let listing = self.call(Method::GET, "?quorum=true", "").await?;
+            let listing = self.call(Method::GET, "?quorum=true", &[]).await?;
             let directory = listing.node.ok_or("the token's directory was deleted")?;
             let mut nodes = directory.nodes;
             nodes.sort_by_key(|node| node.created_index);
@@ -143,9 +132,8 @@ impl Directory {
             if let Some(own) = unregistered.take() {
                 // A member that was interrupted finds its key, and keeps its place.
                 let value = line(name, own);
-                let form = format!("value={}", utf8_percent_encode(&value, NON_ALPHANUMERIC));
                 let key = format!("/{id}?prevExist=false");
-                self.call(Method::PUT, &key, &form).await?;
+                self.call(Method::PUT, &key, &[("value", &value)]).await?;
                 continue;
             }
             tracing::info!(
@@ -156,80 +144,70 @@ impl Directory {
             let next = listing.index.saturating_add(1);
             let wait = format!("?wait=true&recursive=true&waitIndex={next}");
             // However it ends, the next listing shows what has happened.
-            drop(self.send(Method::GET, &wait, "").await);
+            drop(
+                self.client
+                    .send(&self.request(Method::GET, &wait, &[]))
+                    .await,
+            );
             tokio::time::sleep(FIRST_PAUSE).await;
         }
     }
 
     /// Repeats a request until the service decides it. A key that is missing, or exists already, gives no node.
-    async fn call(&self, method: Method, rest: &str, form: &str) -> Result<Document, String> {
-        let mut pause = FIRST_PAUSE;
+    async fn call(
+        &self,
+        method: Method,
+        rest: &str,
+        form: &[(&str, &str)],
+    ) -> Result<Document, String> {
+        let request = self.request(method, rest, form);
+        let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
         loop {
-            let why = match self.send(method.clone(), rest, form).await {
-                Ok((status, Some(document)))
-                    if status.is_success() || matches!(document.error_code, 100 | 105) =>
-                {
-                    return Ok(document);
+            let why = match self.client.send(&request).await {
+                Ok(response) if is_transient(response.status) => {
+                    format!("the response status is {}", request.explain(&response))
                 }
-                Ok((StatusCode::UNAUTHORIZED, _)) => {
+                Ok(response) if response.status == StatusCode::UNAUTHORIZED => {
                     return Err(
                         "permission denied; set --discovery-user and its password to a user with \
                                 readwrite on the token's prefix"
                             .to_owned(),
                     );
                 }
-                Ok((status, _)) if matches!(status.as_u16(), 429 | 500 | 502..=504) => {
-                    format!("the response status is {status}")
-                }
-                Ok((status, _)) => {
-                    return Err(format!(
-                        "the response ({status}) is not that of a writable v2 keys API; check that the URL has the \
-                         form http://HOST:PORT/v2/keys/TOKEN, and that the server runs with --enable-v2"
+                Ok(response) => {
+                    return decision(&response).ok_or_else(|| format!(
+                        "the response ({}) is not that of a writable v2 keys API; check that the URL has the \
+                         form http://HOST:PORT/v2/keys/TOKEN, and that the server runs with --enable-v2",
+                        request.explain(&response)
                     ));
                 }
                 Err(error) => printable(&error.to_string(), 512),
             };
-            tracing::warn!(address = self.address, %why, "cannot reach the discovery service; will retry");
-            tokio::time::sleep(pause).await;
-            pause = MAX_PAUSE.min(pause * 2);
+            tracing::warn!(address = self.target.address, %why, "cannot reach the discovery service; will retry");
+            backoff.wait().await;
         }
     }
 
-    async fn send(
-        &self,
-        method: Method,
-        rest: &str,
-        form: &str,
-    ) -> anyhow::Result<(StatusCode, Option<Document>)> {
-        let target = format!("{}{rest}", self.path);
-        let mut request = http::Request::builder()
-            .method(method)
-            .uri(format!("/{}", target.trim_start_matches('/')))
-            .header(HOST, &self.authority)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        let exchange = Box::pin(self.exchange(request.body(form.to_owned())?));
-        tokio::time::timeout(REQUEST_TIMEOUT, exchange).await?
+    fn request(&self, method: Method, rest: &str, form: &[(&str, &str)]) -> Request {
+        let path = format!("{}{rest}", self.path);
+        Request::to(
+            method,
+            &self.target,
+            &format!("/{}", path.trim_start_matches('/')),
+        )
+        .login(self.target.login.as_ref())
+        .hiding_parts(&self.path)
+        .form(form)
+        .timeout(REQUEST_TIMEOUT)
     }
+}
 
-    async fn exchange(
-        &self,
-        request: http::Request<String>,
-    ) -> anyhow::Result<(StatusCode, Option<Document>)> {
-        let socket = TcpStream::connect(&self.address).await?;
-        let sent = http_client::send(socket, &self.address, self.tls.as_ref(), request);
-        let (response, _connection) = sent.await?;
-        let (head, body) = response.into_parts();
-        let body = axum::body::to_bytes(body, MAX_RESPONSE_BYTES).await?;
-        let index = head.headers.get("x-etcd-index");
-        let index = index.and_then(|index| index.to_str().ok()?.parse().ok());
-        let document = serde_json::from_slice::<Document>(&body).ok();
-        let document = document.map(|document| Document {
-            index: index.unwrap_or(0),
-            ..document
-        });
-        Ok((head.status, document))
-    }
+/// The document of a success, of a missing key, or of one that exists already.
+fn decision(response: &Response) -> Option<Document> {
+    let mut document: Document = serde_json::from_slice(&response.body).ok()?;
+    let index = response.headers.get("x-etcd-index");
+    document.index = index
+        .and_then(|index| index.to_str().ok()?.parse().ok())
+        .unwrap_or(0);
+    (response.status.is_success() || matches!(document.error_code, 100 | 105)).then_some(document)
 }

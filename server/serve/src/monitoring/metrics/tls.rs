@@ -28,6 +28,12 @@ impl Node {
             }),
         )?;
         to.counters(
+            "quorate_tls_legacy_certificates",
+            "Handshakes with a certificate chain of a legacy form, which --strict-certificates would reject",
+            "form",
+            &quorate_tls::legacy::accepted(),
+        )?;
+        to.counters(
             "quorate_tls_handshake_failures",
             "Connections to a TLS port that were not served: failed or timed-out handshakes, and plaintext",
             "listener",

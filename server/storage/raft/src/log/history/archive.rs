@@ -44,10 +44,16 @@ impl LogHistory {
     /// with the same hash have the same history. `None` if there is no such entry nearby. May block for the disk.
     #[must_use]
     pub fn fingerprint(&self, index: u64) -> Option<u64> {
+        Some(xxh3_64(&self.newest_commands(index)?.encode_to_vec()))
+    }
+
+    /// The entry that [`fingerprint`](Self::fingerprint) hashes.
+    #[must_use]
+    pub fn newest_commands(&self, index: u64) -> Option<LogEntry> {
         for index in (1..=index).rev().take(SAMPLE_DEPTH) {
             let entry = self.committed(index, index)?.pop()?;
             if entry.payload.is_some() {
-                return Some(xxh3_64(&entry.encode_to_vec()));
+                return Some(entry);
             }
         }
         None

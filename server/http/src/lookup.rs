@@ -1,7 +1,7 @@
-//! Resolves the host names of probe targets.
+//! Resolves host names.
 //!
 //! The system's resolver blocks a thread and cannot be cancelled. On tokio's blocking pool, lookups that hang would pile
-//! up behind timed-out probes, and delay other probes and the store's work. Here a name has at most one lookup at a time,
+//! up behind timed-out requests, and delay other requests and the store's work. Here a name has at most one lookup at a time,
 //! on its own thread.
 
 use std::collections::HashMap;
@@ -11,6 +11,7 @@ use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, anyhow};
 use parking_lot::Mutex;
+use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
 /// Names that are looked up at a time; further ones wait.
@@ -32,6 +33,13 @@ pub async fn resolve(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     let mut found = LOOKUPS.host(host.trim_matches(['[', ']'])).await?;
     found.iter_mut().for_each(|one| one.set_port(port));
     Ok(found)
+}
+
+/// Connects to `host:port`, without a proxy or a timeout.
+pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
+    let socket = TcpStream::connect(&resolve(address).await?[..]).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
 }
 
 struct Lookups {
@@ -67,7 +75,7 @@ impl Lookups {
         }
         let (outcome, lookup) = watch::channel(None);
         let (lookups, name) = (Arc::clone(self), host.to_owned());
-        let thread = std::thread::Builder::new().name("probe-lookup".to_owned());
+        let thread = std::thread::Builder::new().name("lookup".to_owned());
         thread.spawn(move || {
             let found = (lookups.resolver)(&name).map_err(|error| error.to_string());
             lookups.running.lock().remove(&name);

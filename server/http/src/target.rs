@@ -1,13 +1,8 @@
-//! One HTTP/1.1 request over a new connection: for probes, v2 discovery, alerts and backups.
+//! The server and the login that a URL names.
 
-use axum::body::Body;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
-use quorate_tls::{Connector, Stream};
-use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
 use url::{Position, Url};
 
 /// The server that an `http://` or `https://` URL names.
@@ -39,30 +34,16 @@ impl Target {
             login: (!user.is_empty()).then(|| (decoded(user), decoded(password))),
         })
     }
+
+    /// An IPv6 address loses its brackets.
+    pub(crate) fn host_and_port(&self) -> (&str, &str) {
+        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
+        (host.trim_matches(['[', ']']), port)
+    }
 }
 
 /// The `Authorization` header for a user and password.
 pub fn basic((user, password): &(String, String)) -> String {
     let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
     format!("Basic {encoded}")
-}
-
-/// Sends a request on a socket that is connected to `address`. The body arrives only while the handle is kept.
-pub async fn send(
-    socket: TcpStream,
-    address: &str,
-    tls: Option<&Connector>,
-    request: http::Request<impl Into<Body>>,
-) -> anyhow::Result<(http::Response<Body>, AbortOnDropHandle<hyper::Result<()>>)> {
-    let host = crate::address::split(address).0;
-    let socket = TokioIo::new(match tls {
-        Some(tls) => tls.connect(host, socket).await?,
-        None => Stream::from(socket),
-    });
-    let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
-    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let response = requests
-        .send_request(request.map(Into::<Body>::into))
-        .await?;
-    Ok((response.map(Body::new), connection))
 }

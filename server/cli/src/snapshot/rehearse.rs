@@ -1,0 +1,43 @@
+//! `quorate snapshot rehearse`: a whole restore, into a directory that is removed afterwards.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use clap::Args;
+
+use super::restore::{RestoreArguments, Source, restore};
+use super::work::Cancellation;
+use super::{encryption, tell};
+use crate::Ending;
+use crate::output::{Output, Printer};
+
+#[derive(Args, Debug)]
+pub(super) struct RehearseArguments {
+    #[command(flatten)]
+    source: Source,
+    /// Directory in which to restore; it needs room for about twice the data [default: TMPDIR, or /tmp]
+    #[arg(long, value_name = "DIR")]
+    scratch_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(super) async fn rehearse(
+    arguments: RehearseArguments,
+    cancellation: &mut Cancellation,
+) -> Ending {
+    let RehearseArguments {
+        source,
+        scratch_dir,
+        output,
+    } = arguments;
+    let (scratch, began) = (encryption::scratch(scratch_dir.as_deref())?, Instant::now());
+    let arguments = RestoreArguments::single(source, scratch.path().join("data"), output);
+    let (summary, reached) = restore(arguments, cancellation).await?;
+    tell(
+        &Printer::new(output),
+        &summary,
+        reached,
+        Some(began.elapsed()),
+    )
+}

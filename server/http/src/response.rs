@@ -1,0 +1,96 @@
+//! A response, whole or as a stream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::RETRY_AFTER;
+use http::{HeaderMap, StatusCode};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+
+use crate::client::Pool;
+use crate::error::{Error, within};
+use crate::route::Connection;
+
+pub struct Response<B = Bytes> {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: B,
+}
+
+/// A body that is still arriving. Dropping it closes the connection.
+pub struct Body {
+    pub(crate) incoming: Incoming,
+    pub(crate) timeout: Duration,
+    /// `None` once it is back in the pool.
+    pub(crate) connection: Option<Connection>,
+    pub(crate) pool: Option<Arc<Pool>>,
+}
+
+impl<B> Response<B> {
+    pub fn retry_after(&self) -> Option<Duration> {
+        let seconds = self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+        Some(Duration::from_secs(seconds))
+    }
+}
+
+impl Response {
+    /// Null if the body is not JSON.
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+}
+
+impl Response<Body> {
+    /// Reads the rest of the body, and fails if it has more than `max_bytes`.
+    pub async fn whole(mut self, max_bytes: usize) -> Result<Response, Error> {
+        let mut bytes = Vec::new();
+        while let Some(chunk) = self.body.chunk().await? {
+            if bytes.len() + chunk.len() > max_bytes {
+                return Err(Error::Permanent(format!(
+                    "the response has more than {max_bytes} bytes"
+                )));
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(Response {
+            status: self.status,
+            headers: self.headers,
+            body: bytes.into(),
+        })
+    }
+
+    /// With as much of the body as arrives in time, up to `max_bytes`: for an error page.
+    pub async fn start(mut self, max_bytes: usize, timeout: Duration) -> Response {
+        let mut bytes = Vec::new();
+        let reading = async {
+            while bytes.len() < max_bytes
+                && let Ok(Some(chunk)) = self.body.chunk().await
+            {
+                bytes.extend(chunk.into_iter().take(max_bytes - bytes.len()));
+            }
+        };
+        drop(tokio::time::timeout(timeout, reading).await);
+        Response {
+            status: self.status,
+            headers: self.headers,
+            body: bytes.into(),
+        }
+    }
+}
+
+impl Body {
+    /// `None` at the end. Each chunk has the request's timeout.
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        let next = async { self.incoming.frame().await.transpose().map_err(Error::of) };
+        let frame = within(self.timeout, next).await?;
+        if frame.is_none()
+            && let Some(pool) = &self.pool
+            && let Some(connection) = self.connection.take()
+        {
+            pool.keep(connection);
+        }
+        Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+    }
+}
