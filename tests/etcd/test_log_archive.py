@@ -141,6 +141,18 @@ def test_a_restore_never_skips_a_damaged_or_missing_file(servers, backups, tmp_p
     assert restore(backups, data)["keys"] == 3
 
 
+def test_a_backup_without_its_start_file_gives_way_to_an_earlier_one(servers, backups, tmp_path):
+    server = start(servers, backups, "--backup-interval", "1s")
+    until("it has two backups", lambda: len(ranges(backups, "--backups")) > 1)
+    put(server, "key")
+    until("the write is in a log file", lambda: list(backups.glob("*-log/*-r2-*.log")))
+    server.kill()
+    for file in [*backups.glob("*-r2.db"), *sorted(backups.glob("*-log/*.start"))[1:]]:
+        file.unlink()
+    reached = restore(backups, tmp_path / "restored")
+    assert (reached["keys"], reached["backup_number"]) == (1, 1)
+
+
 def test_the_leader_replaces_files_that_have_gone(servers, backups, tmp_path):
     server = start(servers, backups)
     for key in "abc":

@@ -118,11 +118,13 @@ def test_every_restored_store_equals_its_original(servers, minio, tmp_path, kind
             archived(location, put(member, f"app/{chance.randrange(10)}", str(chance.random())), env=env)
         points.append((time.time(), content(member)))
     last = put(members[0], "last")
-    [only] = archived(location, last, env=env)
-    assert not only["ends_at_gap"]
+    until("one range has every write", lambda: [one["last_revision"] for one in ranges(location, env=env)] == [last])
     for member in members:
         member.kill()
         assert not re.search("backup to .*(responds|attempts|gap)", member.output())
+
+    stored = curl("s3", f"http://{minio}/ops?list-type=2&prefix={kind}")
+    assert all(f"{one['backup']}.start" in stored for one in ranges(location, "--backups", env=env))
 
     options = {"env": env, "timeout": 5 * TIMEOUT}
     for moment, original in points:

@@ -41,7 +41,10 @@ pub(crate) async fn apply(
 /// Never a file beyond `new`: that is of a history whose first backup is still to come, or of the cluster's lost data.
 fn unneeded(archive: &[String], kept: &[Name], new: &Name) -> Vec<String> {
     let starts = archive.iter().filter_map(|path| Name::of_start(path));
-    let starts = starts.filter(|backup| backup.index <= new.index && !kept.contains(backup));
+    // A start file is written first, so a recent one may be of a backup that the previous leader is still uploading.
+    let own = kept.iter().filter(|backup| backup.index <= new.index);
+    let oldest = own.map(|backup| backup.number).min().unwrap_or(0);
+    let starts = starts.filter(|backup| backup.index <= new.index && backup.number < oldest);
     let logs = archive.iter().filter_map(|path| LogName::parse(path));
     let (mut needed, mut logs): (Vec<_>, Vec<_>) = logs
         .filter(|log| log.last <= new.index)
@@ -52,4 +55,23 @@ fn unneeded(archive: &[String], kept: &[Name], new: &Name) -> Vec<String> {
         .map(|backup| backup.start())
         .chain(logs.iter().map(LogName::to_string))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_another_leader_is_uploading_keeps_its_start_file() {
+        let [deleted, uploading, new] = [(1, 10), (2, 20), (2, 21)].map(|(number, index)| Name {
+            cluster_id: 1,
+            number,
+            unix_ms: index,
+            history: 1,
+            index,
+            revision: 1,
+        });
+        let archive = [deleted, uploading, new].map(|backup| backup.start());
+        assert_eq!(unneeded(&archive, &[new], &new), [deleted.start()]);
+    }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context as _, anyhow, ensure};
-use quorate_proto::snapshot::ArchiveFile;
+use quorate_proto::snapshot::{ArchiveFile, ReplayStart};
 use quorate_server_archive::{
     FaultKind, LogName, Name, Plan, Stop, Target, batch_of, blocking, create_private,
 };
@@ -71,12 +71,14 @@ pub(super) async fn snapshot(
             (index.map_err(|error| stopped(&error, &advice))?, i64::MAX)
         }
     };
-    let (backup, logs) = plan.files(max_index, max_revision);
     let last_revision = plan.range.last_revision();
     let earlier = format!(
         "give an earlier backup instead of the location, with your target or --to-revision {last_revision}: without a target, \
          the restore loses all changes after that backup"
     );
+    let (backup, logs, start) = files(location, &plan, max_index, max_revision)
+        .await
+        .map_err(|error| unusable(&error, &earlier))?;
     let bytes = AtomicU64::new(0);
     let fetching = location.destination.fetch(&backup, scratch, |done| {
         bytes.store(done, Ordering::Relaxed)
@@ -94,12 +96,12 @@ pub(super) async fn snapshot(
         revision: backup.revision,
         unix_ms: backup.unix_ms,
     };
-    if logs.is_empty() {
+    let Some(start) = start else {
         return Ok((file, reached));
-    }
+    };
 
     let store = scratch.join("store");
-    let replay = open(location, &backup, file, &store, max_revision, earlier).await?;
+    let replay = open(start, &backup, file, &store, max_revision, earlier).await?;
     let replaying = Replaying {
         replay,
         reached,
@@ -121,6 +123,43 @@ pub(super) async fn snapshot(
     let saved = work::blocking("saving", move |report| save(replay, &store, &path, report)).await;
     saved.map_err(|error| stopped(&error, "check the free space in --data-dir"))?;
     Ok((file, reached))
+}
+
+/// The backup, the log files after it, and if there are any, its start. If that is lost, an earlier backup leads to the same state.
+async fn files(
+    location: &Location,
+    plan: &Plan<'_>,
+    max_index: u64,
+    max_revision: i64,
+) -> anyhow::Result<(Name, Vec<LogName>, Option<ReplayStart>)> {
+    let mut range = plan.range.clone();
+    loop {
+        let (backup, logs) = Plan {
+            range: &range,
+            ..*plan
+        }
+        .files(max_index, max_revision);
+        if logs.is_empty() {
+            return Ok((backup, logs, None));
+        }
+        match location.read(&backup.start()).await {
+            Err(error)
+                if backup != *range.first() && FaultKind::of(&error) == FaultKind::Missing =>
+            {
+                warn(format_args!(
+                    "{error:#}; replaying from an earlier backup, which loses nothing"
+                ));
+                range.backups.retain(|other| *other != backup);
+            }
+            file => {
+                return Ok((
+                    backup,
+                    logs,
+                    Some(file?.start.context("the backup's start file is empty")?),
+                ));
+            }
+        }
+    }
 }
 
 /// Whether a file's storage has failed, and not just the file. A disk reports both alike.
@@ -149,16 +188,13 @@ fn last_index_until(
 
 /// Restores the backup in `file` into the scratch store. `earlier` is the advice if it is damaged.
 async fn open(
-    location: &Location,
+    start: ReplayStart,
     backup: &Name,
     file: PathBuf,
     store: &Path,
     max_revision: i64,
     earlier: String,
 ) -> Result<Replay, Failure> {
-    let start = location.read(&backup.start()).await;
-    let start = start.and_then(|file| file.start.context("the backup's start file is empty"));
-    let start = start.map_err(|error| unusable(&error, &earlier))?;
     let (store, backup) = (store.to_owned(), *backup);
     work::blocking("loading the backup", move |report| {
         let summary = restore_snapshot(
