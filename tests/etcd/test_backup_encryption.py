@@ -65,6 +65,9 @@ def test_a_saved_snapshot_can_be_encrypted(servers, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(("key", "words"), [("", "public key"), (FIRST[:-1], "age1"), (AGE_KEYS[FIRST], "private")])
 def test_a_wrong_public_key_stops_the_server(servers, key, words):
-    server = servers.member("serve", "--backup-to", "backups", "--backup-encrypt-to", key)
-    ended = run(*server.command, check=False, cwd=servers.directory)
-    assert ended.returncode == 2 and words in ended.stderr and "SECRET-KEY" not in ended.stderr.upper()
+    server = servers.member("serve", "--backup-to", "backups")
+    (servers.directory / "keys.toml").write_text(f"backup-encrypt-to = ['{key}']")
+    variable = {"QUORATE_BACKUP_ENCRYPT_TO": key}
+    for flags, env in (["--backup-encrypt-to", key], {}), (["--config", "keys.toml"], {}), ([], variable):
+        ended = run(*server.command, *flags, check=False, cwd=servers.directory, env=env)
+        assert ended.returncode == 2 and words in ended.stderr and "SECRET-KEY" not in ended.stderr.upper()

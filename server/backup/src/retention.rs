@@ -32,7 +32,7 @@ pub(crate) async fn apply(
     }
     match ahead.last() {
         Some(old) => anyhow::bail!(
-            "{old} has more history than this cluster, which was emptied or restored; restore that backup, or move the earlier ones away"
+            "{old} has more history than this cluster, which was emptied or restored; restore that backup, which loses this cluster's own writes, or move the earlier ones away"
         ),
         None => Ok(()),
     }

@@ -186,6 +186,7 @@ impl<'a> Schedule<'a> {
         stored.retain(|old| *old != name);
         tracing::info!(
             revision = name.revision,
+            encrypted = destination.recipients().is_some(),
             "stored the backup {name} in {destination}"
         );
         (self.next, self.history) = (began + settings.interval, name.history);

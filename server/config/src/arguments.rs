@@ -476,7 +476,8 @@ settings! {
 
     /// Comma-separated public keys from age-keygen, to which backups and the log archive are encrypted. A restore needs
     /// the private key of one of them [default: none]
-    #[arg(long, env = "QUORATE_BACKUP_ENCRYPT_TO", value_name = "KEY", help_heading = "Backups", hide_env_values = true)]
+    #[arg(long, env = "QUORATE_BACKUP_ENCRYPT_TO", value_name = "KEY", value_delimiter = ',',
+          help_heading = "Backups", hide_env_values = true)]
     backup_encrypt_to: Vec<String>,
 
     /// Time between two backups [default: 1h]

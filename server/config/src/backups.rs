@@ -53,9 +53,17 @@ impl BackupSettings {
             );
         }
         let log_interval = Some(log_interval).filter(|time| !time.is_zero());
+        // Elsewhere an empty value means none. Here it may come from a missing key file, and must not turn encryption off.
+        let encrypt_to = settings.backup_encrypt_to.clone().unwrap_or_default();
+        if encrypt_to.is_empty()
+            && (settings.backup_encrypt_to.is_some()
+                || std::env::var_os("QUORATE_BACKUP_ENCRYPT_TO").is_some())
+        {
+            return Err("'--backup-encrypt-to' is empty; give a public key, or remove the setting for unencrypted backups".to_owned());
+        }
         Ok(Some(Self {
             to,
-            encrypt_to: settings.backup_encrypt_to.clone().unwrap_or_default(),
+            encrypt_to,
             interval,
             keep,
             log_interval,

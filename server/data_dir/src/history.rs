@@ -89,7 +89,7 @@ impl DataDir {
             "{why}. If you still have the member's current directory, put it back. Otherwise run \
              'quorate member remove {}', then start with an empty directory and --join. If the other \
              members have no quorum, or this directory has the data that you want, keep it and recover with \
-             --force-new-cluster on the member with the newest data",
+             --force-new-cluster on the member with the newest data, which loses the writes that it lacks",
             self.identity.member_id
         ))
     }

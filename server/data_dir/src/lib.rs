@@ -318,7 +318,7 @@ fn refuse_unusable(path: &Path, identity: &Identity) -> Result<(), Failure> {
             format!(
                 "member {member} of cluster {cluster} has run here, but {WAL}/ and {STORE}/ are missing or empty; check \
              that their volumes are mounted. If the data is lost, empty the directory, then run 'quorate member \
-             remove {member}' and start with --join or, for a single server, restore a snapshot"
+             remove {member}' and start with --join or, for a single server, restore a snapshot, which loses all later writes"
             ),
         ));
     }

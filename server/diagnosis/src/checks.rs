@@ -161,7 +161,7 @@ fn quorum(cluster: &ClusterView) -> Option<Finding> {
     let advice = if cluster.voters_up() < cluster.majority() {
         format!(
             "start the voters that are down ({}); only if their data is lost for good, recover from a survivor with \
-             'quorate serve --force-new-cluster'",
+             'quorate serve --force-new-cluster', which loses the writes that the survivor lacks",
             labels(cluster.voters().filter(|voter| !voter.is_up))
         )
     } else {

@@ -15,7 +15,9 @@ use hyper::client::conn::http1::handshake;
 use hyper_util::client::legacy::connect::proxy::SocksV5;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use quorate_tls::{Connector, Stream};
+use quorate_types::input;
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 use tower::{ServiceExt as _, service_fn};
@@ -36,13 +38,21 @@ pub(crate) type Relay = AbortOnDropHandle<()>;
 impl Proxy {
     /// `None` unless it is a URL with the scheme http, https or socks5.
     pub fn parse(text: &str) -> Option<Self> {
+        let text = with_encoded_login(input::trim(text).trim_matches(['"', '\'']));
         let matcher = Matcher::builder().all(text).build();
-        let intercept = matcher.intercept(&Uri::from_static("https://any/"));
-        Self::new(intercept?, false)
+        let intercept = matcher.intercept(&Uri::from_static("https://any/"))?;
+        let is_known = matches!(
+            intercept.uri().scheme_str()?,
+            "http" | "https" | "socks5" | "socks5h"
+        );
+        is_known.then_some(Self {
+            intercept,
+            is_optional: false,
+        })
     }
 
-    /// By `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, with Go's rules.
-    pub(crate) fn from_environment(target: &Target) -> Option<Self> {
+    /// By `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, with Go's rules. The error is about a value that is no proxy.
+    pub(crate) fn from_environment(target: &Target) -> Option<Result<Self, String>> {
         let variable = |name: &str| {
             let values = [name.to_uppercase(), name.to_owned()].map(env::var);
             let mut values = values.into_iter().flatten();
@@ -64,24 +74,22 @@ impl Proxy {
                 .trim_matches(['[', ']'])
         });
         let matcher = Matcher::builder()
-            .all(variable(&format!("{scheme}_proxy")))
+            .all("any")
             .no(Vec::from_iter(exempt).join(","))
             .build();
-        Self::new(
-            matcher.intercept(&format!("{scheme}://{}", target.authority).parse().ok()?)?,
-            true,
-        )
-    }
-
-    fn new(intercept: Intercept, is_optional: bool) -> Option<Self> {
-        let is_known = matches!(
-            intercept.uri().scheme_str()?,
-            "http" | "https" | "socks5" | "socks5h"
-        );
-        is_known.then_some(Self {
-            intercept,
-            is_optional,
-        })
+        matcher.intercept(&format!("{scheme}://{}", target.authority).parse().ok()?)?;
+        let name = format!("{scheme}_proxy");
+        let text = Some(variable(&name)).filter(|text| !text.trim().is_empty())?;
+        let proxy = Self::parse(&text).map(|proxy| Self {
+            is_optional: true,
+            ..proxy
+        });
+        Some(proxy.ok_or_else(|| {
+            format!(
+                "{} is not a URL with the scheme http, https or socks5",
+                name.to_uppercase()
+            )
+        }))
     }
 
     /// Whether the proxy takes the request itself, instead of opening a tunnel.
@@ -161,6 +169,21 @@ impl Proxy {
             .io
             .into_inner())
     }
+}
+
+/// Takes all before the last `@` for the login, so that no part of an unescaped password passes for the host.
+fn with_encoded_login(url: &str) -> String {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    let Some((login, host)) = rest.rsplit_once('@') else {
+        return url.to_owned();
+    };
+    let encoded = |part| {
+        percent_encode(&Vec::from_iter(percent_decode_str(part)), NON_ALPHANUMERIC).to_string()
+    };
+    format!(
+        "{scheme}://{}@{host}",
+        Vec::from_iter(login.splitn(2, ':').map(encoded)).join(":")
+    )
 }
 
 /// Without its user and password.

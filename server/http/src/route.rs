@@ -55,7 +55,14 @@ impl Route {
         };
         let proxy = match self {
             Self::Direct => None,
-            Self::Environment => Proxy::from_environment(target).map(Box::new),
+            Self::Environment => match Proxy::from_environment(target).transpose() {
+                Ok(proxy) => proxy.map(Box::new),
+                Err(why) => {
+                    return start(None).await.map_err(|error| {
+                        Error::Connection(format!("{why}; and directly: {error}"))
+                    });
+                }
+            },
             Self::Through(proxy) => Some(proxy.clone()),
         };
         let Some(proxy) = proxy else {

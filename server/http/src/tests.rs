@@ -105,3 +105,18 @@ fn a_text_that_repeats_a_secret_is_not_quoted() {
         "no such channel"
     );
 }
+
+#[test]
+fn a_proxys_password_need_not_be_escaped() {
+    for (text, password) in [
+        ("http://CORP\\bob:P@ss#1/^:@proxy:8 \n", "P@ss#1/^:"),
+        ("'CORP%5Cbob:p%40ss@proxy:8/'", "p@ss"),
+    ] {
+        let proxy = Proxy::parse(text).unwrap();
+        assert_eq!(proxy.to_string(), "http://proxy:8/");
+        assert_eq!(
+            *proxy.login().unwrap(),
+            basic(&("CORP\\bob".into(), password.into()))
+        );
+    }
+}

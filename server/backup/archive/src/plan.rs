@@ -103,7 +103,7 @@ impl<'a> Plan<'a> {
         {
             let message = format!(
                 "the target fits several histories of a cluster that was emptied or restored: {}; see 'quorate snapshot list \
-                 --backups', and give one backup instead of the location",
+                 --backups', and give one backup instead of the location, with a target: without one, all changes after that backup are lost",
                 listed(found.iter().map(|(_, range, _)| *range))
             );
             return Err(Failure::new(Exit::Usage, message));

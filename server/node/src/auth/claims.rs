@@ -13,7 +13,7 @@ pub(super) fn needs_user_info(token: &Value, options: &OidcOptions) -> bool {
         || (options.requires_verified_email && verification(token).is_none())
 }
 
-/// `info` is null if UserInfo was not requested. The token's claims win. The error continues "the ID token".
+/// `info` is null if UserInfo was not requested. The token's claims win. The error continues "the profile".
 pub(super) fn person(
     token: &Value,
     info: Result<Value, String>,

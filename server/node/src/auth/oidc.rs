@@ -158,20 +158,21 @@ impl Oidc {
             }
             Err(Rejection::Claims(why)) => Err(why),
         };
-        let rejected = |why| {
+        let rejected = |source, why| {
             from_code(
                 ErrorCode::Unauthenticated,
-                &format!("the provider's ID token {why}"),
+                &format!("the provider's {source} {why}"),
             )
         };
         let claims = claims
             .and_then(|claims| of_this_login(claims, &grant.verifier, &self.options))
-            .map_err(rejected)?;
+            .map_err(|why| rejected("ID token", why))?;
         let info = match access_token.filter(|_| needs_user_info(&claims, &self.options)) {
             Some(access_token) => Box::pin(self.user_info(&claims["sub"], &access_token)).await,
             None => Ok(Value::Null),
         };
-        let person = person(&claims, info, &self.options).map_err(rejected)?;
+        let person = person(&claims, info, &self.options)
+            .map_err(|why| rejected("profile of this person", why))?;
         if let Some(why) = &person.why_groups_are_unknown {
             tracing::warn!(user = ?person.user, why, "a person's groups are unknown");
         }

@@ -577,7 +577,8 @@ impl Member {
             .is_err()
         {
             tracing::warn!(
-                "stopping before the keys of some cancelled lock and campaign requests are deleted; they stay until their leases expire"
+                "stopping with work left: the keys of any cancelled lock and campaign requests stay until their leases expire, \
+                 and any log archive lacks the last writes until the next leader adds them"
             );
         }
     }

@@ -41,14 +41,18 @@ impl Variables<'_> {
     /// A secret that was made from a file often ends with a line break.
     pub(super) fn get(&self, name: &str) -> Option<String> {
         let value = self.0(name).filter(|value| !value.trim().is_empty())?;
-        Some(value.trim_end_matches(['\r', '\n']).to_owned())
+        Some(match name {
+            // MinIO's may have spaces.
+            "AWS_SECRET_ACCESS_KEY" => value.trim_end_matches(['\r', '\n']).to_owned(),
+            _ => value.trim().to_owned(),
+        })
     }
 
     pub(super) fn region(&self) -> String {
         let region = self
             .get("AWS_REGION")
             .or_else(|| self.get("AWS_DEFAULT_REGION"));
-        region.as_deref().map_or("us-east-1", str::trim).to_owned()
+        region.unwrap_or_else(|| "us-east-1".to_owned())
     }
 
     /// A service's URL, and whether it is AWS's default.
@@ -77,7 +81,7 @@ impl Variables<'_> {
         let (mut url, is_default) = self.endpoint("s3")?;
         let host = url.host_str().unwrap_or_default().to_owned();
         let style = self.get("AWS_S3_ADDRESSING_STYLE").unwrap_or_default();
-        let is_virtual = match style.trim().to_lowercase().as_str() {
+        let is_virtual = match style.to_lowercase().as_str() {
             "path" => false,
             style if style.starts_with("virtual") => url.domain().is_some(),
             // AWS's certificates cover no host name with more dots.
@@ -86,7 +90,7 @@ impl Variables<'_> {
                 .iter()
                 .any(|domain| host.ends_with(domain)),
         };
-        if is_virtual && !host.starts_with(&format!("{bucket}.")) {
+        if is_virtual && (is_default || !host.starts_with(&format!("{bucket}."))) {
             url.set_host(Some(&format!("{bucket}.{host}")))?;
         }
         // This also replaces the bucket's name at the end of an endpoint, as R2's dashboard shows it.
@@ -135,7 +139,7 @@ impl Variables<'_> {
         }
         if self
             .get("AWS_EC2_METADATA_DISABLED")
-            .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+            .is_some_and(|value| value.eq_ignore_ascii_case("false"))
         {
             let name = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
             let url = url(
