@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import yaml
 from kube_cluster import Kubernetes, Release
 
 pytestmark = pytest.mark.full
@@ -24,7 +25,19 @@ client.settimeout(60)
 client.sendto(b"\0\1\0\0\0\1\0\0\0\0\0\0\2db\7service\7quorate\0\0\1\0\1", (sys.argv[1], 8600))
 print(client.recv(512).hex())
 """
+
+
+def extras(name: str) -> dict[str, object]:
+    """An environment and a service account that can be told from those of other workloads."""
+    return {
+        "extraEnv": [{"name": "OWNER", "valueFrom": {"secretKeyRef": {"name": name, "key": "owner"}}}],
+        "envFrom": [{"secretRef": {"name": name}}],
+        "serviceAccount": {"create": True, "name": name, "annotations": {"role": name}},
+    }
+
+
 EVERY_VALUE = {
+    **extras("members"),
     "image": {"repository": "example.test/quorate", "tag": 20261226},
     "imagePullSecrets": [{"name": "pull"}],
     "secure": {"caSecret": "own", "extraNames": ["*.example.test", "192.0.2.1"]},
@@ -35,6 +48,8 @@ EVERY_VALUE = {
         "replicas": 5,
         "config": {"lease-reads": False, "zone": "here"},
         "extraArgs": ["--auto-promote"],
+        "extraEnv": [{"name": "OWNER", "value": "voters"}],
+        "envFrom": [{"configMapRef": {"name": "voters"}, "prefix": "AWS_"}],
         "storage": {"size": "1Gi", "className": "fast"},
         "nodeSelector": {"disk": "ssd"},
         "tolerations": [{"key": "dedicated", "operator": "Exists"}],
@@ -42,7 +57,9 @@ EVERY_VALUE = {
     },
     "data": {"replicas": 3, "updateStrategy": "OnDelete"},
     "session": {"replicas": 2},
+    "resize": {"podAnnotations": {"inject": "false"}},
     "edge": {
+        **extras("edge"),
         "enabled": True,
         "tokenSecret": "edge",
         "dns": True,
@@ -56,6 +73,9 @@ EVERY_VALUE = {
     },
     "service": {"type": "NodePort", "annotations": {"a": "1"}},
     "sync": {
+        **extras("sync"),
+        "extraVolumes": [{"name": "more", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
         "enabled": True,
         "cluster": "1",
         "allNamespaces": True,
@@ -157,6 +177,14 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("edge.enabled=true,edge.tokenSecret=a,edge.resources=null", "requests.cpu"),
         ("edge.config.join=a:1", "/edge/config/join"),
         ("edge.config.listen-dns=a:1", "/edge/config/listen-dns"),
+        ("extraEnv.A=b", "/extraEnv"),
+        ("extraEnv[0].name=A,extraEnv[0].value=1", "/extraEnv/0/value"),
+        ("extraEnv[0].name=QUORATE_NAME", "QUORATE_NAME, which the chart"),
+        ("voters.extraEnv[0].name=QUORATE_QUOTA,config.quota=1GiB", "QUORATE_QUOTA, which the chart"),
+        ("edge.enabled=true,edge.tokenSecret=a,edge.extraEnv[0].name=POD_IP", "POD_IP, which the chart"),
+        ("envFrom[0].secretRef=a", "/envFrom/0/secretRef"),
+        ("serviceAccount.annotations.a=b", "without serviceAccount.create"),
+        ("sync.enabled=true,sync.cluster=a,sync.serviceAccount.create=false", "needs a service account"),
         ("fullnameOverride=" + "x" * 45, "at most 44"),
     ],
 )
@@ -185,6 +213,49 @@ def test_the_api_server_accepts_every_field(kubernetes, chart):
     assert environment["QUORATE_CORS"] == "http://a.test,http://b.test"
     (role,) = [one for one in objects if one["kind"] in ("Role", "ClusterRole")]
     assert (role["kind"], [rule["resources"] for rule in role["rules"]]) == ("ClusterRole", [["endpointslices"]])
+
+
+def test_each_workload_gets_its_own_environment_and_account(chart, tool):
+    command = [tool("helm"), "template", "quorate", chart, "--values=-", "--set=resize.followReplicas=true"]
+    rendered = subprocess.check_output(command, input=json.dumps(EVERY_VALUE), text=True)
+    objects = {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(rendered)}
+
+    def given(kind, name):
+        pod = objects[kind, name]["spec"]["template"]["spec"]
+        (container,) = pod["containers"]
+        variables = [one for one in container.get("env", []) if one["name"] == "OWNER"]
+        return pod.get("serviceAccountName"), variables, container.get("envFrom")
+
+    for kind, group, name in [
+        ("StatefulSet", "data", "members"),
+        ("StatefulSet", "session", "members"),
+        ("Deployment", "edge", "edge"),
+        ("Deployment", "sync", "sync"),
+    ]:
+        assert given(kind, f"quorate-{group}") == (name, extras(name)["extraEnv"], extras(name)["envFrom"])
+        assert objects["ServiceAccount", name]["metadata"]["annotations"] == {"role": name}
+    own = EVERY_VALUE["voters"]
+    assert given("StatefulSet", "quorate") == ("members", own["extraEnv"], EVERY_VALUE["envFrom"] + own["envFrom"])
+    assert given("Deployment", "quorate-scaler") == ("quorate-scaler", [], None)
+    assert given("Job", "quorate-resize") == (None, [], None)
+    assert objects["Job", "quorate-resize"]["spec"]["template"]["metadata"]["annotations"] == {"inject": "false"}
+    (sync,) = objects["Deployment", "quorate-sync"]["spec"]["template"]["spec"]["containers"]
+    assert [mount["name"] for mount in sync["volumeMounts"]] == ["more", "credentials"]
+    bound = {one["kind"]: [each["name"] for each in one["subjects"]] for one in objects.values() if "subjects" in one}
+    assert bound == {"RoleBinding": ["quorate-scaler", "members"], "ClusterRoleBinding": ["sync"]}
+
+
+def test_an_upgrade_adds_a_service_account_and_a_rollback_removes_it(release):
+    release.install("voters.replicas=1")
+    members = release.settle(1)
+    release.upgrade("serviceAccount.create=true,extraEnv[0].name=AWS_REGION,extraEnv[0].value=eu-west-1")
+    assert release.settle(1) == members
+    assert release.pods()["quorate-0"]["spec"]["serviceAccountName"] == "quorate"
+
+    release.helm("rollback", "quorate")
+    voters = release.kubernetes.api(f"/apis/apps/v1/namespaces/{release.namespace}/statefulsets/quorate")
+    assert "serviceAccountName" not in voters["spec"]["template"]["spec"]
+    assert release.settle(1) == members
 
 
 def test_a_default_release_is_closed_and_its_notes_give_a_service_access(release):

@@ -22,9 +22,20 @@ secure:
 config:
   auto-compaction-retention: 1h
 
+# More environment variables for the members, as a container's `env` and `envFrom`. A group's own override them.
+extraEnv: []
+envFrom: []
+
 # More files for the members, such as the secrets of single sign-on.
 extraVolumes: []
 extraVolumeMounts: []
+
+# The members' service account, such as one with a cloud role for backups.
+serviceAccount:
+  create: false
+  # Empty: with `create`, the name of the voters' StatefulSet. Without it, the members have no account of their own.
+  name: ""
+  annotations: {}
 
 # The members that vote in Raft.
 voters:
@@ -36,6 +47,9 @@ voters:
   config: {}
   # Flags that have no setting, such as --force-new-cluster.
   extraArgs: []
+  # Only the voters need the credentials for backups.
+  extraEnv: []
+  envFrom: []
   # RollingUpdate, or OnDelete to restart the pods yourself.
   updateStrategy: RollingUpdate
   # Kubernetes rejects a later change. Every member, in every group, stores all keys; the default quota is 8GiB.
@@ -51,6 +65,8 @@ data:
   replicas: 0
   config: {}
   extraArgs: []
+  extraEnv: []
+  envFrom: []
   updateStrategy: RollingUpdate
   storage: {size: 20Gi, className: ""}
   resources:
@@ -64,6 +80,8 @@ session:
   replicas: 0
   config: {}
   extraArgs: []
+  extraEnv: []
+  envFrom: []
   updateStrategy: RollingUpdate
   storage: {size: 20Gi, className: ""}
   resources:
@@ -95,8 +113,12 @@ edge:
   allowFrom: []
   # Settings of `quorate edge`, by the name of the flag. The top-level `config` does not apply.
   config: {}
+  # As at the top level, whose values are only for the members.
+  extraEnv: []
+  envFrom: []
   extraVolumes: []
   extraVolumeMounts: []
+  serviceAccount: {create: false, name: "", annotations: {}}
   resources:
     requests: {cpu: 250m, memory: 128Mi}
   nodeSelector: {}
@@ -123,6 +145,8 @@ resize:
   timeoutSeconds: 240
   # Also follow `kubectl scale`. The members' pods and a Deployment then get a token that can read the replica counts.
   followReplicas: false
+  # The Job does not get the top-level podAnnotations, because an injected sidecar can keep it from finishing.
+  podAnnotations: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 
@@ -142,6 +166,12 @@ sync:
   credentialsSecret: ""
   # More flags of `quorate sync kubernetes`, such as --copy-label=lane.
   extraArgs: []
+  # As at the top level, whose values are only for the members.
+  extraEnv: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  serviceAccount: {create: true, name: "", annotations: {}}
   replicas: 2
   resources:
     requests: {cpu: 50m, memory: 64Mi}

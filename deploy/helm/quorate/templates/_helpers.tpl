@@ -89,3 +89,39 @@ secret: {secretName: {{ include "quorate.caSecret" . | quote }}, defaultMode: 28
 {{- end -}}
 {{- concat $names (.Values.secure.extraNames | default list) | join "," -}}
 {{- end -}}
+
+{{/*
+The service account of "voters" (for all members), "edge" or "sync", as JSON. Its name is empty if there is none.
+The defaults are repeated here, because `helm upgrade --reuse-values` takes those of the installed chart.
+*/}}
+{{- define "quorate.account" -}}
+{{- $values := (first .).Values -}}
+{{- $own := (eq (last .) "voters" | ternary $values (get $values (last .))).serviceAccount | default dict -}}
+{{- $create := dig "create" (eq (last .) "sync") $own -}}
+{{- $name := $own.name | default ($create | ternary (include "quorate.groupName" .) "") -}}
+{{- dict "create" $create "name" $name "annotations" $own.annotations | toJson -}}
+{{- end -}}
+
+{{- define "quorate.accountName" -}}
+{{ (include "quorate.account" . | fromJson).name }}
+{{- end -}}
+
+{{/* The ServiceAccount object, if the chart creates it. */}}
+{{- define "quorate.serviceAccount" -}}
+{{- $account := include "quorate.account" . | fromJson -}}
+{{- if $account.create -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ quote $account.name }}
+  namespace: {{ (first .).Release.Namespace | quote }}
+  labels:
+    {{- include "quorate.labels" (first .) | nindent 4 }}
+  {{- with $account.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+{{- else if $account.annotations -}}
+  {{- $key := eq (last .) "voters" | ternary "serviceAccount" (print (last .) ".serviceAccount") -}}
+  {{- fail (printf "%s.annotations has no effect without %s.create; set that, or annotate your own account" $key $key) -}}
+{{- end -}}
+{{- end -}}

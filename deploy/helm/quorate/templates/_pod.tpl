@@ -1,13 +1,10 @@
 {{/* The pods. A template takes (list $ GROUP), unless its comment says otherwise. */}}
 
-{{/* The fields that all pods share. With (list $ "scaler" GROUP), the pod may read the replica counts. */}}
+{{/* The fields that all pods share. With (list $ "scaler" GROUP), the pod gets a token to read the replica counts. */}}
 {{- define "quorate.podSettings" -}}
 {{- $values := (first .).Values -}}
 {{- $isScaler := eq (index . 1) "scaler" -}}
 automountServiceAccountToken: {{ or $isScaler (eq (last .) "sync") }}
-{{- if $isScaler }}
-serviceAccountName: {{ include "quorate.groupName" (list (first .) "scaler") }}
-{{- end }}
 # The variables of a Service named quorate-* would look like settings.
 enableServiceLinks: false
 securityContext: {{ toJson $values.podSecurityContext }}
@@ -49,6 +46,29 @@ topologySpreadConstraints:
 - name: QUORATE_{{ $name | upper | replace "-" "_" }}
   value: {{ include "quorate.text" $value | quote }}
 {{- end }}
+{{- end -}}
+
+{{/* The entries of `env` for a list of variables, of which the last of each name counts. */}}
+{{- define "quorate.extraEnv" -}}
+{{- $last := dict -}}
+{{- range . }}{{ $_ := set $last .name . }}{{ end -}}
+{{- range . }}
+{{- with get $last .name }}
+- {{ toJson . }}
+{{- $_ := unset $last .name }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* Fails if a container's `env` has a name twice, which Kubernetes cannot patch or apply. */}}
+{{- define "quorate.checkEnv" -}}
+{{- $seen := dict -}}
+{{- range . -}}
+  {{- if hasKey $seen .name -}}
+    {{- fail (printf "extraEnv has %s, which the chart or `config` already sets; remove it from extraEnv" .name) -}}
+  {{- end -}}
+  {{- $_ := set $seen .name true -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The arguments that the scaler and the members' hooks share. Takes $. */}}
@@ -109,6 +129,10 @@ metadata:
   annotations: {{ toJson . }}
   {{- end }}
 spec:
+  {{- $account := include "quorate.accountName" (list $root "voters") }}
+  {{- if or $account $values.resize.followReplicas }}
+  serviceAccountName: {{ $account | default (include "quorate.groupName" (list $root "scaler")) | quote }}
+  {{- end }}
   {{- if $values.resize.followReplicas }}
   {{- include "quorate.podSettings" (list $root "scaler" $group) | nindent 2 }}
   terminationGracePeriodSeconds: {{ add $values.terminationGracePeriodSeconds $values.resize.timeoutSeconds }}
@@ -158,6 +182,12 @@ spec:
           value: /var/lib/quorate/root.pem
         {{- end }}
         {{- include "quorate.settings" $config | trim | nindent 8 }}
+        {{- with concat ($values.extraEnv | default list) ($own.extraEnv | default list) }}
+        {{- include "quorate.extraEnv" . | trim | nindent 8 }}
+        {{- end }}
+      {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
+      envFrom: {{ toJson . }}
+      {{- end }}
       ports:
         - {name: client, containerPort: 2379}
         - {name: peer, containerPort: 2380}

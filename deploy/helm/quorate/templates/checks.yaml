@@ -26,6 +26,8 @@
   {{- if and $edge.tokenSecret (not .Values.secure.enabled) }}
     {{- fail "edge.tokenSecret has no effect without secure.enabled; set both or neither" }}
   {{- end }}
+  {{- $workload := include (print .Template.BasePath "/edge.yaml") . | splitList "\n---" | first | fromYaml }}
+  {{- include "quorate.checkEnv" (first $workload.spec.template.spec.containers).env }}
   {{- if eq $edge.kind "Deployment" }}
     {{- if $edge.hostPorts }}
       {{- fail "edge.hostPorts needs edge.kind=DaemonSet" }}
@@ -41,6 +43,9 @@
 {{- if (.Values.sync).enabled }}
   {{- if not .Values.sync.cluster }}
     {{- fail "sync.cluster is empty; set it to a name that no other Kubernetes cluster uses" }}
+  {{- end }}
+  {{- if not (include "quorate.accountName" (list . "sync")) }}
+    {{- fail "the sync needs a service account; set sync.serviceAccount.create or sync.serviceAccount.name" }}
   {{- end }}
   {{- if and .Values.sync.allNamespaces .Values.sync.namespaces }}
     {{- fail "sync.allNamespaces conflicts with sync.namespaces; set one" }}

@@ -48,6 +48,9 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.podSettings" $group | nindent 6 }}
+      {{- with include "quorate.accountName" $group }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- with $edge.affinity }}
       affinity: {{ toJson . }}
@@ -95,6 +98,12 @@ spec:
               value: {{ include "quorate.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:2379
             {{- end }}
             {{- include "quorate.settings" $config | trim | nindent 12 }}
+            {{- with $edge.extraEnv }}
+            {{- include "quorate.extraEnv" . | trim | nindent 12 }}
+            {{- end }}
+          {{- with $edge.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           ports:
             {{- range $ports }}
             - name: {{ first . }}

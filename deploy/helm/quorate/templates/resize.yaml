@@ -22,6 +22,9 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+      {{- with .Values.resize.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- include "quorate.podSettings" (list . "voters") | nindent 6 }}
       restartPolicy: Never

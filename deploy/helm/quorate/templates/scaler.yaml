@@ -34,6 +34,9 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
+  {{- with include "quorate.accountName" (list . "voters") }}
+  - {kind: ServiceAccount, name: {{ quote . }}, namespace: {{ $.Release.Namespace | quote }}}
+  {{- end }}
 ---
 # Removes the members of surplus pods that ran no preStop hook, and makes room for new pods.
 apiVersion: apps/v1
@@ -60,6 +63,7 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.podSettings" (list . "scaler" "voters") | nindent 6 }}
+      serviceAccountName: {{ $name }}
       {{- if .Values.secure.enabled }}
       {{- include "quorate.rootCredentials" . | nindent 6 }}
       {{- end }}

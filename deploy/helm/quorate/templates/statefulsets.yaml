@@ -4,6 +4,7 @@
 {{- $name := include "quorate.groupName" (list $ $group) }}
 {{- $pod := include "quorate.pod" (list $ $group) }}
 {{- if $own.replicas }}
+{{- include "quorate.checkEnv" (first (fromYaml $pod).spec.containers).env }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -1,16 +1,10 @@
 {{- if (.Values.sync).enabled -}}
 {{- $sync := .Values.sync -}}
-{{- $account := include "quorate.groupName" (list . "sync") -}}
+{{- $account := include "quorate.accountName" (list . "sync") -}}
 {{- /* Releases of the same name in two namespaces must not share a role. */ -}}
-{{- $name := print $account ":" .Release.Namespace -}}
+{{- $name := print (include "quorate.groupName" (list . "sync")) ":" .Release.Namespace -}}
 {{- $kind := $sync.allNamespaces | ternary "ClusterRole" "Role" -}}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $account }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "quorate.labels" . | nindent 4 }}
+{{ include "quorate.serviceAccount" (list . "sync") }}
 {{- range $namespace := $sync.namespaces | default (list .Release.Namespace) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -39,6 +33,6 @@ metadata:
     {{- include "quorate.labels" $ | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ quote $.Release.Namespace }}}
+  - {kind: ServiceAccount, name: {{ quote $account }}, namespace: {{ quote $.Release.Namespace }}}
 {{- end }}
 {{- end }}

@@ -2,6 +2,12 @@
 {{- $sync := .Values.sync -}}
 {{- $name := include "quorate.groupName" (list . "sync") -}}
 {{- $namespaces := $sync.namespaces | default (list .Release.Namespace) -}}
+{{- $volumes := $sync.extraVolumes | default list -}}
+{{- $mounts := $sync.extraVolumeMounts | default list -}}
+{{- if .Values.secure.enabled -}}
+  {{- $volumes = append $volumes (dict "name" "credentials" "secret" (dict "secretName" $sync.credentialsSecret "defaultMode" 0440)) -}}
+  {{- $mounts = append $mounts (dict "name" "credentials" "mountPath" "/run/quorate" "readOnly" true) -}}
+{{- end -}}
 # Registers EndpointSlices as instances. One pod is elected, and the others stand by.
 apiVersion: apps/v1
 kind: Deployment
@@ -27,7 +33,7 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.podSettings" (list . "sync") | nindent 6 }}
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ include "quorate.accountName" (list . "sync") | quote }}
       {{- with $sync.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
@@ -64,9 +70,17 @@ spec:
             {{- end }}
             {{- if .Values.secure.enabled }}
             - --credentials=/run/quorate/credentials.pem
-          volumeMounts:
-            - {name: credentials, mountPath: /run/quorate, readOnly: true}
             {{- end }}
+          {{- with $sync.extraEnv }}
+          env:
+            {{- include "quorate.extraEnv" . | trim | nindent 12 }}
+          {{- end }}
+          {{- with $sync.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
+          {{- with $mounts }}
+          volumeMounts: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: metrics, containerPort: 2381}
           readinessProbe:
@@ -81,9 +95,7 @@ spec:
           resources: {{ toJson $sync.resources }}
           securityContext: {{ toJson .Values.securityContext }}
           terminationMessagePolicy: FallbackToLogsOnError
-      {{- if .Values.secure.enabled }}
-      volumes:
-        - name: credentials
-          secret: {secretName: {{ quote $sync.credentialsSecret }}, defaultMode: 288} # 0440
+      {{- with $volumes }}
+      volumes: {{ toJson . }}
       {{- end }}
 {{- end }}
