@@ -18,6 +18,9 @@ dependencies:
   - shellcheck=0.11.0
   - buildah=1.43.0
   - netavark=1.17.2
+  - seaweedfs=4.18
+  # The image's public CAs. Take the newest version for each release.
+  - ca-certificates=2026.10.18
   # The image's glibc. deploy/container/Containerfile names this version.
   - sysroot_linux-64=2.34
   - sysroot_linux-aarch64=2.34

@@ -31,6 +31,7 @@ def build_image(build: Build, binaries: Binaries, scratch: Path) -> Path:
     for path in [REPOSITORY / "LICENSE", *CONTAINERFILE.parent.rglob("*")]:
         if path.is_file():
             copy(path, context / path.relative_to(REPOSITORY))
+    copy(installed("ssl/cacert.pem"), context / "cacert.pem")
     notices.write(context, "quorate-server")
     # No step uses the network, but buildah does not start without its network helper.
     buildah = ["env", f"CONTAINERS_HELPER_BINARY_DIR={installed('lib/podman/netavark').parent}", "buildah"]
