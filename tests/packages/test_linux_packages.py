@@ -189,6 +189,24 @@ def test_systemd_accepts_the_unit_and_rates_it_as_hardened(unit, system, artifac
     system.shell(f"systemd-analyze security --offline=true --threshold=20 {unit}")
 
 
+def test_a_boot_starts_the_edge_node_and_does_not_wait_for_it(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    system.shell("systemctl enable quorate quorate-edge")
+    # systemd prints its units and the jobs of a boot, and runs nothing.
+    boot = system.shell("setpriv --reuid=quorate /lib/systemd/systemd --test --system --unit=multi-user.target")
+    assert "Action: quorate-edge.service -> start" in boot
+
+    def dependencies(unit):
+        dump = boot.partition(f"-> Unit {unit}:")[2].partition("-> Unit ")[0]
+        return set(re.findall(r"\t((?:Requires|Wants|Conflicts|Before|After): \S+\.target)", dump))
+
+    # The member's unit has the default dependencies.
+    edge = dependencies("quorate-edge.service")
+    assert {one for one in edge if one.startswith("Before")} == {"Before: shutdown.target"}
+    assert dependencies("quorate.service") - edge == {"Before: multi-user.target"}
+    assert {"Type=notify", "JobRunningTimeoutSec=90s"} <= set(system.path(EDGE_UNIT).read_text().splitlines())
+
+
 def test_failures_that_need_an_operator_are_not_restarted(system, artifact):
     system.install(artifact(PATTERNS["deb"]))
 
