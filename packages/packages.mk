@@ -1,6 +1,6 @@
 # Builds and tests the packages. docs/internals/packaging.md describes the steps.
 
-.PHONY: package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
+.PHONY: audit package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
 
 # The Linux architectures to build for: x86_64, aarch64 or both. The build machine is x86-64.
 ARCHES ?= x86_64 aarch64
@@ -78,6 +78,18 @@ package-musl: $(TOOLS)/installed $(VENV)/package-tools $(NODE_MODULES) ## Build 
 
 test-packages-musl: package-musl
 	QUORATE_DIST=$(CURDIR)/target/dist-musl QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages/on_musl.py
+
+# Not in target/tools, so that the check needs none of the other tools.
+CARGO_DENY_VERSION := 0.19.0
+CARGO_DENY := target/cargo-deny-$(CARGO_DENY_VERSION)/bin/cargo-deny
+# More arguments for `cargo deny check`. With --disable-fetch, it uses the advisory database that it has.
+AUDIT ?=
+audit: $(CARGO_DENY) ## Check the Rust dependencies for advisories, licences and sources (needs micromamba)
+	$(CARGO_DENY) --locked --workspace check $(AUDIT) advisories licenses sources
+
+$(CARGO_DENY):
+	$(call need,micromamba --version,install micromamba from https://mamba.readthedocs.io)
+	micromamba create -q -y -p $(abspath $(@D)/..) --override-channels -c conda-forge cargo-deny=$(CARGO_DENY_VERSION)
 
 NFPM_VERSION := 2.48.0
 $(TOOLS)/installed: packages/tools.yml
