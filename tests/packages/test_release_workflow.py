@@ -1,6 +1,7 @@
 """The release workflow cannot run here. It is linted, and its assembly runs on stand-ins for the binaries."""
 
 import os
+import re
 import sys
 import zipfile
 
@@ -13,6 +14,11 @@ pytestmark = pytest.mark.full
 def test_the_workflow_and_the_c_installer_pass_their_linters(tool, repository):
     run(tool("actionlint"), "-shellcheck", tool("shellcheck"), ".github/workflows/release.yml", cwd=repository)
     run(tool("shellcheck"), repository / "bindings/c/install.sh")
+
+
+def test_every_action_is_pinned_to_a_commit(repository):
+    for action in re.findall(r"uses: (.*)", (repository / ".github/workflows/release.yml").read_text()):
+        assert re.fullmatch(r"\S+@[0-9a-f]{40} # v[\d.]+", action)
 
 
 @pytest.mark.parametrize(
