@@ -22,6 +22,15 @@ tolerations: {{ toJson . }}
 {{- end }}
 {{- end -}}
 
+{{/*
+A service account that a later revision may drop. Takes its name. The API server fills each of these fields from the
+other, so unless Helm removes both, the pods keep an account that no longer exists.
+*/}}
+{{- define "quorate.optionalAccount" -}}
+serviceAccountName: {{ quote . }}
+serviceAccount: {{ quote . }}
+{{- end -}}
+
 {{- define "quorate.spread" -}}
 {{- $spread := (first .).Values.spread -}}
 topologySpreadConstraints:
@@ -131,7 +140,7 @@ metadata:
 spec:
   {{- $account := include "quorate.accountName" (list $root "voters") }}
   {{- if or $account $values.resize.followReplicas }}
-  serviceAccountName: {{ $account | default (include "quorate.groupName" (list $root "scaler")) | quote }}
+  {{- include "quorate.optionalAccount" ($account | default (include "quorate.groupName" (list $root "scaler"))) | nindent 2 }}
   {{- end }}
   {{- if $values.resize.followReplicas }}
   {{- include "quorate.podSettings" (list $root "scaler" $group) | nindent 2 }}

@@ -49,7 +49,7 @@ spec:
     spec:
       {{- include "quorate.podSettings" $group | nindent 6 }}
       {{- with include "quorate.accountName" $group }}
-      serviceAccountName: {{ quote . }}
+      {{- include "quorate.optionalAccount" . | nindent 6 }}
       {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- with $edge.affinity }}
