@@ -59,10 +59,10 @@ class Storage:
         container.start("unshare", "--mount", "sh", "-ec", script, "weed", "server", "-s3", *flags)
         until_success(lambda: self.request(container, "PUT"))
 
-    def request(self, container: Container, method: str) -> str:
+    def request(self, container: Container, method: str, path: str = "", *more: str) -> str:
         flags = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY}:{SECRET}", "--cacert", self.ca]
         flags += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
-        return container.run("curl", "-fs", "-X", method, *flags, f"{self.url}/ops")
+        return container.run("curl", "-fs", "-X", method, *flags, *more, f"{self.url}/ops{path}")
 
 
 class Member:
@@ -115,12 +115,17 @@ class Member:
         """Repeats a command, as with `kubectl exec`, until it succeeds."""
         return until_success(lambda: self.container.execute("/usr/bin/quorate", *arguments))
 
+    def has_rejected_a_certificate(self) -> bool:
+        return bool(re.search(r"(WARN|ERROR).*backup.*certificate", self.log.read_text()))
+
     def assert_backs_up(self, values: Values) -> None:
         self.storage.start(self.container)
+        # SeaweedFS makes buckets before it can store objects, and a failed backup is repeated only after a minute.
+        until_success(lambda: self.storage.request(self.container, "PUT", "/ready", "--data", "yes"))
         server = self.start(values)
 
         def backups() -> list[str]:
-            assert server.poll() is None
+            assert server.poll() is None and not self.has_rejected_a_certificate()
             return re.findall(r"<Key>(quorate/[^/<]*\.db)</Key>", self.storage.request(self.container, "GET"))
 
         backup = until("the bucket has a backup", backups, TIMEOUT)[0]
@@ -172,9 +177,7 @@ def test_a_private_ca_is_mounted_from_a_secret(member: Member, values: Values) -
 def test_storage_with_another_ca_gets_nothing(member: Member, values: Values) -> None:
     member.storage.start(member.container)
     member.start(values)
-    until(
-        "a backup fails", lambda: re.search(r"(?i)(WARN|ERROR).*backup.*certificate", member.log.read_text()), TIMEOUT
-    )
+    until("a backup fails", member.has_rejected_a_certificate, TIMEOUT)
     assert "<Key>" not in member.storage.request(member.container, "GET")
 
 
