@@ -192,7 +192,8 @@ def test_systemd_accepts_the_unit_and_rates_it_as_hardened(unit, system, artifac
 def test_a_boot_starts_the_edge_node_and_does_not_wait_for_it(system, artifact):
     system.install(artifact(PATTERNS["deb"]))
     system.shell("systemctl enable quorate quorate-edge")
-    # systemd prints its units and the jobs of a boot, and runs nothing.
+    # systemd prints its units and the jobs of a boot, and runs nothing. It only looks up its control group.
+    system.shell("mkdir -p /run/systemd /sys/fs/cgroup; unshare --cgroup mount -t cgroup2 -o ro none /sys/fs/cgroup")
     boot = system.shell("setpriv --reuid=quorate /lib/systemd/systemd --test --system --unit=multi-user.target")
     assert "Action: quorate-edge.service -> start" in boot
 
