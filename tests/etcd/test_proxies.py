@@ -55,12 +55,14 @@ def test_a_proxy_for_other_traffic_breaks_nothing(servers, trusted):
     bucket.intercept = lambda request: request.client_address[0] != "127.0.0.1" and error(403, "AccessDenied")
     silent = servers.enter_context(socket.create_server(("127.0.0.1", 0)))
     inspecting = Bucket(servers, tls(servers.directory / "other", "IP:0.0.0.0")[0])
+    error_page = serve(servers, lambda _: Reply(503, headers={"Content-Type": "text/html"}), trusted[0])
     for proxy in (
         "not a URL",
         servers.address(),
         f"127.0.0.1:{silent.getsockname()[1]}",
         f"127.0.0.1:{serve(servers, lambda _: Reply(403))}",
         proxy_to(servers, inspecting.port, []),
+        proxy_to(servers, error_page, []),
         proxy_to(servers, bucket.port, []),
     ):
         said = listing(bucket, f"https://0.0.0.0:{bucket.port}", AWS_CA_BUNDLE=trusted[1], https_proxy=proxy)

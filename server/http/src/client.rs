@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::header::{CONNECTION, PROXY_AUTHORIZATION};
+use http::header::{CONNECTION, CONTENT_TYPE, PROXY_AUTHORIZATION};
 use http::{HeaderValue, StatusCode};
 use parking_lot::Mutex;
 use quorate_tls::Connector;
@@ -18,7 +18,7 @@ use crate::{Backoff, Body, Error, Request, Response, Route, Target, is_transient
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Connecting may take a sixth of a request's timeout, and at least this long.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the direct connection after a 403 through a proxy.
+/// For the direct connection after a request through a proxy was blocked.
 const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
 /// S3 closes a connection after 20 s, and a firewall may drop one silently.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
@@ -95,15 +95,20 @@ impl Client {
     }
 
     /// Sends a forbidden request again without the environment's proxy: a server may admit only its own network, as a bucket
-    /// behind a VPC endpoint does.
+    /// behind a VPC endpoint does. Likewise after an error page, with which a proxy that inspects TLS reports an unreachable server.
     async fn bypass(&self, request: &Request, response: Response<Body>) -> Response<Body> {
         let proxy = response
             .body
             .connection
             .as_ref()
             .and_then(|one| one.proxy.as_ref());
-        if response.status != StatusCode::FORBIDDEN || !proxy.is_some_and(|proxy| proxy.is_optional)
-        {
+        let is_page = response
+            .headers
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
+        let is_blocked = response.status == StatusCode::FORBIDDEN
+            || (is_page && matches!(response.status.as_u16(), 502..=504));
+        if !is_blocked || !proxy.is_some_and(|proxy| proxy.is_optional) {
             return response;
         }
         let direct = async {

@@ -42,7 +42,7 @@ fn bash_completes_commands_flags_and_values() -> Result<()> {
         echo "${COMPREPLY[*]}""#;
     for (words, expected) in [
         (&["me"][..], "member\n"),
-        (&["snapshot", "r"], "restore\n"),
+        (&["snapshot", "res"], "restore\n"),
         (&["cluster-version", "--end"], "--endpoints\n"),
         (&["get", "--output", "j"], "json\n"),
     ] {

@@ -25,7 +25,6 @@ use super::{HashFlag, INTACT_COPY, failure, io_failure, unusable};
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
 const MAX_BUMP: f64 = 1e15;
 
-// The state to restore.
 #[derive(Args, Debug)]
 pub(super) struct Source {
     /// Snapshot file, of Quorate or of etcd 3.4 to 3.7; or the directory or s3://BUCKET/PREFIX of scheduled backups, or
