@@ -34,7 +34,7 @@ func (t trial) objection(found string, byGo error, byWebpki bool) string {
 		return "Go accepts it"
 	case !isAccepted && byWebpki && !unsafeByQuorate.MatchString(found):
 		return "webpki accepts it"
-	case !isAccepted || byGo == nil || t.isValidWithFewer():
+	case !isAccepted || byGo == nil || t.isValidWithFewer() || t.hasOverlookedRange(byGo):
 		return ""
 	case found != "ok":
 		return "the fallback accepts more than Go"
@@ -76,6 +76,20 @@ func excludesMore(ca, below *x509.Certificate) bool {
 	}
 	isMapped := func(address net.IP) bool { return len(address) == net.IPv6len && address.To4() != nil }
 	return len(ca.ExcludedIPRanges) > 0 && slices.ContainsFunc(below.IPAddresses, isMapped)
+}
+
+// hasOverlookedRange reports that Go rejects an address which every CA permits, as it can if one also permits an
+// IPv4-mapped range.
+func (t trial) hasOverlookedRange(byGo error) bool {
+	found := regexp.MustCompile(`IP address "(.*:.*)" is not permitted`).FindStringSubmatch(byGo.Error())
+	cas, err := x509.ParseCertificates(slices.Concat(slices.Concat(t.roots, t.chain[1:])...))
+	if found == nil || err != nil {
+		return false
+	}
+	covers := func(permitted *net.IPNet) bool { return permitted.Contains(net.ParseIP(found[1])) }
+	return !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool {
+		return len(ca.PermittedIPRanges) > 0 && !slices.ContainsFunc(ca.PermittedIPRanges, covers)
+	})
 }
 
 // hasOnePath reports whether Go's error must be about the path that Quorate has found.
