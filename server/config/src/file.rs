@@ -126,6 +126,7 @@ fn parse_setting(
             roles: (name == "roles").then(Vec::new),
             listen_client: (name == "listen-client").then(Vec::new),
             listen_peer: (name == "listen-peer").then(Vec::new),
+            backup_encrypt_to: (name == "backup-encrypt-to").then(Vec::new),
             ..ServeArguments::default()
         });
     }
