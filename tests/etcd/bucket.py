@@ -47,7 +47,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.route, self.query = unquote(url.path), dict(parse_qsl(url.query, keep_blank_values=True))
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         reply = self.server.respond(self)
-        headers = reply.headers | {"Content-Length": len(reply.body)}
+        headers = reply.headers | ({} if "Transfer-Encoding" in reply.headers else {"Content-Length": len(reply.body)})
         lines = [f"HTTP/1.1 {reply.status} Status", *(f"{name}: {value}" for name, value in headers.items())]
         response = "\r\n".join([*lines, "", ""]).encode() + reply.body
         self.wfile.write(response[: int(len(response) * reply.share)])

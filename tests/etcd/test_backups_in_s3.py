@@ -36,6 +36,16 @@ def test_every_request_survives_an_error_and_a_cut_response(servers, bucket, tmp
     assert restore(LOCATION, tmp_path / "restored", env=bucket.env)["keys"] == 1
 
 
+def test_a_gateway_may_send_files_in_chunks(servers, bucket, tmp_path):
+    def chunked(request):
+        body = bucket.respond(request).body
+        return Reply(body=b"%x\r\n%b\r\n0\r\n\r\n" % (len(body), body), headers={"Transfer-Encoding": "chunked"})
+
+    bucket.intercept = lambda request: request.command == "GET" and chunked(request)
+    archived(LOCATION, put(start(servers, bucket.env), "key"), env=bucket.env)
+    assert restore(LOCATION, tmp_path / "restored", env=bucket.env)["keys"] == 1
+
+
 def test_only_a_lost_file_gets_advice_that_loses_data(servers, bucket, tmp_path):
     server = start(servers, bucket.env)
     archived(LOCATION, 1, env=bucket.env)
@@ -76,6 +86,12 @@ def test_a_retention_rule_delays_deletes_without_an_alert(servers, bucket):
     server = start(servers, bucket.env, "--backup-interval", "1s", "--backup-keep", 1)
     first = until("it has three backups", lambda: bucket.keys(".db")[:-2])[0]
     assert "backup to" not in server.output()
+    # A hold on one backup keeps no other.
+    second, hold = bucket.keys(".db")[1], error(403, "ObjectUnderActiveHold")
+    bucket.intercept = lambda request: request.command == "DELETE" and request.route.endswith(first) and hold
+    until("the second is deleted", lambda: second not in bucket.files)
+    until("its start file is deleted", lambda: not bucket.keys(second.rpartition("/")[2] + ".start"))
+    assert bucket.keys(first.rpartition("/")[2] + ".start")
     bucket.intercept = lambda _: None
     until("the first is deleted", lambda: first not in bucket.files)
 

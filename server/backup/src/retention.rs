@@ -17,15 +17,15 @@ pub(crate) async fn apply(
         stored.into_iter().partition(|old| old.index <= new.index);
     own.push(new);
     let (old, kept) = own.split_at(own.len().saturating_sub(keep));
+    let first_kept = kept.first().unwrap_or(&new).number;
     let mut kept = [kept, &ahead[..]].concat();
-    for (at, backup) in old.iter().enumerate() {
+    for backup in old {
         if !destination.delete(&backup.to_string()).await? {
-            // The later ones are locked for longer.
-            kept.extend(&old[at..]);
-            break;
+            kept.push(*backup);
         }
     }
-    for path in unneeded(&destination.archive(new.cluster_id).await?, &kept, &new) {
+    let archive = destination.archive(new.cluster_id).await?;
+    for path in unneeded(&archive, &kept, first_kept, &new) {
         if !destination.delete(&path).await? {
             break;
         }
@@ -39,12 +39,13 @@ pub(crate) async fn apply(
 }
 
 /// Never a file beyond `new`: that is of a history whose first backup is still to come, or of the cluster's lost data.
-fn unneeded(archive: &[String], kept: &[Name], new: &Name) -> Vec<String> {
+/// `first_kept` is the number of the oldest backup within `--backup-keep`.
+fn unneeded(archive: &[String], kept: &[Name], first_kept: u64, new: &Name) -> Vec<String> {
     let starts = archive.iter().filter_map(|path| Name::of_start(path));
     // A start file is written first, so a recent one may be of a backup that the previous leader is still uploading.
-    let own = kept.iter().filter(|backup| backup.index <= new.index);
-    let oldest = own.map(|backup| backup.number).min().unwrap_or(0);
-    let starts = starts.filter(|backup| backup.index <= new.index && backup.number < oldest);
+    let starts = starts.filter(|backup| {
+        backup.index <= new.index && backup.number < first_kept && !kept.contains(backup)
+    });
     let logs = archive.iter().filter_map(|path| LogName::parse(path));
     let (mut needed, mut logs): (Vec<_>, Vec<_>) = logs
         .filter(|log| log.last <= new.index)
@@ -72,6 +73,9 @@ mod tests {
             revision: 1,
         });
         let archive = [deleted, uploading, new].map(|backup| backup.start());
-        assert_eq!(unneeded(&archive, &[new], &new), [deleted.start()]);
+        assert_eq!(
+            unneeded(&archive, &[new], new.number, &new),
+            [deleted.start()]
+        );
     }
 }

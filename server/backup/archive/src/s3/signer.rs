@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use http::header::CONTENT_LENGTH;
 use http::{HeaderValue, Method};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
@@ -86,9 +87,11 @@ impl Exchange for Signer {
         let method = message.method().clone();
         let (url, request) = self.signed(message).await?;
         let unreachable = |error| transport::unreachable(&url, &error);
-        let response = self.client.stream(&request).await.map_err(unreachable)?;
+        let mut response = self.client.stream(&request).await.map_err(unreachable)?;
         let is_success = response.status.is_success();
         if is_success && method == Method::GET && url.query().is_none() {
+            // The library requires a length, which a gateway that sends chunks omits. Nothing here reads it.
+            response.headers.entry(CONTENT_LENGTH).or_insert(0.into());
             return Ok(transport::response(
                 response.status,
                 response.headers,
