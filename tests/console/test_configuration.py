@@ -195,6 +195,8 @@ def test_a_release_is_steered_and_a_rejected_one_is_taken_back(server, document,
     until("it is rolled back", lambda: not api(server, "GET", route(name))["document"]["releasing"])
     refresh(page)
     expect(page.get_by_role("alert")).to_contain_text(re.compile("Version 3 was rolled back.*the limit is too high"))
+    expect(page.get_by_role("row", name="Acceptance")).to_contain_text("Failed")
+    expect(page.get_by_role("row", name="Served calls")).to_contain_text("Not checked")
 
     publish(server, name, "limit: 600\n")
     tab(page, "Listeners")

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import threading
+from types import SimpleNamespace
 
 import quorate
 from canary import cli
@@ -48,7 +49,7 @@ class Fleet(contextlib.ExitStack):
     def __init__(self, members, service, size, validator=None, in_force=None):
         super().__init__()
         self.endpoints, self.service, self.name = [member.client for member in members], service, f"{service}.yaml"
-        self.validator, self.clients, self.configs = validator, {}, {}
+        self.validator, self.clients, self.configs, self.instances = validator, {}, {}, {}
         for port in range(1, size + 1):
             self.start(f"127.0.0.1:{port}")
         await_listeners(members[0], self.name, in_force or size)
@@ -56,28 +57,32 @@ class Fleet(contextlib.ExitStack):
     def start(self, address):
         client = self.clients[address] = self.enter_context(quorate.Client(self.endpoints, request_timeout=TIMEOUT))
         port = address[-1]
-        client.register(self.service, address, ttl=600, zone=f"zone-{port}", metadata={"port": port}, keep=True)
+        self.instances[address] = client.register(
+            self.service, address, ttl=600, zone=f"zone-{port}", metadata={"port": port}, keep=True
+        )
         self.configs[address] = client.config(f"{self.name}", document=True, json=True, validator=self.validator)
 
     def having(self, version):
         return {address for address, one in self.configs.items() if one.snapshot().revision == version}
 
-    def keep_calling(self):
-        """Reports calls to the instances, each with the outcome and the latency that its configuration has."""
+    def keep_calling(self, document=None):
+        """Reports calls to the instances, each with the outcome and the latency that its configuration has, or the
+        caller's own `document`. Returns an object that counts the `calls`."""
         caller, stop = self.enter_context(quorate.Client(self.endpoints)), threading.Event()
         caller.discover(self.service)
+        own, counter = document and caller.config(document, document=True, json=True), SimpleNamespace(calls=0)
 
         def call():
-            number = 0
             while not stop.wait(0.002):
-                number += 1
+                counter.calls += 1
                 with contextlib.suppress(quorate.QuorateError):
                     pick = caller.pick(self.service)
-                    values = self.configs[pick.address].snapshot()
-                    fails = number % 7 < values.get("failures", 0)
+                    values = {**self.configs[pick.address].snapshot(), **(own.snapshot() if document else {})}
+                    fails = counter.calls % 7 < values.get("failures", 0)
                     pick.report(Outcome.FAIL if fails else Outcome.OK, latency=values.get("latency", 0.001))
 
         thread = threading.Thread(target=call)
         thread.start()
         self.callback(thread.join)
         self.callback(stop.set)
+        return counter

@@ -164,8 +164,29 @@ def test_a_file_is_kept_current_and_gets_its_content_back_if_the_command_fails(s
     await_listeners(server, "site.conf", 1)
     publish(server, "site.conf", "good 2", "--wait")
     assert "exit status: 1" in failure(publish(server, "site.conf", "bad", "--wait", check=False))[1]
-    assert (file.read_text(), file.stat().st_mode & 0o777, loaded.read_text()) == ("good 2", 0o640, "good 1\ngood 2\n")
+    # The command runs on the former content after each of two attempts.
+    assert loaded.read_text().startswith("good 1\n" + 3 * "good 2\n")
+    file.unlink()
+    until("the file is restored", lambda: file.exists() and file.read_text() == "good 2")
+    assert file.stat().st_mode & 0o777 == 0o640
     assert watcher.stop() == 0
+
+
+def test_a_watch_outlasts_a_passing_failure_and_writes_a_mounted_file(server, servers, tmp_path):
+    file, mounted, broken = tmp_path / "mounted.txt", tmp_path / "outside", tmp_path / "broken"
+    for path in file, mounted, broken:
+        path.write_text("a longer text")
+    publish(server, file.name, "one")
+    command = QUORATE, "config", "watch", file.name, file, "--endpoints", server.url, "--", "test", "!", "-e", broken
+    if run("unshare", "-rm", "true", check=False).returncode == 0:
+        command = "unshare", "-rm", "sh", "-c", f'mount --bind {mounted} {file} && exec "$@"', "sh", *command
+    else:
+        mounted = file
+    watcher = servers.spawn("passing", *command)
+    watcher.until("it is rejected", lambda: shown(server, "status", file.name)["rejected"] == 1)
+    broken.unlink()
+    await_listeners(server, file.name, 1)
+    assert mounted.read_text() == "one"
 
 
 def test_a_watch_that_was_killed_neither_counts_nor_confirms_what_its_command_has_not_passed(server, servers, tmp_path):

@@ -58,7 +58,7 @@ def test_calls_pass_a_good_version_and_take_back_one_that_fails_or_is_slow(serve
         assert "passed at 50%" in passed.stdout and len(fleet.having(4)) == 4
 
 
-def test_a_rejection_or_the_loss_of_the_chosen_listeners_takes_a_version_back(server):
+def test_a_rejection_takes_a_version_back_and_its_content_is_warned_of(server):
     def check(values):
         if values["n"] < 0:
             raise ValueError("n is negative")
@@ -70,13 +70,87 @@ def test_a_rejection_or_the_loss_of_the_chosen_listeners_takes_a_version_back(se
         assert code == 11 and "has rejected it: " in message and "n is negative" in message
         assert "a document that inherits it" in failure(publish(server, "shared.yaml", "n: -1", *QUICK, check=False))[1]
         assert "in force at 3 of 3" in publish(server, "shared.yaml", "n: 2", *QUICK).stdout
+        again = publish(server, fleet.name, "n: -1", "--draft").stderr
+        assert "version 2 had the same content, and was rolled back: a listener" in again
+    assert [one["state"] for one in shown(server, "versions", fleet.name)] == ["draft", "withdrawn", "current"]
 
-        publish(server, fleet.name, "n: 3", "--hold", "1h")
+
+def checks(server, name):
+    evidence = shown(server, "status", name)["document"]["release"]["rollout"]["evidence"]
+    return {one["name"]: one["state"] for one in evidence["checks"]}
+
+
+def test_an_instance_that_goes_down_in_the_last_step_takes_a_version_back(server):
+    publish(server, "last.yaml", "down: []")
+    with Fleet([server], "last", 2) as fleet:
+        for address, instance in fleet.instances.items():
+            live = fleet.configs[address]
+            instance.check(lambda address=address, live=live: address not in live["down"], interval=0.05)
+        publish(server, fleet.name, "down: [nobody]", "--steps", 50, "--paused")
         await_listeners(server, fleet.name, 1)
-        [chosen] = fleet.having(3)
-        fleet.clients[chosen].close()
-        assert "have disappeared" in failure(config(server, "status", fleet.name, "--wait", check=False))[1]
-    assert [one["state"] for one in shown(server, "versions", fleet.name)] == ["withdrawn", "withdrawn", "current"]
+        [other] = fleet.having(1)
+        config(server, "abort", fleet.name)
+        done = publish(server, fleet.name, f"down: ['{other}']", "--steps", 50, "--hold", "2s", "--wait", check=False)
+        assert (done.returncode, "gone down once" in done.stderr) == (11, True), done.stderr
+        assert "100%\tpassed at 50%" in done.stdout and "not checked: served calls" in done.stdout
+        assert checks(server, fleet.name).items() >= {"health": "failed", "made_calls": "not_checked"}.items()
+        assert "Check:    health: failed: chosen listeners" in config(server, "status", fleet.name).stdout
+
+
+def test_a_crash_takes_a_version_back_and_an_orderly_stop_does_not(server, servers):
+    program = (
+        "import os, sys, quorate\n"
+        "with quorate.Client(sys.argv[1]) as client:\n"
+        "    for values in client.config('ends.yaml', document=True).changes():\n"
+        "        if values['end'] == b'crash': os._exit(1)\n"
+        "        if values['end'] == b'stop' and not os.path.exists('stopped'): break\n"
+        "open('stopped', 'w')"
+    )
+    publish(server, "ends.yaml", "end: never")
+    for number in range(4):
+        servers.spawn(f"ends{number}", sys.executable, "-c", program, server.client)
+    await_listeners(server, "ends.yaml", 4)
+    passed = publish(server, "ends.yaml", "end: stop", "--steps", 10, "--hold", "1s", "--wait").stdout
+    assert "chose more listeners" in passed and "in force at 3 of 3" in passed
+    code, message = failure(publish(server, "ends.yaml", "end: crash", "--wait", "--hold", "1h", check=False))
+    assert (code, "have crashed once" in message) == (11, True), message
+
+
+def test_without_a_sibling_served_and_made_calls_are_compared_with_those_before(server):
+    publish(server, "alone.yaml", "n: 1")
+    publish(server, "caller.yaml", "n: 1")
+    with Fleet([server], "alone", 1) as fleet:
+        caller = fleet.keep_calling("caller.yaml")
+        await_listeners(server, "caller.yaml", 1)
+        for name, check in ("caller.yaml", "made_calls"), (fleet.name, "served_calls"):
+            enough = caller.calls + 600
+            until("there are calls to compare with", lambda enough=enough: caller.calls > enough)
+            code, message = failure(publish(server, name, "failures: 7", "--hold", "1h", "--wait", check=False))
+            assert (code, "before the release" in message) == (11, True), message
+            assert checks(server, name)[check] == "failed"
+
+
+def test_a_request_for_other_steps_is_no_success_and_a_release_does_not_block_a_directory(server, tmp_path):
+    def push(*flags):
+        return config(server, "push", tmp_path, *flags, check=False)
+
+    (busy := tmp_path / "busy.yaml").write_text("n: 1")
+    (free := tmp_path / "nginx.conf").write_text("one")
+    assert push().returncode == 0
+    with Fleet([server], "busy", 2):
+        busy.write_text("n: 2")
+        free.write_text("two")
+        pushed = push("--steps", 50, "--hold", "1h")
+        assert "version 2 is being released" in pushed.stdout and "it has no listener" in pushed.stderr
+        assert "unchanged" in publish(server, busy.name, "n: 2", "--steps", 50, "--hold", "1h").stdout
+        for flags in (), ("--steps", 100), ("--select", "zone=zone-1"):
+            assert "being released" in failure(publish(server, busy.name, "n: 2", *flags, check=False))[1]
+        for content, text, code in ("n: 2", "three", 0), ("n: 1", "four", 0), ("n: 3", "five", 1):
+            busy.write_text(content)
+            free.write_text(text)
+            assert push().returncode == code
+        assert config(server, "get", free.name).stdout == "four"
+        assert (push("--skip-busy").returncode, config(server, "get", free.name).stdout) == (8, "five")
 
 
 def test_waiting_fails_if_a_version_ends_its_listeners(server, servers):

@@ -70,6 +70,7 @@ def test_a_publication_has_the_documents_checks_and_compares_md5s(servers, membe
     assert api.http("POST", "v1/cs/configs", dataId="profiles.yaml", content="a: 1\n---\na: [")[0] == 400
     api.publish("profiles.yaml", "a: 1\n---\na: 2\n", type="yaml")
     assert api.content("profiles.yaml") == "a: 1\n---\na: 2\n"
+    assert json.loads(member.http("/v1/configs/profiles.yaml/content?values=true")[1])["values"] == {"a": "2"}
 
 
 def test_a_long_poll_returns_what_has_changed(member, api):

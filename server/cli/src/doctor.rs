@@ -5,12 +5,14 @@ use std::io::Write as _;
 use clap::Args;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
-use quorate_server_diagnosis::{Finding, Note, Severity, check_services, diagnose};
+use quorate_server_diagnosis::{
+    Finding, Note, Severity, check_documents, check_services, diagnose,
+};
 use serde_json::{Value, json};
 
 use super::output::Format;
 use super::survey::{Direct, survey};
-use super::{Context, Ending, reach, services, traffic};
+use super::{Context, Ending, documents, reach, services, traffic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -20,8 +22,8 @@ Examples:
       For a script: list the findings as JSON, and fail on warnings too
 
 It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
-disk space, alarms, compaction, versions, certificate expiry, ports without TLS or authentication, and the services \
-that you may discover. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
+disk space, alarms, compaction, versions, certificate expiry, ports without TLS or authentication, the services \
+that you may discover, and the documents that you may read. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
 
 It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise. Notes, such as on a cluster \
 without backups, go to stderr and never change the exit code.";
@@ -36,9 +38,14 @@ pub struct DoctorArguments {
 pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
     let connection = &context.connection;
     let listing = tokio::time::timeout(connection.request_timeout, services::list(connection, "*"));
-    let (survey, listed, failing) = tokio::join!(
+    let drifting = tokio::time::timeout(
+        connection.request_timeout,
+        documents::all_with_drift(connection),
+    );
+    let (survey, listed, drifting, failing) = tokio::join!(
         Box::pin(survey(context, Direct::All)),
         Box::pin(listing),
+        Box::pin(drifting),
         Box::pin(traffic::failing(connection, "*", false))
     );
     survey.require_access()?;
@@ -56,6 +63,12 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         Ok(Ok(listed)) => findings.extend(check_services(&listed.services, &failing)),
         Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),
         Err(_) => warn("services were not checked: no list in time"),
+    }
+    match drifting {
+        Ok(Ok(documents)) => findings.extend(check_documents(&documents)),
+        // An older server has no documents, and the other checks report a server's trouble.
+        Ok(Err(_)) => {}
+        Err(_) => warn("documents were not checked: no list in time"),
     }
     let is_error = |finding: &&Finding| finding.severity == Severity::Error;
     let errors = findings.iter().filter(is_error).count();

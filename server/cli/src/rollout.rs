@@ -9,7 +9,9 @@ use quorate_proto::v1::{
     ChangeRolloutRequest, GetRolloutRequest, ListRolloutsRequest, Rollout, RolloutAction,
     RolloutState, ServiceKey,
 };
-use quorate_rollout::{ROLLBACK_SCORE, action_name, bound_name, percentage, state_name, to_json};
+use quorate_rollout::{
+    ROLLBACK_SCORE, action_name, bound_name, check_state_name, percentage, state_name, to_json,
+};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
@@ -361,6 +363,11 @@ pub(super) fn print_evidence_and_events(
                 "Left out: {} calls of the time in which both sides were failing",
                 evidence.outage_calls
             ))?;
+        }
+        for check in &evidence.checks {
+            let [name, state] = [check.name.clone(), check_state_name(check.state())]
+                .map(|text| text.replace('_', " "));
+            line(&format!("Check:    {name}: {state}: {}", check.detail))?;
         }
         line("")?;
         let rows =

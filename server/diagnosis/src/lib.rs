@@ -1,6 +1,6 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
-//! - `view`: merges the members' reports; `checks`, `backups`, `issuers`, `links`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
+//! - `view`: merges the members' reports; `checks`, `backups`, `documents`, `issuers`, `links`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
 //! - `notes`: what it mentions without failing;
 //! - `report`, `slots`, `edges`: the documents of `GET /v1/cluster` and the routes below it.
 
@@ -8,6 +8,7 @@
 
 mod backups;
 mod checks;
+mod documents;
 mod edges;
 mod issuers;
 mod links;
@@ -22,6 +23,7 @@ mod tests;
 mod view;
 
 pub use self::checks::{Finding, Severity, diagnose};
+pub use self::documents::check_documents;
 pub use self::edges::ListedEdgeNode;
 pub use self::notes::Note;
 pub use self::report::ClusterReport;

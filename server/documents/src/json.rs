@@ -48,6 +48,10 @@ pub struct Document {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     secrets_key: Option<&'static str>,
+    /// Only in the response to an action, if there are any. For people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warnings: Option<Vec<String>>,
 }
 
 pub fn secrets_key(document: &v1::ConfigDocument) -> Option<&'static str> {
@@ -130,8 +134,11 @@ pub struct Change {
     changed: bool,
     /// `draft`, `releasing` or `current`.
     state: String,
-    /// From the version that was current: a line for each changed setting, and a unified diff.
+    /// From the version that was current: a line for each changed setting and for each changed value that the content
+    /// alone does not show, and a unified diff.
     diff: String,
+    /// For people: what may not be as the author meant, such as content that was rolled back.
+    warnings: Vec<String>,
 }
 
 /// Who has which version.
@@ -174,6 +181,8 @@ struct Listener {
     /// Why it rejects the version.
     #[schema(required)]
     rejection: Option<String>,
+    /// Of its program's instances together: `up`, `not_ready`, `down`, or `unregistered` if it has none.
+    health: String,
 }
 
 impl From<v1::Signature> for Author {
@@ -232,6 +241,7 @@ impl From<v1::ConfigDocument> for Document {
         });
         Self {
             secrets_key,
+            warnings: Some(document.warnings).filter(|all| !all.is_empty()),
             namespace,
             name,
             current,
@@ -273,6 +283,7 @@ impl From<v1::ConfigChange> for Change {
             changed: change.is_new,
             state,
             diff: change.diff,
+            warnings: change.warnings,
         }
     }
 }
@@ -285,6 +296,10 @@ impl From<v1::ConfigStatusResponse> for Status {
                 Some(_) => "rejected",
                 None if one.is_in_force => "in_force",
                 None => "pending",
+            },
+            health: {
+                let health = one.history.unwrap_or_default().health().as_str_name();
+                health.trim_start_matches("CONFIG_HEALTH_").to_lowercase()
             },
             host: one.host,
             source: one.source,

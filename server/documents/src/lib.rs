@@ -1,18 +1,25 @@
 //! The content of configuration documents, without I/O.
 //!
-//! - `syntax`: each format's parser, which makes a `tree`; `schema`: its JSON Schema;
+//! - `stack`: a version on its parents, which is all that other crates read a content by;
+//! - `syntax`: each format's parser, which makes a `tree` of each section; `profiles`: the sections that a reader gets;
+//! - `merge`: one tree of them; `schema`: its JSON Schema;
 //! - `values`: a tree as keys and values; `render`: as text again; `secrets`: its placeholders;
 //! - `diff`: two versions compared; `selection`: the listeners that get a version in release;
+//! - `foreign`: contents that another system has stored unchecked;
 //! - `state`: what a stored document says of its versions; `json`: documents for HTTP and the command line.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
 mod diff;
+pub mod foreign;
 pub mod json;
+mod merge;
+mod profiles;
 mod render;
 mod schema;
 pub mod secrets;
 pub mod selection;
+mod stack;
 pub mod state;
 mod syntax;
 #[cfg(test)]
@@ -21,11 +28,11 @@ mod tree;
 mod values;
 
 pub use self::diff::diff;
-pub use self::render::render;
+pub use self::profiles::Profiles;
 pub use self::schema::Schema;
-pub use self::syntax::{format_name, format_named, format_of_file, parse};
-pub use self::tree::{Node, Problem};
-pub use self::values::values;
+pub use self::stack::Stack;
+pub use self::syntax::{format_name, format_named, format_of_file};
+pub use self::tree::Problem;
 
 /// Of a version's content, in bytes.
 pub const MAX_CONTENT_BYTES: usize = 1 << 20;

@@ -4,10 +4,38 @@ use std::fmt::Write as _;
 
 use quorate_proto::v1::ConfigFormat;
 
-use crate::tree::{Kind, Node, Scalar, field};
+use crate::tree::{Kind, Node, Quotes, Scalar, field};
 
-/// Keys are sorted, and comments are lost.
-pub fn render(format: ConfigFormat, tree: &Node) -> String {
+/// The text with each secret in the place of its placeholder, and nothing else changed. `None` if a place is unknown.
+pub(crate) fn splice(format: ConfigFormat, text: &str, sections: &mut [Node]) -> Option<String> {
+    let mut filled = Vec::new();
+    for section in sections {
+        let _ = section.each_scalar(&mut |_, scalar| {
+            filled.extend(scalar.is_secret.then(|| scalar.clone()));
+            Ok(())
+        });
+    }
+    filled.sort_by_key(|one| one.span.as_ref().map(|span| span.start));
+    // An alias has the place of its anchor.
+    filled.dedup_by_key(|one| one.span.clone());
+    let (mut out, mut done) = (String::new(), 0);
+    for Scalar {
+        text: value, span, ..
+    } in filled
+    {
+        let span = span?;
+        out.push_str(text.get(done..span.start)?);
+        out.push_str(&match format {
+            ConfigFormat::Properties => property(&value, false),
+            _ => quoted(&value),
+        });
+        done = span.end;
+    }
+    Some(out + text.get(done..)?)
+}
+
+/// Comments are lost.
+pub(crate) fn render(format: ConfigFormat, tree: &Node) -> String {
     let mut out = String::new();
     match (format, &tree.kind) {
         (_, Kind::Scalar(text)) => out.push_str(&text.text),
@@ -35,14 +63,18 @@ pub fn render(format: ConfigFormat, tree: &Node) -> String {
 
 /// Follows a key's colon, or an item's dash.
 fn yaml(out: &mut String, node: &Node, indent: usize) {
+    if let Some(tag) = &node.tag {
+        let _ = write!(out, " {tag}");
+    }
     let mut entry = |head: &str, value| {
         let _ = write!(out, "\n{:indent$}{head}", "");
         yaml(out, value, indent + 2);
     };
     match &node.kind {
         Kind::Map(map) if !map.is_empty() => {
-            map.iter()
-                .for_each(|(key, value)| entry(&format!("{}:", name(key)), value));
+            for (key, value) in map {
+                entry(&format!("{}:", spelled(key, value.key_quotes)), value);
+            }
         }
         Kind::List(items) if !items.is_empty() => items.iter().for_each(|item| entry("-", item)),
         Kind::Map(_) => out.push_str(" {}"),
@@ -78,23 +110,25 @@ fn inline_toml(node: &Node) -> String {
     }
 }
 
-/// A key of YAML or TOML.
+/// A key of TOML.
 fn name(key: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-".contains(letter);
-    if !key.is_empty() && !key.starts_with('-') && key.chars().all(is_plain) {
-        return key.to_owned();
-    }
-    quoted(key)
+    spelled(key, Quotes::for_name(key))
 }
 
 fn scalar(value: &Scalar) -> String {
-    if value.is_bare && !value.text.contains(char::is_control) {
-        return value.text.clone();
-    }
-    quoted(&value.text)
+    spelled(&value.text, value.quotes)
 }
 
-/// A string that YAML and TOML read alike.
+fn spelled(text: &str, quotes: Quotes) -> String {
+    match quotes {
+        _ if text.contains(char::is_control) => quoted(text),
+        Quotes::None => text.to_owned(),
+        Quotes::Single => format!("'{}'", text.replace('\'', "''")),
+        Quotes::Double => quoted(text),
+    }
+}
+
+/// A string that YAML, JSON and TOML read alike.
 fn quoted(text: &str) -> String {
     let escaped = text.chars().map(|letter| match letter {
         '"' | '\\' => format!("\\{letter}"),

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::tree::{Node, Problem};
+use quorate_proto::v1::ConfigVersion;
 
-const START: &str = "${secret:";
+use crate::syntax::{Text, parse};
+use crate::tree::{Node, Place, Problem, Quotes, Scalar};
+
+pub(crate) const START: &str = "${secret:";
 /// In one document.
 const MAX_PLACEHOLDERS: usize = 64;
 /// Of one value, and of all of a version.
@@ -16,22 +19,31 @@ const QUOTED_BYTES: usize = 6;
 /// The names of the placeholders, each with the problem to report if it has no value.
 ///
 /// # Errors
-/// A placeholder is malformed, or there are too many.
-pub fn names(mut tree: Node) -> Result<BTreeMap<String, Problem>, Problem> {
+/// A mistake in the syntax; a placeholder is malformed, or there are too many.
+pub fn names(version: &ConfigVersion) -> Result<BTreeMap<String, Problem>, Problem> {
     let (mut names, mut count) = (BTreeMap::new(), 0);
-    tree.each_scalar(&mut |place, scalar| {
+    let mut visit = |place: Place, scalar: &mut Scalar| {
         for rest in scalar.text.split(START).skip(1) {
             let malformed = "a secret is written ${secret:NAME}, with up to 64 letters, digits, '.', '_' or '-'";
             let (name, _) = placeholder(rest).ok_or_else(|| place.problem("", malformed))?;
-            let why = format!("the secret {name} has no value; give one, as with --secret {name}=FILE");
-            names.entry(name.to_owned()).or_insert_with(|| place.problem("", why));
+            let why =
+                format!("the secret {name} has no value; give one, as with --secret {name}=FILE");
+            names
+                .entry(name.to_owned())
+                .or_insert_with(|| place.problem("", why));
             count += 1;
             if count > MAX_PLACEHOLDERS {
-                return Err(place.problem("", format!("a document has at most {MAX_PLACEHOLDERS} secrets")));
+                return Err(place.problem(
+                    "",
+                    format!("a document has at most {MAX_PLACEHOLDERS} secrets"),
+                ));
             }
         }
         Ok(())
-    })?;
+    };
+    for mut section in parse(Text::of(version))? {
+        section.each_scalar(&mut visit)?;
+    }
     Ok(names)
 }
 
@@ -43,7 +55,7 @@ fn placeholder(rest: &str) -> Option<(&str, &str)> {
 }
 
 /// Replaces the placeholders of one document.
-pub fn fill(tree: &mut Node, secrets: &BTreeMap<&str, String>) {
+pub(crate) fn fill(tree: &mut Node, secrets: &BTreeMap<&str, String>) {
     let _ = tree.each_scalar(&mut |_, scalar| {
         let Some((before, rest)) = scalar.text.split_once(START) else {
             return Ok(());
@@ -55,7 +67,7 @@ pub fn fill(tree: &mut Node, secrets: &BTreeMap<&str, String>) {
                 None => text.extend([START, rest]),
             }
         }
-        (scalar.text, scalar.is_bare, scalar.is_secret) = (text, false, true);
+        (scalar.text, scalar.quotes, scalar.is_secret) = (text, Quotes::Double, true);
         Ok(())
     });
 }

@@ -1,18 +1,14 @@
-//! Which listeners get a version in release.
-//!
-//! Each listener has a *bucket*, which orders it by a hash of its host. A step stores a *cut* in that order, so every
-//! member chooses the same listeners, a restarted program stays on its side, and a later step only adds some.
+//! What a release selects a listener by: its target, and the *bucket*, which orders listeners by a hash of their host.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_proto::v1::{ConfigListener, ConfigListenerState, ConfigRelease, ConfigTarget};
+use quorate_proto::v1::{ConfigListener, ConfigTarget};
+use quorate_rollout::releases::WITHIN_HOST;
 use quorate_types::{Error, ErrorCode, Selector, ServiceKey, input};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const MAX_ADDRESSES: usize = 64;
-/// The bits of a bucket that order the listeners of one host.
-const WITHIN_HOST: u64 = u32::MAX as u64;
 
 /// A [`ConfigTarget`] that has been read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,43 +94,6 @@ pub fn bucket(document: &ServiceKey, listener: &ConfigListener) -> u64 {
         .and_then(|one| one.instance.as_ref());
     let process = instance.map_or(&listener.id, |instance| &instance.id);
     (hash(&listener.host) & !WITHIN_HOST) | (hash(process) % WITHIN_HOST)
-}
-
-pub fn is_chosen(release: &ConfigRelease, listener: &ConfigListenerState) -> bool {
-    listener.is_targeted || listener.bucket < release.cut
-}
-
-/// Chooses `percent` of the listeners: at least one, and all only if there is no other. `None` adds none to the target's.
-pub fn choose(
-    release: &mut ConfigRelease,
-    percent: Option<u32>,
-    listeners: &[ConfigListenerState],
-) {
-    let present = Vec::from_iter(listeners.iter().filter(|one| !one.is_gone));
-    let others = present.iter().filter(|one| !one.is_targeted);
-    let mut buckets = Vec::from_iter(others.map(|one| one.bucket));
-    buckets.sort_unstable();
-    if let Some(percent) = percent {
-        let all = present.len();
-        let wanted = ((all * percent as usize + 50) / 100)
-            .min(all.saturating_sub(1))
-            .max(1);
-        let more = wanted.saturating_sub(all - buckets.len());
-        if let Some(&last) = more.checked_sub(1).and_then(|index| buckets.get(index)) {
-            // A whole host is chosen also for the programs that start there later.
-            let splits_host = buckets
-                .get(more)
-                .is_some_and(|next| next ^ last <= WITHIN_HOST);
-            release.cut = release.cut.max(if splits_host {
-                last + 1
-            } else {
-                last | WITHIN_HOST
-            });
-        }
-    }
-    let chosen = present.iter().filter(|one| is_chosen(release, one)).count();
-    (release.expected_canary, release.expected_stable) =
-        (chosen as u32, (present.len() - chosen) as u32);
 }
 
 /// Reads a listener's labels, such as `tier=gold,rack=7`.

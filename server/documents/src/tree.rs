@@ -1,18 +1,33 @@
 //! A document's values, with the place of each in its text.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::ops::Range;
 
+use indexmap::IndexMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 pub(crate) const MAX_DEPTH: usize = 64;
 
+/// In the author's order.
+pub(crate) type Map = IndexMap<String, Node>;
+
 #[derive(Clone, Debug)]
-pub struct Node {
+pub(crate) struct Node {
     pub(crate) place: Place,
     pub(crate) kind: Kind,
+    /// In YAML: its tag, as it can be written.
+    pub(crate) tag: Option<Box<str>>,
+    /// In YAML: the quotes of its key.
+    pub(crate) key_quotes: Quotes,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Quotes {
+    None,
+    Single,
+    #[default]
+    Double,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +40,7 @@ pub(crate) struct Place {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Kind {
-    Map(BTreeMap<String, Node>),
+    Map(Map),
     List(Vec<Node>),
     Scalar(Scalar),
 }
@@ -36,9 +51,10 @@ pub(crate) struct Scalar {
     pub(crate) text: String,
     /// Its JSON, unless it is a string.
     pub(crate) literal: Option<String>,
-    /// Whether it stood without quotes.
-    pub(crate) is_bare: bool,
+    pub(crate) quotes: Quotes,
     pub(crate) is_secret: bool,
+    /// Its bytes in the text, if it has the placeholder of a secret.
+    pub(crate) span: Option<Range<usize>>,
 }
 
 /// What is wrong with a document, and where.
@@ -47,14 +63,17 @@ pub struct Problem {
     pub(crate) place: Place,
     pub(crate) field: String,
     pub(crate) message: String,
+    /// Whether a schema misses a value, which another section may have.
+    pub(crate) is_omission: bool,
 }
 
 impl Place {
     pub(crate) fn problem(self, field: &str, message: impl Into<String>) -> Problem {
         Problem {
             place: self,
-            field: field.to_owned(),
-            message: message.into(),
+            field: format!("{field:.200}"),
+            message: format!("{:.300}", message.into()),
+            is_omission: false,
         }
     }
 }
@@ -72,9 +91,20 @@ impl fmt::Display for Problem {
             write!(f, "line {}: ", self.place.line)?;
         }
         if !self.field.is_empty() {
-            write!(f, "{:.200}: ", self.field)?;
+            write!(f, "{}: ", self.field)?;
         }
-        write!(f, "{:.300}", self.message)
+        f.write_str(&self.message)
+    }
+}
+
+impl Quotes {
+    /// Those that a key needs in both YAML and TOML.
+    pub(crate) fn for_name(key: &str) -> Self {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-".contains(letter);
+        match !key.is_empty() && !key.starts_with('-') && key.chars().all(is_plain) {
+            true => Self::None,
+            false => Self::Double,
+        }
     }
 }
 
@@ -83,8 +113,9 @@ impl Kind {
         Self::Scalar(Scalar {
             text: text.into(),
             literal: None,
-            is_bare: false,
+            quotes: Quotes::Double,
             is_secret: false,
+            span: None,
         })
     }
 
@@ -92,57 +123,64 @@ impl Kind {
         Self::Scalar(Scalar {
             text: text.into(),
             literal,
-            is_bare: true,
+            quotes: Quotes::None,
             is_secret: false,
+            span: None,
         })
     }
 }
 
 impl Node {
-    /// Lays a later document over this one. Maps are merged key by key; any other value is replaced, also where
-    /// the two spell its key differently, as `a.b` and `a: {b}`, or `list[0]` and `list[1]`.
-    pub fn merge(&mut self, later: Self) {
-        let mut replaced = HashSet::new();
-        later.collect_keys("", &mut replaced);
-        self.remove_keys("", &replaced);
-        self.merge_maps(later);
+    pub(crate) fn new(place: Place, mut kind: Kind) -> Self {
+        // Spare capacity would be most of a tree of small collections.
+        match &mut kind {
+            Kind::Map(map) => map.shrink_to_fit(),
+            Kind::List(list) => list.shrink_to_fit(),
+            Kind::Scalar(_) => {}
+        }
+        Self {
+            place,
+            kind,
+            tag: None,
+            key_quotes: Quotes::default(),
+        }
     }
 
-    fn collect_keys(&self, key: &str, keys: &mut HashSet<String>) {
+    pub(crate) fn empty(place: Place) -> Self {
+        Self::new(place, Kind::Map(Map::new()))
+    }
+
+    /// Whether it is a null or an empty map, as a key is whose entries are all commented out.
+    pub(crate) fn is_blank(&self) -> bool {
         match &self.kind {
-            Kind::Map(map) => {
-                for (name, value) in map {
-                    value.collect_keys(&field(key, name), keys);
-                }
-            }
-            _ => drop(keys.insert(without_index(key).to_owned())),
+            Kind::Map(map) => map.is_empty(),
+            Kind::List(_) => false,
+            Kind::Scalar(scalar) => scalar.literal.as_deref() == Some("null"),
         }
     }
 
-    /// Returns whether anything is left of this value.
-    fn remove_keys(&mut self, key: &str, keys: &HashSet<String>) -> bool {
+    /// Sorts its maps, and drops its tags and its choice of quotes.
+    pub(crate) fn normalize(&mut self) {
+        self.tag = None;
         match &mut self.kind {
-            Kind::Map(map) if !map.is_empty() => {
-                map.retain(|name, value| value.remove_keys(&field(key, name), keys));
-                !map.is_empty()
+            Kind::Map(map) => {
+                map.sort_unstable_keys();
+                for (key, value) in map {
+                    value.key_quotes = Quotes::for_name(key);
+                    value.normalize();
+                }
             }
-            _ => !keys.contains(without_index(key)),
+            Kind::List(list) => list.iter_mut().for_each(Self::normalize),
+            Kind::Scalar(scalar) if scalar.quotes == Quotes::Single => {
+                scalar.quotes = Quotes::Double;
+            }
+            Kind::Scalar(_) => {}
         }
     }
 
-    fn merge_maps(&mut self, later: Self) {
-        self.place = later.place;
-        match (&mut self.kind, later.kind) {
-            (Kind::Map(own), Kind::Map(later)) => {
-                for (key, value) in later {
-                    match own.entry(key) {
-                        Entry::Occupied(old) => old.into_mut().merge_maps(value),
-                        Entry::Vacant(new) => drop(new.insert(value)),
-                    }
-                }
-            }
-            (own, later) => *own = later,
-        }
+    /// With itself.
+    pub(crate) fn count(&self) -> usize {
+        1 + self.children().into_iter().map(Self::count).sum::<usize>()
     }
 
     pub(crate) fn children(&self) -> Vec<&Self> {
@@ -179,18 +217,11 @@ pub(crate) fn field(parent: &str, key: &str) -> String {
     }
 }
 
-/// The key of the list, for a key like `hosts[0].name`.
-fn without_index(key: &str) -> &str {
-    let mut brackets = key.match_indices('[').map(|(at, _)| at);
-    let index = brackets.find(|at| key[at + 1..].starts_with(|next: char| next.is_ascii_digit()));
-    &key[..index.unwrap_or(key.len())]
-}
-
 /// As JSON, with every digit of its numbers.
 impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.kind {
-            Kind::Map(map) => map.serialize(serializer),
+            Kind::Map(map) => serializer.collect_map(map),
             Kind::List(list) => list.serialize(serializer),
             Kind::Scalar(Scalar {
                 literal: Some(literal),

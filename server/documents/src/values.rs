@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_proto::v1::{ConfigEntry, ConfigValues};
 
+use crate::merge::Merged;
 use crate::tree::{Kind, Node, Place, Problem, field};
 
 const MAX_KEYS: usize = 10_000;
@@ -12,20 +13,57 @@ const MAX_BYTES: usize = 4 << 20;
 /// The key of a text, and of a list at the top.
 const CONTENT: &str = "content";
 
+/// Checks the limits without building any key, and so before any work that does.
+pub(crate) fn check_size(tree: &Node) -> Result<(), Problem> {
+    fn add(node: &Node, key_bytes: usize, sum: &mut (usize, usize)) -> Result<(), Problem> {
+        let dot = usize::from(key_bytes > 0);
+        let value_bytes = match &node.kind {
+            Kind::Map(map) if !map.is_empty() => {
+                let mut entries = map.iter();
+                return entries
+                    .try_for_each(|(name, one)| add(one, key_bytes + dot + name.len(), sum));
+            }
+            Kind::List(items) if !items.is_empty() => {
+                return items.iter().try_for_each(|one| add(one, key_bytes, sum));
+            }
+            Kind::Scalar(scalar) if !node.is_blank() && !scalar.is_secret => scalar.text.len(),
+            _ => 0,
+        };
+        *sum = (sum.0 + 1, sum.1 + key_bytes + value_bytes);
+        match sum.0 > MAX_KEYS || sum.1 > MAX_BYTES {
+            true => Err(too_large(node.place)),
+            false => Ok(()),
+        }
+    }
+    add(tree, 0, &mut (0, 0))
+}
+
+fn too_large(place: Place) -> Problem {
+    let why = format!(
+        "a document has at most {MAX_KEYS} values and {} MiB of them, with those that it inherits; split it",
+        MAX_BYTES >> 20
+    );
+    place.problem("", why)
+}
+
 /// Keys are like `db.hosts[0]`. With `as_json`, each value is JSON, and a list is one value.
 ///
 /// # Errors
 /// There are too many, or one document has two fields with the same key.
-pub fn values(tree: &Node, as_json: bool) -> Result<ConfigValues, Problem> {
+pub(crate) fn values(merged: &Merged, as_json: bool) -> Result<ConfigValues, Problem> {
     let mut flat = Flat {
         as_json,
         entries: BTreeMap::new(),
         bytes: 0,
     };
+    let tree = &merged.tree;
     match &tree.kind {
         Kind::Map(map) if map.is_empty() => {}
         Kind::Map(_) => flat.add(String::new(), tree)?,
         _ => flat.add(CONTENT.to_owned(), tree)?,
+    }
+    for (key, value) in &merged.covered {
+        flat.add(key.clone(), value)?;
     }
     let entries = flat.entries.into_iter();
     let entries = entries.map(|(key, (_, value, is_secret))| ConfigEntry {
@@ -53,7 +91,11 @@ impl Flat {
                     .iter()
                     .try_for_each(|(name, value)| self.add(field(&key, name), value));
             }
-            _ if self.as_json => serde_json::to_string(node).unwrap_or_default(),
+            _ if self.as_json => {
+                let mut sorted = node.clone();
+                sorted.normalize();
+                serde_json::to_string(&sorted).unwrap_or_default()
+            }
             Kind::List(items) if !items.is_empty() => {
                 let mut items = items.iter().enumerate();
                 return items
@@ -67,11 +109,7 @@ impl Flat {
         let (place, is_secret) = (node.place, node.has_secret());
         self.bytes += key.len() + if is_secret { 0 } else { value.len() };
         if self.entries.len() >= MAX_KEYS || self.bytes > MAX_BYTES {
-            let why = format!(
-                "a document has at most {MAX_KEYS} values and {} MiB of them, with those that it inherits; split it",
-                MAX_BYTES >> 20
-            );
-            return Err(place.problem("", why));
+            return Err(too_large(place));
         }
         match self.entries.get(&key).map(|(other, ..)| *other) {
             Some(other) if other.layer == place.layer => Err(place.problem(

@@ -9,7 +9,7 @@ use quorate_server_api::{IsLocal, Router, caller};
 use quorate_server_node::auth::Auth;
 use tonic::service::Routes;
 
-use crate::forward::Forwarder;
+use crate::forward::{Forwarder, documents};
 use crate::node::EdgeNode;
 
 struct Gate {
@@ -57,11 +57,12 @@ pub fn router(
 
 impl Gate {
     async fn serves(&self, head: &http::request::Parts) -> bool {
-        if !self
+        let is_local = self
             .is_local
             .iter()
-            .any(|is_local| is_local(&head.method, head.uri.path()))
-        {
+            .any(|is_local| is_local(&head.method, head.uri.path()));
+        let is_copied = self.auth.is_some() && documents::is_read(head);
+        if !(is_local || (is_copied && self.forwarder.is_cut_off().await)) {
             return false;
         }
         let Some(auth) = self.auth.as_ref().filter(|auth| auth.is_enabled()) else {

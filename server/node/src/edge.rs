@@ -1,5 +1,8 @@
 //! What the service and the members' peer port need to know of edge nodes. The rest is in `quorate-server-edge`.
 
+pub mod documents;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -24,6 +27,7 @@ pub struct Edge {
     pub status: watch::Receiver<UpstreamStatus>,
     pub traffic: Traffic,
     pub quotas: Quotas,
+    pub documents: Arc<documents::Copies>,
     pub stopping: CancellationToken,
 }
 

@@ -247,6 +247,10 @@ impl Service {
         self.0.site.max_bytes().1
     }
 
+    pub(super) fn site(&self) -> &Site {
+        &self.0.site
+    }
+
     pub fn registry(&self) -> &RegistryService {
         &self.0.registry
     }

@@ -71,7 +71,7 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
         .set_flags(&[&flags[..], &["--name", "m0"]].concat());
     cluster.member(0).restart()?;
     for member in cluster.members() {
-        until(async || Ok(version(member).await? == 5)).await?;
+        until(async || Ok(version(member).await? == 6)).await?;
     }
     cluster.leader().await?;
     let strict = kv(&cluster.members()[2]).await?;

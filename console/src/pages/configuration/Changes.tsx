@@ -7,7 +7,7 @@ import { paramsOf, readSource, type Scope, type Source } from './document';
 
 type Texts = Partial<Pick<Source, 'content' | 'schema'>>;
 
-/** The server's `diff` starts with a line for each changed setting and secret. */
+/** The server's `diff` starts with a line for each changed setting, secret and inherited value. */
 export function Changes({ before, after, diff }: { before: Texts; after: Texts; diff: string }) {
   const settings = (diff.split(/^--- /m)[0] ?? '').split('\n').filter(Boolean);
   return (

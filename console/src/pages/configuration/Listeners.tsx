@@ -89,7 +89,15 @@ export function Listeners({ status }: { status: Status }) {
               wide: true,
               cell: (one) => <Text>{one.document}</Text>,
             },
-            { header: 'Instances', wide: true, cell: ({ instances }) => <Text>{instances.join(', ')}</Text> },
+            {
+              header: 'Instances',
+              wide: true,
+              cell: ({ instances, health }) => (
+                <>
+                  <Text>{instances.join(', ')}</Text> {health === 'down' && <Badge tone="bad">down</Badge>}
+                </>
+              ),
+            },
             { header: 'Zone', wide: true, cell: ({ zone }) => <Text>{zone}</Text> },
             { header: 'User', wide: true, cell: ({ user }) => <Text>{user}</Text> },
           ]}

@@ -3,7 +3,7 @@
 import { useId, useState } from 'react';
 import { type Schema, useAction, useLiveQuery } from '../../api';
 import { links, navigate } from '../../lib/url';
-import { Confirm, Loaded, Notice, Segmented } from '../../ui';
+import { Confirm, capitalized, Loaded, Notice, Segmented, Text } from '../../ui';
 import { Changes } from './Changes';
 import { type Document, nameOf, newestOf, publish, readSource, type Scope } from './document';
 import { MODES, usePlan, useSignature } from './fields';
@@ -37,8 +37,8 @@ export function PublishDialog({ scope, document, publication, onPublished, onClo
   const review = useLiveQuery(
     ['config review', useId()],
     async (signal) => {
-      const { diff } = await publish(scope, publication, { draft: true, dry_run: true }, signal);
-      return { diff, before: await readSource(scope, document?.current?.version ?? 0, signal) };
+      const { diff, warnings } = await publish(scope, publication, { draft: true, dry_run: true }, signal);
+      return { diff, warnings, before: await readSource(scope, document?.current?.version ?? 0, signal) };
     },
     { interval: false },
   );
@@ -71,6 +71,11 @@ export function PublishDialog({ scope, document, publication, onPublished, onClo
           )}
         </Loaded>
       </section>
+      {review.data?.warnings.map((warning) => (
+        <Notice key={warning} tone="warn" title="Check this before you publish">
+          <Text>{capitalized(warning)}</Text>
+        </Notice>
+      ))}
       <div className="row">
         {!onlyDraft && (
           <Segmented label="How to publish" value={mode} options={Object.values(MODES)} onChange={setMode} />

@@ -2,6 +2,7 @@
 
 import { duration } from '../../lib/format';
 import { Card, capitalized, Notice, Table, Text, Time } from '../../ui';
+import { Checks } from './Checks';
 import { Evidence } from './Evidence';
 import { isActive, type Rollout, RolloutBadge, TONES } from './state';
 import './rollouts.css';
@@ -50,6 +51,7 @@ export function Progress({ rollout, title, isRelease }: Props) {
           </p>
         </div>
       </Card>
+      <Checks rollout={rollout} />
       <div className="rollouts-halves">
         <Evidence rollout={rollout} isRelease={isRelease} />
         <Card flush title="Events">

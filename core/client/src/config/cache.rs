@@ -13,11 +13,16 @@ use crate::engine::config::{CacheUpdate, Record};
 pub(super) struct CacheFile {
     pub(super) disk: Disk,
     pub(super) name: Arc<str>,
+    /// For a document with profiles: the file that a release without profiles has written for it.
+    pub(super) former_name: Option<Arc<str>>,
 }
 
 impl CacheFile {
     pub(super) async fn load(self) -> Option<Record> {
-        let load = spawn_blocking(move || self.disk.load_config(&self.name));
+        let load = spawn_blocking(move || {
+            let own = self.disk.load_config(&self.name);
+            own.or_else(|| self.disk.load_former_config(&self.former_name?))
+        });
         load.await.ok().flatten()
     }
 
@@ -33,7 +38,7 @@ impl CacheFile {
             Some(update)
         };
         while let Some(update) = shared.wait_while_open(take).await.ok().or_else(take) {
-            let Self { disk, name } = self.clone();
+            let Self { disk, name, .. } = self.clone();
             // Fails only when the runtime shuts down.
             let _ = spawn_blocking(move || match update {
                 CacheUpdate::Write(record) => disk.save_config(&name, &record),

@@ -1,13 +1,15 @@
 //! Listens to a configuration document. The server chooses its version, and is sent the validator's verdict on each.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use prost::Message as _;
-use quorate_policy::parse_service;
+use quorate_policy::{parse_service, qualified_name};
 use quorate_proto::v1::configs_client::ConfigsClient;
 use quorate_proto::v1::{
-    ConfigEvent, ConfigForm, ConfigInstance, ConfigListener, ConfigReport, ConfigValues,
-    ReadConfigRequest,
+    ConfigCalls, ConfigEvent, ConfigForm, ConfigInstance, ConfigListener, ConfigReport,
+    ConfigValues, ReadConfigRequest,
 };
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::time::{sleep_until, timeout};
@@ -22,30 +24,71 @@ use crate::error::{NO_QUORUM, Reach};
 
 /// A server sends an event at least every 5 s.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long closing waits until a server has a rejection.
+/// How long closing waits until a server has a rejection, or knows that the stop is an orderly one.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(250);
+/// How often a listener looks whether its program's instances or calls have changed.
+const DESCRIBE_INTERVAL: Duration = Duration::from_millis(500);
+const PROFILES: &str = "profiles=";
 /// The servers' limits, less room for the other fields.
 const MAX_INSTANCES: usize = 8;
 const MAX_INSTANCE_BYTES: usize = 30 << 10;
 const MAX_REJECTION_CHARS: usize = 400;
 
-pub(super) fn parse(name: &str, namespace: &str) -> Result<ServiceKey, Error> {
-    parse_service(name, namespace).map_err(|error| {
-        Error::new(
-            error.code(),
-            error.message().replacen("service", "document", 1),
-        )
-    })
+/// `NAME` or `NAMESPACE/NAME`, optionally followed by `?profiles=prod,eu`.
+pub(super) struct Document {
+    pub(super) key: ServiceKey,
+    /// Sorted.
+    profiles: Vec<String>,
+}
+
+impl Document {
+    pub(super) fn parse(text: &str, namespace: &str) -> Result<Self, Error> {
+        let (name, option) = text.split_once('?').unwrap_or((text, PROFILES));
+        let key = parse_service(name, namespace).map_err(|error| {
+            Error::new(
+                error.code(),
+                error.message().replacen("service", "document", 1),
+            )
+        })?;
+        let list = option
+            .trim_start()
+            .strip_prefix(PROFILES)
+            .or(option.strip_prefix("profile="));
+        let list = list.ok_or_else(|| {
+            let why = format!(
+                "after a document's name, '?' names its profiles, as in {key}?profiles=prod,eu"
+            );
+            Error::new(ErrorCode::InvalidArgument, why)
+        })?;
+        let names = list
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
+        let mut profiles = Vec::from_iter(names.map(str::to_owned));
+        profiles.sort_unstable();
+        profiles.dedup();
+        Ok(Self { key, profiles })
+    }
+
+    /// With its namespace, and one spelling of its profiles.
+    pub(super) fn name(&self) -> String {
+        match self.profiles.join(",") {
+            list if list.is_empty() => qualified_name(&self.key),
+            list => format!("{}?{PROFILES}{list}", qualified_name(&self.key)),
+        }
+    }
 }
 
 pub(super) struct Listener<'a> {
     subscriber: &'a Subscriber,
-    document: ServiceKey,
+    document: Document,
     stream: Duplex<ReadConfigRequest, ConfigEvent>,
     id: String,
     opened: Instant,
     /// As the stream's server knows it, without the age.
     described: ConfigListener,
+    calls: Option<ConfigCalls>,
     /// The latest update.
     known: Option<Known>,
     is_reported: bool,
@@ -58,12 +101,13 @@ pub(super) struct Listener<'a> {
 #[derive(Clone, Copy)]
 struct Known {
     index: u64,
+    since: Instant,
     cluster: u64,
     catalog_version: u64,
 }
 
 impl<'a> Listener<'a> {
-    pub(super) fn new(subscriber: &'a Subscriber, document: ServiceKey) -> Self {
+    pub(super) fn new(subscriber: &'a Subscriber, document: Document) -> Self {
         let inner = &subscriber.client.inner;
         Self {
             stream: Duplex::new(
@@ -75,6 +119,7 @@ impl<'a> Listener<'a> {
             id: format!("{:032x}", inner.fork_rng().u128(..)),
             opened: now(),
             described: ConfigListener::default(),
+            calls: None,
             known: None,
             is_reported: false,
             refusal: None,
@@ -89,6 +134,7 @@ impl<'a> Listener<'a> {
         let (shared, mut deadline) = (&self.subscriber.shared, None);
         // Opening must not take longer because the stream waits for a server.
         let mut opening = Some(self.opened + shared.request_timeout);
+        let mut next_look = now();
         loop {
             self.stream.open();
             let awaits_verdict = self.known.is_some() && !self.is_reported;
@@ -103,6 +149,10 @@ impl<'a> Listener<'a> {
                     self.stream.give_up();
                     self.fail(ErrorCode::Unavailable, "the server does not respond");
                 }
+                () = until(Some(next_look)), if self.stream.login().is_some() => {
+                    next_look = now() + DESCRIBE_INTERVAL;
+                    self.send_news();
+                }
                 () = until(opening), if opening.is_some() => {
                     opening = None;
                     if self.known.is_none() && self.refusal.is_none() {
@@ -114,22 +164,35 @@ impl<'a> Listener<'a> {
         }
     }
 
-    /// A program may exit because it rejects a version, and the server must know that to roll the release back.
+    /// A release must tell an orderly stop from a crash. A program may also exit because it rejects a version.
     pub(super) async fn leave(mut self) {
-        let is_rejected = matches!(self.subscriber.shared.state.lock().verdict(), Some(Err(_)));
-        if is_rejected && self.stream.login().is_some() {
-            self.send(None);
-            self.stream.finish();
-            let end = async { while let Event::Message(_) = self.stream.next().await {} };
-            let _ = timeout(REPORT_TIMEOUT, end).await;
+        if self.stream.login().is_none() {
+            return;
         }
+        let is_rejected = matches!(self.subscriber.shared.state.lock().verdict(), Some(Err(_)));
+        let request = ReadConfigRequest {
+            is_leaving: true,
+            ..self.request(None)
+        };
+        self.stream.send(request);
+        self.stream.finish();
+        let end = async { while let Event::Message(_) = self.stream.next().await {} };
+        let _ = timeout(
+            if is_rejected {
+                REPORT_TIMEOUT
+            } else {
+                LEAVE_TIMEOUT
+            },
+            end,
+        )
+        .await;
     }
 
     /// Returns when the next event is due.
     fn handle(&mut self, event: Event<ConfigEvent>) -> Option<Instant> {
         match event {
             Event::Opened => {
-                (self.described, self.refusal) = (self.description(), None);
+                (self.described, self.calls, self.refusal) = (self.description(), None, None);
                 let age_ms = now().saturating_duration_since(self.opened).as_millis() as u64;
                 self.send(Some(ConfigListener {
                     age_ms,
@@ -185,6 +248,8 @@ impl<'a> Listener<'a> {
             ));
         }
         if let Some(update) = event.update.filter(|_| !is_behind) {
+            // What has changed until now is not this version's doing.
+            self.send_news();
             let version = update.version.cast_signed();
             let entries = ConfigValues::decode(update.data)
                 .unwrap_or_default()
@@ -196,6 +261,10 @@ impl<'a> Listener<'a> {
             shared.update(|state| state.read_document(cluster, version, values, SystemTime::now()));
             self.known = Some(Known {
                 index: update.index,
+                since: self
+                    .known
+                    .filter(|old| old.index == update.index)
+                    .map_or_else(now, |old| old.since),
                 cluster,
                 catalog_version: event.catalog_version,
             });
@@ -214,11 +283,7 @@ impl<'a> Listener<'a> {
             return false;
         }
         if is_heartbeat {
-            let description = Some(self.description()).filter(|new| *new != self.described);
-            self.described = description
-                .clone()
-                .unwrap_or_else(|| std::mem::take(&mut self.described));
-            self.send(description);
+            self.send(None);
         }
         true
     }
@@ -227,14 +292,47 @@ impl<'a> Listener<'a> {
         self.subscriber.interrupted(Error::new(code, cause));
     }
 
-    /// Sends the verdict on the latest update, if there is one.
+    /// Sends the description and the calls, if they have changed.
+    fn send_news(&mut self) {
+        let description = Some(self.description()).filter(|new| *new != self.described);
+        if description.is_some() || self.calls != Some(self.made_calls()) {
+            if let Some(new) = &description {
+                self.described.clone_from(new);
+            }
+            self.send(description);
+        }
+    }
+
+    fn made_calls(&self) -> ConfigCalls {
+        let (calls, failures) = *self
+            .subscriber
+            .client
+            .inner
+            .session
+            .shared
+            .made_calls
+            .lock();
+        ConfigCalls {
+            calls,
+            failures,
+            ago_ms: 0,
+        }
+    }
+
     fn send(&mut self, listener: Option<ConfigListener>) {
+        let request = self.request(listener);
+        self.stream.send(request);
+    }
+
+    /// With the verdict on the latest update, if there is one.
+    fn request(&mut self, listener: Option<ConfigListener>) -> ReadConfigRequest {
         let state = self.subscriber.shared.state.lock();
         let report = self
             .known
             .zip(state.verdict())
             .map(|(known, verdict)| ConfigReport {
                 index: known.index,
+                age_ms: now().saturating_duration_since(known.since).as_millis() as u64,
                 rejection: verdict
                     .err()
                     .map(|why| why.message.chars().take(MAX_REJECTION_CHARS).collect()),
@@ -246,14 +344,18 @@ impl<'a> Listener<'a> {
         };
         drop(state);
         self.is_reported = report.is_some();
-        let document = listener.as_ref().map(|_| (&self.document).into());
-        self.stream.send(ReadConfigRequest {
-            document,
+        let (calls, named) = (self.made_calls(), listener.as_ref().map(|_| &self.document));
+        ReadConfigRequest {
+            document: named.map(|document| (&document.key).into()),
+            profiles: named
+                .map(|document| document.profiles.clone())
+                .unwrap_or_default(),
+            calls: (self.calls.replace(calls) != Some(calls)).then_some(calls),
             form: form.into(),
             listener,
             report,
-            wait_ms: 0,
-        });
+            ..ReadConfigRequest::default()
+        }
     }
 
     fn description(&self) -> ConfigListener {
@@ -271,11 +373,20 @@ impl<'a> Listener<'a> {
         ConfigListener {
             id: self.id.clone(),
             host: host_name(),
+            process: process_id(),
             zone: client.zone().as_deref().unwrap_or_default().to_owned(),
             instances: instances.take_while(fits).collect(),
             ..ConfigListener::default()
         }
     }
+}
+
+/// The process id alone repeats in containers, and the random part alone in a forked child.
+fn process_id() -> String {
+    static RANDOM: AtomicU64 = AtomicU64::new(0);
+    let new = RandomState::new().hash_one(SystemTime::now()) | 1;
+    let known = RANDOM.compare_exchange(0, new, Ordering::Relaxed, Ordering::Relaxed);
+    format!("{:016x}-{}", known.err().unwrap_or(new), std::process::id())
 }
 
 fn host_name() -> String {

@@ -13,9 +13,10 @@ use quorate_types::Error;
 use tokio::sync::Notify;
 
 use super::cache::CacheFile;
+use super::document::Document;
 use super::shared::Shared;
 use super::subscriber::Subscriber;
-use super::{Config, ConfigSnapshot, directory, document};
+use super::{Config, ConfigSnapshot, directory};
 use crate::Client;
 use crate::driver::config_file;
 use crate::driver::disk::Disk;
@@ -52,7 +53,7 @@ impl Client {
 
 impl ConfigRequest {
     /// Reads the configuration document `NAME` or `NAMESPACE/NAME` instead of the keys under a prefix. Its keys are
-    /// like `db.url`.
+    /// like `db.url`. `NAME?profiles=prod,eu` also reads the sections of those profiles.
     pub fn document(mut self) -> Self {
         self.document = true;
         self
@@ -108,15 +109,21 @@ impl ConfigRequest {
         let options = &inner.options;
         // Only a prefix ends with a slash, so the two never share a cache file.
         let (document, prefix) = if self.document {
-            let key = document::parse(&self.prefix, &options.namespace)?;
-            let name = qualified_name(&key);
-            (Some(key), name)
+            let document = Document::parse(&self.prefix, &options.namespace)?;
+            let name = document.name();
+            (Some(document), name)
         } else {
             (None, directory(&self.prefix)?)
         };
+        let file_name =
+            |prefix: &str| config_file::file_name(options, prefix, self.json, has_validator);
+        let without_profiles = document.as_ref().map(|one| qualified_name(&one.key));
         let cache = options.cache_dir.clone().map(|directory| CacheFile {
             disk: Disk::new(directory, inner.session.disk_counts()),
-            name: config_file::file_name(options, &prefix, self.json, has_validator).into(),
+            name: file_name(&prefix).into(),
+            former_name: without_profiles
+                .filter(|name| *name != prefix)
+                .map(|name| file_name(&name).into()),
         });
         let state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
         let stop = inner.closing.child_token();

@@ -4,11 +4,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode};
 use tokio::time::sleep;
 
 use super::cache::CacheFile;
-use super::document::Listener;
+use super::document::{Document, Listener};
 use super::read::read_prefix;
 use super::shared::Shared;
 use crate::Client;
@@ -37,8 +37,8 @@ pub(super) struct Subscriber {
 
 impl Subscriber {
     /// Runs until the configuration is closed.
-    pub(super) async fn run(self, document: Option<ServiceKey>) {
-        let mut listener = document.map(|key| Listener::new(&self, key));
+    pub(super) async fn run(self, document: Option<Document>) {
+        let mut listener = document.map(|document| Listener::new(&self, document));
         let subscribe = async {
             if let Some(cache) = self.cache.clone()
                 && let Ok(cached) =

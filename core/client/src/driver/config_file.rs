@@ -2,7 +2,8 @@
 //!
 //! The header is that of [`cache_file`], with the magic `QUORCNFG`, a hash of the file's name in place of the epoch, and
 //! the time of the last confirmation as the write time. The payload is an `etcdserverpb.RangeResponse` whose `kvs` have a
-//! key without the prefix, a value and a `mod_revision`. A document's secret values are left out.
+//! key without the prefix, a value and a `mod_revision`. A document's secret values are left out. `more` is set by
+//! the releases that know profiles, and ignored by the others.
 
 use bytes::Bytes;
 use prost::Message;
@@ -51,6 +52,7 @@ pub(crate) fn encode(name: &str, record: &Record) -> Vec<u8> {
         });
     let payload = RangeResponse {
         kvs: kvs.collect(),
+        more: true,
         ..RangeResponse::default()
     };
     let header = Header {
@@ -60,6 +62,12 @@ pub(crate) fn encode(name: &str, record: &Record) -> Vec<u8> {
         written_at: record.confirmed_at,
     };
     cache_file::seal(MAGIC, &header, &payload.encode_to_vec())
+}
+
+pub(crate) fn predates_profiles(bytes: &[u8]) -> bool {
+    let payload =
+        cache_file::unseal(MAGIC, bytes).map(|(_, payload)| RangeResponse::decode(payload));
+    matches!(payload, Ok(Ok(RangeResponse { more: false, .. })))
 }
 
 /// Reads what [`encode`] returned for the same name.
@@ -113,6 +121,9 @@ mod tests {
         assert_eq!((record.cluster, record.snapshot.revision()), (7, 42));
         let confirmed_at = UNIX_EPOCH + Duration::from_millis(1_700_000_000_123);
         assert_eq!(record.confirmed_at, confirmed_at);
+        assert!(
+            disk.load_former_config(&name).is_some() && !predates_profiles(&encode(&name, &record))
+        );
         let renamed = decode("other.config", &encode(&name, &record));
         assert_eq!(renamed.unwrap_err(), Unusable::Payload);
     }

@@ -72,6 +72,15 @@ impl Disk {
         self.read(name, |bytes| config_file::decode(name, bytes))
     }
 
+    /// Only a file of a release without profiles. A later one's has the values of a reader that has named none.
+    pub(crate) fn load_former_config(&self, name: &str) -> Option<Record> {
+        let decode = |bytes: &[u8]| {
+            config_file::decode(name, bytes)
+                .map(|record| config_file::predates_profiles(bytes).then_some(record))
+        };
+        self.read(name, decode).flatten()
+    }
+
     fn read<T>(&self, name: &str, decode: impl Fn(&[u8]) -> Result<T, Unusable>) -> Option<T> {
         let path = self.directory.join(name);
         let bytes = match read_bounded(&path) {

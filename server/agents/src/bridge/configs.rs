@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 
 use quorate::kv::RangeOptions;
 use quorate_documents::state::number;
-use quorate_documents::{MAX_CONTENT_BYTES, format_named, format_of_file, parse};
+use quorate_documents::{foreign, format_named, format_of_file};
 use quorate_proto::v1::{self, ConfigFormat, ConfigVersionState};
+use quorate_server_base::version::SECTIONS;
 use quorate_server_cli::failure;
 
 use super::Bridge;
@@ -49,7 +50,12 @@ pub(super) async fn copy(
         Some((name.to_owned(), serde_json::from_slice(&one.value).ok()?))
     }));
     let namespace = bridge.namespace().to_owned();
-    let listed = cluster.call(|server| server.list_configs(v1::ListConfigsRequest { namespace }));
+    let listed = cluster.call(|server| {
+        server.list_configs(v1::ListConfigsRequest {
+            namespace,
+            compare_rules: false,
+        })
+    });
     let documents = listed.await?.unwrap_or_default().documents.into_iter();
     let versions = documents.filter_map(|one| Some((one.key?.name, number(one.current.as_ref()))));
     let versions = BTreeMap::from_iter(versions);
@@ -151,11 +157,21 @@ impl Configs<'_> {
     /// Returns the new version.
     async fn publish(&self, config: &Config, content: &str, version: u64) -> Result<u64, Trouble> {
         let name = config.name();
+        let versions = self
+            .cluster
+            .call(|server| server.cluster_version(v1::ClusterVersionRequest {}));
+        let rules = match versions
+            .await?
+            .is_some_and(|found| found.cluster_version >= SECTIONS)
+        {
+            true => v1::ConfigRules::Sections,
+            false => v1::ConfigRules::Legacy,
+        };
         let request = v1::PublishConfigRequest {
             documents: vec![v1::ConfigPublication {
                 document: self.cluster.key(&name),
                 content: Some(content.to_owned()),
-                format: format_of(config, content, version > 0).into(),
+                format: format_of(config, (content, rules), version > 0).into(),
                 if_version: Some(version),
                 ..Default::default()
             }],
@@ -181,16 +197,15 @@ impl Configs<'_> {
 }
 
 /// As in an import: Nacos checks no content, so a new one that is invalid in its format is a text. A document keeps its
-/// format, unless it gets Spring's profiles, which are several YAML documents.
-fn format_of(config: &Config, content: &str, exists: bool) -> ConfigFormat {
-    let is_valid =
-        |format, text: &str| text.len() <= MAX_CONTENT_BYTES && parse(format, text, 0).is_ok();
-    let (suffix, yaml) = (format_of_file(&config.name()), ConfigFormat::Yaml);
+/// format, unless it gets several YAML documents that cannot be sections.
+fn format_of(
+    config: &Config,
+    (content, rules): (&str, v1::ConfigRules),
+    exists: bool,
+) -> ConfigFormat {
+    let suffix = format_of_file(&config.name());
     if exists {
-        let has_profiles = suffix == Some(yaml)
-            && !is_valid(yaml, content)
-            && content.split("\n---").all(|part| is_valid(yaml, part));
-        return if has_profiles {
+        return if suffix == Some(ConfigFormat::Yaml) && foreign::is_only_text(content, rules) {
             ConfigFormat::Text
         } else {
             ConfigFormat::Unspecified
@@ -204,6 +219,6 @@ fn format_of(config: &Config, content: &str, exists: bool) -> ConfigFormat {
         .filter(|format| *format != ConfigFormat::Text)
         .or(suffix);
     format
-        .filter(|format| is_valid(*format, content))
+        .filter(|format| foreign::is_valid(*format, content, rules))
         .unwrap_or(ConfigFormat::Text)
 }

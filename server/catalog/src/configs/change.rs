@@ -11,6 +11,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::check::check;
 use super::publish::is_identical;
+use super::review::was_taken_back;
 use super::store::{self, Editor, without_body};
 use super::{Request, invalid, rejected, release};
 use crate::catalog::audited;
@@ -31,6 +32,7 @@ pub fn change(
         key,
         given,
         request,
+        warnings: Vec::new(),
     };
     let action = given.action();
     if given.plan.is_some() && action != Action::Release {
@@ -56,6 +58,7 @@ pub fn change(
     let Change {
         mut editor,
         mut document,
+        warnings,
         ..
     } = change;
     match action {
@@ -74,7 +77,13 @@ pub fn change(
     let amendment = editor
         .finish()?
         .map(|amendment| audited(catalog, amendment, record, request.signature));
-    Ok((amendment.transpose()?, document))
+    Ok((
+        amendment.transpose()?,
+        ConfigDocument {
+            warnings,
+            ..document
+        },
+    ))
 }
 
 /// Each action returns the version that it concerns, or 0.
@@ -84,6 +93,7 @@ struct Change<'a> {
     document: ConfigDocument,
     given: &'a ChangeConfigRequest,
     request: &'a Request<'a>,
+    warnings: Vec<String>,
 }
 
 impl Change<'_> {
@@ -168,7 +178,13 @@ impl Change<'_> {
             );
             return Err(Error::new(ErrorCode::Conflict, why));
         }
-        check(&self.editor.after, (key, Some(&draft)), self.request)?;
+        self.warnings = check(&self.editor.after, (key, Some(&draft)), self.request)?;
+        self.warnings.extend(was_taken_back(
+            &self.editor.after,
+            key,
+            &self.document,
+            &draft,
+        ));
         self.document.draft = None;
         release::start(
             key,
@@ -188,7 +204,7 @@ impl Change<'_> {
         })?;
         let version = self.expect("the release", rollout.number)?;
         let next = quorate_rollout::act(rollout, action, self.request.signature)?;
-        release::transition(&mut self.document, next, self.request.listeners);
+        release::transition(&mut self.document, next, self.request.listeners_of(key));
         Ok(version)
     }
 
@@ -224,7 +240,9 @@ impl Change<'_> {
                 "version {wanted} of {key} has never been current, so it needs approval; publish it as a draft"
             )));
         }
-        if store::version(catalog, key, current).is_ok_and(|current| is_identical(&current, &old)) {
+        if store::version(catalog, key, current)
+            .is_ok_and(|current| is_identical(&current, &old) && current.rules == old.rules)
+        {
             return Ok(current);
         }
         self.document.last_version += 1;
@@ -243,6 +261,8 @@ impl Change<'_> {
             )),
             _ => error,
         })?;
+        self.warnings
+            .extend(was_taken_back(catalog, key, &self.document, &copy));
         self.editor.put_version(key, &copy);
         release::start(key, &mut self.document, &copy, None, self.request)?;
         Ok(copy.number)

@@ -3,9 +3,9 @@
 
 use quorate_auth::ServiceRight;
 use quorate_documents::state::candidate;
-use quorate_documents::{Node, Problem, Schema, format_name, parse, values};
+use quorate_documents::{Problem, Schema, Stack, format_name};
 use quorate_proto::convert;
-use quorate_proto::v1::{self, ConfigFormat, ConfigVersion};
+use quorate_proto::v1::{self, ConfigFormat, ConfigRules, ConfigVersion};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -14,21 +14,27 @@ use super::{Request, invalid, rejected, store};
 
 /// Of one document. Its every change checks them all.
 const MAX_HEIRS: usize = 1_000;
+const MAX_WARNINGS: usize = 10;
 
 /// The document that is being changed, with its new version, or none if it is being deleted.
 type Changed<'a> = (&'a ServiceKey, Option<&'a ConfigVersion>);
 
+/// A version after those of its parents.
+pub(super) type Layers = [(ServiceKey, ConfigVersion)];
+
+/// Returns the warnings about the version.
+///
 /// # Errors
 /// `InvalidArgument` for the version's own mistakes; `FailedPrecondition` for those that it causes in another document.
 pub(super) fn check(
     catalog: &Catalog,
     changed: Changed<'_>,
     request: &Request<'_>,
-) -> Result<(), Error> {
-    let (key, version) = changed;
+) -> Result<Vec<String>, Error> {
+    let ((key, version), mut warnings) = (changed, Vec::new());
     if let Some(version) = version {
         open_secrets(key, version, request.keys)?;
-        check_merged(catalog, key, version, changed)?;
+        warnings = check_merged(catalog, key, version, changed)?;
     }
     let own = v1::ServiceKey::from(key);
     let parents = version.map_or(&[][..], |version| &version.inherits);
@@ -56,7 +62,16 @@ pub(super) fn check(
             })?;
         }
     }
-    Ok(())
+    Ok(warnings)
+}
+
+pub(super) fn schema_of(
+    key: &ServiceKey,
+    version: &ConfigVersion,
+) -> Result<Option<Schema>, Error> {
+    let text = version.body.as_ref().map_or("", |body| &body.schema);
+    let schema = (!text.is_empty()).then(|| Schema::new(text)).transpose();
+    schema.map_err(|why| invalid(format!("the schema of {key} is invalid: {why}")))
 }
 
 /// Checks a version on its parents' current versions, and on those in release.
@@ -65,11 +80,14 @@ fn check_merged(
     key: &ServiceKey,
     version: &ConfigVersion,
     changed: Changed<'_>,
-) -> Result<(), Error> {
-    let text = version.body.as_ref().map_or("", |body| &body.schema);
-    let schema = (!text.is_empty()).then(|| Schema::new(text)).transpose();
-    let schema = schema.map_err(|why| invalid(format!("the schema of {key} is invalid: {why}")))?;
-    let mut checked = None;
+) -> Result<Vec<String>, Error> {
+    let schema = schema_of(key, version)?;
+    if version.rules() == ConfigRules::Legacy && schema.as_ref().is_some_and(Schema::is_recursive) {
+        return Err(invalid(format!(
+            "the schema of {key} is recursive, which needs cluster version 6; see 'quorate cluster-version'"
+        )));
+    }
+    let (mut checked, mut warnings) = (None, Vec::new());
     for in_release in [false, true] {
         let parents = version.inherits.iter().map(|parent| {
             let parent = convert::service_key(Some(parent))?;
@@ -89,17 +107,18 @@ fn check_merged(
             continue;
         }
         layers.push((key.clone(), version.clone()));
-        let tree = merge(&layers, |_, _| Ok(()))?;
-        let too_many = values(&tree, false).and_then(|_| values(&tree, true)).err();
-        let violations = schema
-            .iter()
-            .flat_map(|schema| schema.check(version.format(), &tree));
-        let problems = Vec::from_iter(too_many.into_iter().chain(violations));
-        if !problems.is_empty() {
-            return Err(described(&layers, &problems));
+        check_parents(&layers)?;
+        let found = Stack::unchecked(versions(&layers)).check(schema.as_ref());
+        let found = found.map_err(|problems| described(&layers, &problems))?;
+        if !in_release {
+            warnings = found
+                .iter()
+                .take(MAX_WARNINGS)
+                .map(|one| located(&layers, one))
+                .collect();
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 fn inherited(
@@ -118,56 +137,44 @@ fn inherited(
     store::version(catalog, parent, version.number).ok()
 }
 
-/// Parses versions, lets `prepare` change each one's tree, and merges them. The last is the document's own.
-pub(super) fn merge(
-    layers: &[(ServiceKey, ConfigVersion)],
-    mut prepare: impl FnMut(&(ServiceKey, ConfigVersion), &mut Node) -> Result<(), Error>,
-) -> Result<Node, Error> {
-    let mut merged: Option<Node> = None;
-    let (key, own) = layers.last().expect("a document has its own version");
-    for (index, layer @ (parent, version)) in layers.iter().enumerate() {
-        if index + 1 < layers.len() {
-            let why = match version.format() {
-                _ if !version.inherits.is_empty() => {
-                    "which inherits others itself; list those too, in place of that".to_owned()
-                }
-                ConfigFormat::Text => "but a text cannot be merged".to_owned(),
-                format if format != own.format() => format!(
-                    "which is {}, not {}",
-                    format_name(format),
-                    format_name(own.format())
-                ),
-                _ => String::new(),
-            };
-            if !why.is_empty() {
-                return Err(invalid(format!("{key} inherits {parent}, {why}")));
+pub(super) fn versions(layers: &Layers) -> impl Iterator<Item = &ConfigVersion> {
+    layers.iter().map(|(_, version)| version)
+}
+
+/// Whether the document can inherit these versions.
+pub(super) fn check_parents(layers: &Layers) -> Result<(), Error> {
+    let ((key, own), parents) = layers.split_last().expect("a document has its own version");
+    for (parent, version) in parents {
+        let why = match version.format() {
+            _ if !version.inherits.is_empty() => {
+                "which inherits others itself; list those too, in place of that".to_owned()
             }
-        }
-        let content = version.body.as_ref().map_or("", |body| &body.content);
-        let mut tree = parse(version.format(), content, index)
-            .map_err(|problem| described(layers, &[problem]))?;
-        prepare(layer, &mut tree)?;
-        match &mut merged {
-            Some(earlier) => earlier.merge(tree),
-            None => merged = Some(tree),
-        }
+            ConfigFormat::Text => "but a text cannot be merged".to_owned(),
+            format if format != own.format() => format!(
+                "which is {}, not {}",
+                format_name(format),
+                format_name(own.format())
+            ),
+            _ => continue,
+        };
+        return Err(invalid(format!("{key} inherits {parent}, {why}")));
     }
-    Ok(merged.expect("a document has its own version"))
+    Ok(())
+}
+
+fn located(layers: &Layers, problem: &Problem) -> String {
+    match layers[..layers.len() - 1].get(problem.layer()) {
+        Some((parent, _)) => format!("in {parent}, {problem}"),
+        None => problem.to_string(),
+    }
 }
 
 /// Such as `shop/orders.yaml: line 3: limit: want integer, but got string`.
-pub(super) fn described(layers: &[(ServiceKey, ConfigVersion)], problems: &[Problem]) -> Error {
-    let own = layers.len() - 1;
-    let one = |problem: &Problem| match layers
-        .get(problem.layer())
-        .filter(|_| problem.layer() < own)
-    {
-        Some((parent, _)) => format!("in {parent}, {problem}"),
-        None => problem.to_string(),
-    };
+pub(super) fn described(layers: &Layers, problems: &[Problem]) -> Error {
+    let all = Vec::from_iter(problems.iter().map(|one| located(layers, one)));
     invalid(format!(
         "{}: {}",
-        layers[own].0,
-        Vec::from_iter(problems.iter().map(one)).join("; ")
+        layers[layers.len() - 1].0,
+        all.join("; ")
     ))
 }

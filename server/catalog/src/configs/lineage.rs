@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
+use quorate_documents::Profiles;
 use quorate_documents::selection::{Target, bucket};
 use quorate_documents::state::active_release;
 use quorate_proto::convert;
@@ -46,6 +47,17 @@ pub struct Choice {
     pub versions: Vec<(ServiceKey, u64)>,
     /// The documents whose version has secrets.
     pub with_secrets: Vec<ServiceKey>,
+}
+
+impl Choice {
+    /// A reader that changes its profiles must get another index.
+    #[must_use]
+    pub fn with(mut self, profiles: &Profiles) -> Self {
+        if !profiles.is_empty() {
+            self.index = xxh3_64_with_seed(profiles.to_string().as_bytes(), self.index);
+        }
+        self
+    }
 }
 
 impl Lineage {

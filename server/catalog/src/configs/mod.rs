@@ -2,7 +2,7 @@
 //!
 //! - `store`: their records, limits and history; `check`: what a version must pass;
 //! - `publish`: new versions; `change`: all other actions; `release`: the steps of a release;
-//! - `lineage`: the versions that a listener gets; `resolve`: their merged content.
+//! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings.
 
 mod change;
 mod check;
@@ -10,20 +10,25 @@ mod lineage;
 mod publish;
 mod release;
 mod resolve;
+mod review;
 mod store;
 #[cfg(test)]
 mod tests;
 
+use std::collections::HashMap;
+
 use quorate_auth::ServiceRight;
-use quorate_proto::v1::{ConfigListenerState, Signature};
+use quorate_proto::v1::{ConfigListenerState, ConfigRules, Signature};
 use quorate_server_base::secret_keys::SecretKeys;
+use quorate_server_base::version::SECTIONS;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 pub use self::change::change;
 pub use self::lineage::{Choice, Lineage};
-pub use self::publish::publish;
+pub use self::publish::{MAX_DOCUMENTS, publish};
 pub use self::release::{advance, unsettled};
 pub use self::resolve::{Resolved, resolve, secrets_key};
+pub use self::review::{diff, drift};
 pub use self::store::{all, changed, document, existing, version, versions};
 
 /// Who makes a change, and what it needs from outside the catalog.
@@ -33,10 +38,25 @@ pub struct Request<'a> {
     pub require: &'a dyn Fn(&ServiceKey, ServiceRight) -> Result<(), Error>,
     pub is_root: bool,
     pub keys: &'a SecretKeys,
-    /// The document's listeners, if the change can begin a step of a release.
-    pub listeners: &'a [ConfigListenerState],
+    /// Those of each document for which the change can begin a step of a release.
+    pub listeners: &'a HashMap<ServiceKey, Vec<ConfigListenerState>>,
+    pub cluster_version: u32,
     /// Skips the checks of the documents that inherit the changed ones.
     pub force: bool,
+}
+
+impl Request<'_> {
+    fn listeners_of(&self, key: &ServiceKey) -> &[ConfigListenerState] {
+        self.listeners.get(key).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Those of a version that is published now.
+pub fn rules(cluster_version: u32) -> ConfigRules {
+    match cluster_version >= SECTIONS {
+        true => ConfigRules::Sections,
+        false => ConfigRules::Legacy,
+    }
 }
 
 fn invalid(why: String) -> Error {

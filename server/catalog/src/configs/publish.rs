@@ -5,23 +5,25 @@ use std::collections::{BTreeMap, HashSet};
 use quorate_auth::ServiceRight;
 use quorate_documents::secrets::{self, MAX_SECRET_BYTES, MAX_SECRETS_BYTES};
 use quorate_documents::state::{candidate, number, state_of};
-use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES, diff, format_of_file, parse};
+use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES, format_of_file};
 use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
-    ConfigBody, ConfigChange, ConfigChanges, ConfigDocument, ConfigFormat, ConfigPublication,
-    ConfigVersion, PublishConfigRequest,
+    ConfigBody, ConfigChange, ConfigChanges, ConfigDocument, ConfigDrift, ConfigFormat,
+    ConfigPublication, ConfigVersion, PublishConfigRequest,
 };
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::check::check;
 use super::resolve::{context, unreadable};
+use super::review::{diff, drift, was_taken_back};
 use super::store::{self, Editor, without_body};
-use super::{Request, invalid, rejected, release};
+use super::{Request, invalid, rejected, release, rules};
 use crate::catalog::audited;
 
-const MAX_DOCUMENTS: usize = 200;
+/// Of one publication.
+pub const MAX_DOCUMENTS: usize = 200;
 const MAX_PARENTS: usize = 8;
 
 /// The amendment is `None` if every publication is identical to a version that exists.
@@ -39,9 +41,9 @@ pub fn publish(
             "a publication has 1 to {MAX_DOCUMENTS} documents, not {count}"
         )));
     }
-    if given.plan.is_some() && (count > 1 || given.draft) {
+    if given.plan.is_some() && given.draft {
         return Err(invalid(
-            "a release in steps takes one document, and no draft".to_owned(),
+            "a draft has no steps; give them to 'quorate config release'".to_owned(),
         ));
     }
     let mut editor = Editor::new(catalog, &request.signature.user)?;
@@ -51,18 +53,36 @@ pub fn publish(
         if !seen.insert(key.clone()) {
             return Err(invalid(format!("the document {key} is given twice")));
         }
-        let (change, version) = add(&mut editor, &key, publication, given, request)?;
-        new.extend(change.is_new.then_some((key, version)));
-        changes.push(change);
+        changes.push((add(&mut editor, &key, publication, given, request)?, key));
     }
     // After all, so that a document and one that it inherits can change together.
-    for (key, version) in &new {
-        check(&editor.after, (key, Some(version)), request)?;
+    for (change, key) in &mut changes {
+        let version = store::version(&editor.after, key, change.version)?;
+        let before = store::document(catalog, key).unwrap_or_default();
+        if change.is_new {
+            change
+                .warnings
+                .extend(was_taken_back(catalog, key, &before, &version));
+            change
+                .warnings
+                .extend(check(&editor.after, (key, Some(&version)), request)?);
+            new.push((key.clone(), version.number));
+        }
+        let current =
+            store::version(catalog, key, number(before.current.as_ref())).unwrap_or_default();
+        if current.number != version.number {
+            change.diff = diff(
+                key,
+                [(catalog, &current), (&editor.after, &version)],
+                request.require,
+            );
+        }
     }
+    let changes = changes.into_iter().map(|(change, _)| change).collect();
     let names = new
         .iter()
         .take(10)
-        .map(|(key, version)| format!("version {} of {key}", version.number));
+        .map(|(key, version)| format!("version {version} of {key}"));
     let more = new
         .len()
         .checked_sub(10)
@@ -85,7 +105,7 @@ fn add(
     publication: &ConfigPublication,
     given: &PublishConfigRequest,
     request: &Request<'_>,
-) -> Result<(ConfigChange, ConfigVersion), Error> {
+) -> Result<ConfigChange, Error> {
     let document = store::document(&editor.after, key);
     let mut document = document.unwrap_or_else(|| ConfigDocument {
         key: Some(key.into()),
@@ -105,53 +125,136 @@ fn add(
             .or(candidate(&document)),
     )?;
     let edited = pending.as_ref().or(current.as_ref());
+    let none = ConfigVersion::default();
     let mut version = next_version(
         key,
-        edited.unwrap_or(&ConfigVersion::default()),
+        edited.unwrap_or(&none),
         publication,
+        given.is_directory,
         request,
     )?;
-    let identical = edited
-        .filter(|old| is_identical(old, &version))
-        .map(|old| old.number);
-    version.number = identical.unwrap_or(document.last_version + 1);
-    let diff = diff(&current.clone().unwrap_or_default(), &version);
-    if identical.is_none() {
-        if let Some(expected) = publication
-            .if_version
-            .filter(|expected| *expected != number(edited))
-        {
-            let why = format!(
-                "{key} is at version {}, not {expected}; read it again, and repeat your edit",
-                number(edited)
-            );
-            return Err(Error::new(ErrorCode::Conflict, why));
-        }
-        // A draft that is written during a release is meant to follow it.
-        version.base = number(candidate(&document).or(current.as_ref()));
-        document.last_version = version.number;
-        editor.put_version(key, &version);
-        if given.draft {
-            if let Some(old) = document.draft.replace(without_body(&version)) {
-                editor.delete_version(key, old.number);
-            }
-        } else if document.requires_approval {
-            return Err(rejected(format!(
-                "{key} requires approval; publish it with --draft, have another user run 'quorate config approve', and release it"
-            )));
-        } else {
-            release::start(key, &mut document, &version, given.plan.as_ref(), request)?;
-        }
-        editor.put_document(key, &mut document);
-    }
-    let change = ConfigChange {
+    let mut change = ConfigChange {
         document: Some(key.into()),
-        version: version.number,
-        is_new: identical.is_none(),
-        state: state_of(&document, version.number).into(),
-        diff,
+        ..ConfigChange::default()
     };
-    Ok((change, version))
+    let unchanged = |change: ConfigChange, version: u64| ConfigChange {
+        version,
+        state: state_of(&document, version).into(),
+        ..change
+    };
+    if let Some(releasing) = candidate(&document)
+        .map(|one| one.number)
+        .filter(|_| !given.draft)
+    {
+        let is_candidate = edited.is_some_and(|old| is_identical(old, &version));
+        let is_several = given.is_directory || given.documents.len() > 1;
+        let is_as_asked = match &given.plan {
+            Some(plan) => release::follows(key, &document, plan),
+            None => false,
+        };
+        if is_candidate && (is_as_asked || given.awaits_release || is_several) {
+            change.warnings.extend((!is_as_asked).then(|| {
+                format!("version {releasing} has this content, and keeps the steps of its release")
+            }));
+            return Ok(unchanged(change, releasing));
+        }
+        // A file that has had the version in release was edited back, which asks for an abort.
+        let is_unedited = is_several
+            && publication.if_version != Some(releasing)
+            && current.as_ref().is_some_and(|current| {
+                next_version(key, current, publication, true, request)
+                    .is_ok_and(|same| is_identical(current, &same))
+            });
+        if is_unedited {
+            change.warnings.push(format!(
+                "version {releasing} is being released, and will replace this content"
+            ));
+            return Ok(unchanged(change, number(current.as_ref())));
+        }
+        if given.skips_busy {
+            return Ok(ConfigChange {
+                is_skipped: true,
+                ..unchanged(change, releasing)
+            });
+        }
+        let hint = if given.is_directory {
+            "; --skip-busy pushes the other files"
+        } else {
+            ""
+        };
+        return Err(rejected(release::busy(key, releasing) + hint));
+    }
+    // A draft that is written during a release is meant to follow it.
+    version.base = number(candidate(&document).or(current.as_ref()));
+    let is_same = |old: &&ConfigVersion| {
+        is_identical(old, &version)
+            && (old.rules == version.rules || drift(&editor.after, key, old) == ConfigDrift::None)
+            && (old.base == version.base || old.number != number(document.draft.as_ref()))
+    };
+    // Rewriting a document that requires approval needs a draft, which is the author's to ask for.
+    let must_stay = |old: &&ConfigVersion| {
+        document.requires_approval && !given.draft && is_identical(old, &version)
+    };
+    if let Some(old) = edited.filter(|old| is_same(old) || must_stay(old)) {
+        return Ok(unchanged(change, old.number));
+    }
+    if let Some(expected) = publication.if_version.filter(|expected| {
+        *expected != number(edited) && !edited.is_some_and(|old| is_identical(old, &version))
+    }) {
+        let why = format!(
+            "{key} is at version {}, not {expected}; read it again, and repeat your edit",
+            number(edited)
+        );
+        return Err(Error::new(ErrorCode::Conflict, why));
+    }
+    if current.as_ref().is_some_and(|old| {
+        old.rules != version.rules && drift(&editor.after, key, old) == ConfigDrift::Values
+    }) {
+        change.warnings.push(
+            "its sections and parents now give other values than before; see 'quorate config diff'"
+                .to_owned(),
+        );
+    }
+    document.last_version += 1;
+    version.number = document.last_version;
+    editor.put_version(key, &version);
+    if given.draft {
+        if let Some(old) = document.draft.replace(without_body(&version)) {
+            editor.delete_version(key, old.number);
+        }
+    } else if document.requires_approval {
+        return Err(rejected(format!(
+            "{key} requires approval; publish it with --draft, have another user run 'quorate config approve', and release it"
+        )));
+    } else {
+        let has_steps = given.plan.as_ref().is_some_and(|plan| plan.steps != [100]);
+        let is_unheard =
+            given.is_directory && request.listeners_of(key).iter().all(|one| one.is_gone);
+        let reason = if current.is_none() {
+            Some("it is the first")
+        } else {
+            is_unheard.then_some("it has no listener")
+        };
+        change.warnings.extend(
+            reason
+                .filter(|_| has_steps)
+                .map(|reason| format!("version {} has no steps, because {reason}", version.number)),
+        );
+        release::start(
+            key,
+            &mut document,
+            &version,
+            given.plan.as_ref().filter(|_| !is_unheard),
+            request,
+        )?;
+    }
+    editor.put_document(key, &mut document);
+    Ok(ConfigChange {
+        version: version.number,
+        is_new: true,
+        state: state_of(&document, version.number).into(),
+        ..change
+    })
 }
 
 pub(super) fn is_identical(a: &ConfigVersion, b: &ConfigVersion) -> bool {
@@ -159,16 +262,18 @@ pub(super) fn is_identical(a: &ConfigVersion, b: &ConfigVersion) -> bool {
         == (b.format, &b.inherits, &b.secret_names, &b.body)
 }
 
-/// The version `old` with the publication's fields.
+/// The version `old` with the publication's fields. A file of a directory may be any text.
 fn next_version(
     key: &ServiceKey,
     old: &ConfigVersion,
     publication: &ConfigPublication,
+    is_file: bool,
     request: &Request<'_>,
 ) -> Result<ConfigVersion, Error> {
     let formats = [publication.format(), old.format()].into_iter();
     let format = formats
         .chain(format_of_file(key.name()))
+        .chain(is_file.then_some(ConfigFormat::Text))
         .find(|format| *format != ConfigFormat::Unspecified);
     let format = format.ok_or_else(|| {
         invalid(format!(
@@ -176,6 +281,8 @@ fn next_version(
         ))
     })?;
     let body = old.body.clone().unwrap_or_default();
+    // A file that was emptied by accident must not empty its document.
+    let may_be_empty = is_file && format != ConfigFormat::Json && body.content.trim().is_empty();
     let content = publication.content.clone().unwrap_or(body.content);
     let schema = publication.schema.clone().unwrap_or(body.schema);
     for (part, text, max) in [
@@ -194,15 +301,26 @@ fn next_version(
         Some(parents) => parents_of(key, &parents.documents, old, request)?,
         None => old.inherits.clone(),
     };
-    if content.trim().is_empty() && inherits.is_empty() {
+    if content.trim().is_empty() && inherits.is_empty() && !may_be_empty {
         return Err(invalid(format!(
             "the content of {key} is empty; to remove the document, use 'quorate config delete'"
         )));
     }
     let located = |problem| invalid(format!("{key}: {problem}"));
-    let names = parse(format, &content, 0)
-        .and_then(secrets::names)
-        .map_err(located)?;
+    let mut version = ConfigVersion {
+        format: format.into(),
+        rules: rules(request.cluster_version).into(),
+        inherits,
+        signature: Some(request.signature.clone()),
+        size: content.len() as u32,
+        body: Some(ConfigBody {
+            content,
+            schema,
+            secrets: Vec::new(),
+        }),
+        ..ConfigVersion::default()
+    };
+    let names = secrets::names(&version).map_err(located)?;
     if let Some(unused) = publication
         .secrets
         .keys()
@@ -230,19 +348,9 @@ fn next_version(
             MAX_SECRETS_BYTES >> 10
         )));
     }
-    Ok(ConfigVersion {
-        format: format.into(),
-        inherits,
-        signature: Some(request.signature.clone()),
-        size: content.len() as u32,
-        secret_names: names.into_keys().collect(),
-        body: Some(ConfigBody {
-            content,
-            schema,
-            secrets,
-        }),
-        ..ConfigVersion::default()
-    })
+    version.body.get_or_insert_default().secrets = secrets;
+    version.secret_names = names.into_keys().collect();
+    Ok(version)
 }
 
 fn parents_of(

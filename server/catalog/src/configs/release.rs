@@ -1,20 +1,19 @@
 //! Puts a version in force: at once, or in the steps of a release.
 
-use quorate_documents::selection::{self, Target};
+use quorate_documents::selection::Target;
 use quorate_documents::state::{active_release, candidate};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ConfigDocument, ConfigListenerState, ConfigPlan, ConfigRelease, ConfigVersion, Rollout,
     RolloutAction, RolloutState,
 };
+use quorate_rollout::releases;
+use quorate_server_base::version::SECTIONS;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
 use super::store::{self, Editor, without_body};
 use super::{Request, rejected};
-
-/// Of a release. Its record is rewritten with each of them.
-const MAX_EVENTS: usize = 20;
 
 /// Without a plan, or without a current version to compare with, the version is current at once.
 pub(super) fn start(
@@ -31,14 +30,21 @@ pub(super) fn start(
         return Ok(());
     };
     let has_target = Target::new(plan.target.as_ref())?.is_given();
-    let present = || request.listeners.iter().filter(|one| !one.is_gone);
+    let listeners = request.listeners_of(key);
+    let present = || listeners.iter().filter(|one| !one.is_gone);
     let (all, targeted) = (
         present().count(),
         present().filter(|one| one.is_targeted).count(),
     );
     let first = has_target.then(|| ((100 * targeted + all / 2) / all.max(1)) as u32);
-    let mut rollout =
-        quorate_rollout::releases::start(key, version.number, (plan, first), request.signature)?;
+    let is_judged = request.cluster_version >= SECTIONS;
+    let mut rollout = releases::start(
+        key,
+        version.number,
+        (plan, first),
+        is_judged,
+        request.signature,
+    )?;
     if !quorate_rollout::is_active(&rollout) {
         make_current(document, version);
         return Ok(());
@@ -61,25 +67,45 @@ pub(super) fn start(
         target: plan.target.clone(),
         ..ConfigRelease::default()
     };
-    selection::choose(
-        &mut release,
-        rollout.percent.filter(|_| !has_target),
-        request.listeners,
-    );
-    document.release = Some(ConfigRelease {
-        rollout: Some(rollout),
-        ..release
-    });
+    releases::begin_release(&mut release, rollout, has_target, listeners);
+    document.release = Some(release);
     Ok(())
 }
 
+/// Whether the document's active release is the one that this plan would have started.
+pub(super) fn follows(key: &ServiceKey, document: &ConfigDocument, plan: &ConfigPlan) -> bool {
+    let compare = || {
+        let release = active_release(document)?;
+        let (rollout, target) = (
+            release.rollout.as_ref()?,
+            Target::new(plan.target.as_ref()).ok()?,
+        );
+        let own = rollout.plan.as_ref()?;
+        let first = own.steps.first().copied().filter(|_| target.is_given());
+        let wanted = releases::start(
+            key,
+            0,
+            (plan, first),
+            own.judges_last_step,
+            &Default::default(),
+        )
+        .ok()?;
+        Some(
+            wanted.plan.as_ref() == Some(own)
+                && Target::new(release.target.as_ref()).ok()? == target,
+        )
+    };
+    compare() == Some(true)
+}
+
 pub(super) fn require_no_release(key: &ServiceKey, document: &ConfigDocument) -> Result<(), Error> {
-    candidate(document).map_or(Ok(()), |version| {
-        Err(rejected(format!(
-            "version {} of {key} is being released; wait for it, or end it with 'quorate config promote --full' or 'quorate config abort'",
-            version.number
-        )))
-    })
+    candidate(document).map_or(Ok(()), |version| Err(rejected(busy(key, version.number))))
+}
+
+pub(super) fn busy(key: &ServiceKey, version: u64) -> String {
+    format!(
+        "version {version} of {key} is being released; wait for it, or end it with 'quorate config promote --full' or 'quorate config abort'"
+    )
 }
 
 fn make_current(document: &mut ConfigDocument, version: ConfigVersion) {
@@ -90,27 +116,17 @@ fn make_current(document: &mut ConfigDocument, version: ConfigVersion) {
 /// Gives an active release its next state.
 pub(super) fn transition(
     document: &mut ConfigDocument,
-    mut next: Rollout,
+    next: Rollout,
     listeners: &[ConfigListenerState],
 ) {
     let Some(release) = &mut document.release else {
         return;
     };
-    if quorate_rollout::is_active(&next)
-        && release
-            .rollout
-            .as_ref()
-            .is_some_and(|old| old.step != next.step)
-    {
-        selection::choose(release, next.percent, listeners);
-    }
-    next.events
-        .drain(..next.events.len().saturating_sub(MAX_EVENTS));
     let released = release
         .version
         .clone()
         .filter(|_| next.state() == RolloutState::Succeeded);
-    release.rollout = Some(next);
+    releases::transition(release, next, listeners);
     if let Some(version) = released {
         make_current(document, version);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_documents::state::candidate;
-use quorate_documents::{render, secrets, values};
+use quorate_documents::{Profiles, Stack};
 use quorate_proto::v1::{
     ConfigDocument, ConfigForm, ConfigSecretsKey, ConfigUpdate, ConfigVersion,
 };
@@ -12,7 +12,7 @@ use quorate_server_base::secret_keys::SecretKeys;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
-use super::check::{described, merge};
+use super::check::{check_parents, described, schema_of, versions};
 use super::{Choice, rejected, store};
 
 pub struct Resolved {
@@ -86,38 +86,47 @@ pub(super) fn open_secrets<'a>(
 
 /// # Errors
 /// `NotFound` if the catalog no longer has a version; `FailedPrecondition` without the key of a secret; `InvalidArgument`
-/// if a forced change has broken the document.
+/// if a forced change has broken the document, or its schema rejects the values of these profiles.
 pub fn resolve(
     catalog: &Catalog,
     choice: &Choice,
-    form: ConfigForm,
+    (form, profiles): (ConfigForm, &Profiles),
     keys: &SecretKeys,
 ) -> Result<Resolved, Error> {
     let layers = choice.versions.iter();
     let layers =
         layers.map(|(key, number)| Ok((key.clone(), store::version(catalog, key, *number)?)));
-    let mut layers = layers.collect::<Result<Vec<_>, Error>>()?;
-    let mut revealed = Vec::new();
-    let tree = merge(&layers, |(key, version), tree| {
-        let opened = open_secrets(key, version, keys)?;
-        secrets::fill(tree, &opened);
-        revealed.extend(opened.into_values());
-        Ok(())
-    })?;
-    let listed =
-        (form != ConfigForm::Content).then(|| values(&tree, form == ConfigForm::JsonValues));
-    let listed = listed
-        .transpose()
-        .map_err(|problem| described(&layers, &[problem]))?;
-    let (_, own) = layers.pop().expect("a document has its own version");
-    let (version, format) = (own.number, own.format());
-    let data = match listed {
-        Some(values) => values.encode_to_vec(),
-        None if layers.is_empty() && revealed.is_empty() => {
-            own.body.unwrap_or_default().content.into_bytes()
-        }
-        None => render(format, &tree).into_bytes(),
+    let layers = layers.collect::<Result<Vec<_>, Error>>()?;
+    check_parents(&layers)?;
+    let opened = layers
+        .iter()
+        .map(|(key, version)| open_secrets(key, version, keys));
+    let opened = opened.collect::<Result<Vec<_>, Error>>()?;
+    let (stack, (key, own)) = (Stack::stored(versions(&layers)), &layers[layers.len() - 1]);
+    let has_schema = own
+        .body
+        .as_ref()
+        .is_some_and(|body| !body.schema.is_empty());
+    // A publication cannot check every combination of profiles.
+    if has_schema
+        && (form != ConfigForm::Content || !profiles.is_empty())
+        && stack.has_profiles()
+        && let Some(schema) = schema_of(key, own)?
+    {
+        stack
+            .admit(profiles, &schema)
+            .map_err(|problems| described(&layers, &problems))?;
+    }
+    let stack = stack.with_secrets(&opened);
+    let data = match form {
+        ConfigForm::Content => stack.text(profiles).map(String::into_bytes),
+        _ => stack
+            .values(profiles, form == ConfigForm::JsonValues)
+            .map(|values| values.encode_to_vec()),
     };
+    let data = data.map_err(|problem| described(&layers, &[problem]))?;
+    let revealed = Vec::from_iter(opened.into_iter().flat_map(BTreeMap::into_values));
+    let (version, format) = (own.number, own.format());
     let update = ConfigUpdate {
         index: choice.index,
         version,

@@ -21,7 +21,8 @@ fn put(catalog: &mut Catalog, user: &str, name: &str, content: String) -> Result
         require: &|_, _| Ok(()),
         is_root: false,
         keys: &SecretKeys::default(),
-        listeners: &[],
+        listeners: &HashMap::new(),
+        cluster_version: quorate_server_base::version::SUPPORTED,
         force: false,
     };
     assert!(catalog.amend(publish(catalog, &given, &request)?.0.unwrap()));

@@ -214,6 +214,7 @@ pub(super) fn act(
         wire.document = Some(key.clone());
         waiting.count_listeners(context, &key).await;
         let document = send(context, |server| server.change_config(wire)).await?;
+        super::print_warnings(&key, &document.warnings);
         let state = match action {
             ConfigAction::Purge => "deleted with its versions".to_owned(),
             _ => status::summary(&document),

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quorate_documents::json::full_name;
-use quorate_proto::v1::{ConfigChange, ConfigPublication, ServiceKey};
+use quorate_proto::v1::{ConfigChange, ConfigPublication, PublishConfigRequest, ServiceKey};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::json;
 
+use super::actions::Plan;
 use super::publish::{Options, submit};
 use super::read::{documents, source};
 use super::{files, key};
@@ -23,14 +24,19 @@ type Bases = BTreeMap<String, u64>;
 
 #[derive(Args, Debug)]
 pub(crate) struct Push {
-    /// Each file below it is the document of its relative name. Hidden files are left out
+    /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files are left out
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Also replace the versions that others have published since the directory was pulled
     #[arg(long)]
     overwrite: bool,
+    /// Publish the other files although an edited one's document is in a release, and then exit with 8
+    #[arg(long)]
+    skip_busy: bool,
     #[command(flatten)]
     options: Options,
+    #[command(flatten)]
+    plan: Plan,
 }
 
 #[derive(Args, Debug)]
@@ -95,7 +101,14 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         bases.extend(changes.iter().filter_map(named));
         write_bases(directory, &bases)
     };
-    match submit(context, publications, None, given.options, stored).await {
+    let request = PublishConfigRequest {
+        documents: publications,
+        plan: given.plan.given(),
+        is_directory: true,
+        skips_busy: given.skip_busy,
+        ..PublishConfigRequest::default()
+    };
+    match submit(context, request, given.options, stored).await {
         Err(failure) if !is_stored && failure.exit() == Exit::NotAcquired => Err(Failure::new(
             Exit::NotAcquired,
             format!("{failure}: run 'quorate config pull', or push with --overwrite"),

@@ -1,6 +1,6 @@
 //! The files that documents come from and go to.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Metadata, Permissions};
 use std::io::{ErrorKind, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
@@ -64,11 +64,21 @@ pub(super) fn below(directory: &Path) -> Result<Vec<(String, PathBuf)>, Failure>
 
 /// Replaces a file in one step. It keeps its mode and, if possible, its owner. A new one with secrets is private.
 pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<(), Failure> {
+    replace_like(path, content, has_secrets, None)
+}
+
+/// As [`replace`]; a file that is gone gets the mode and the owner that it had.
+pub(super) fn replace_like(
+    path: &Path,
+    content: &[u8],
+    has_secrets: bool,
+    had: Option<&Metadata>,
+) -> Result<(), Failure> {
     let write = || {
         // The target of a link is replaced, not the link.
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
         let directory = path.parent().unwrap_or(Path::new("/"));
-        let old = fs::metadata(&path).ok();
+        let old = fs::metadata(&path).ok().or(had.cloned());
         let mode = Permissions::from_mode(if has_secrets || old.is_some() {
             0o600
         } else {
@@ -86,7 +96,20 @@ pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<
         new.as_file().sync_all()?;
         new.persist(path).map(drop).map_err(|error| error.error)
     };
-    write().map_err(|error: std::io::Error| {
+    // A bind mount cannot be replaced, and neither can a file in a directory that is not the user's to change.
+    let in_place = |error: std::io::Error| match error.kind() {
+        ErrorKind::ResourceBusy
+        | ErrorKind::CrossesDevices
+        | ErrorKind::ReadOnlyFilesystem
+        | ErrorKind::PermissionDenied => {
+            let mut file = File::options().write(true).open(path).map_err(|_| error)?;
+            file.write_all(content)?;
+            file.set_len(content.len() as u64)?;
+            file.sync_all()
+        }
+        _ => Err(error),
+    };
+    write().or_else(in_place).map_err(|error| {
         let why = match error.kind() {
             ErrorKind::NotFound => "its directory does not exist".to_owned(),
             kind => kind.to_string(),

@@ -1,13 +1,14 @@
 //! The commands of `quorate config` for configuration documents.
 //!
 //! `publish`: new versions; `directory`: `push` and `pull`; `actions`: all other changes; `read`: versions and diffs;
-//! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `files`: reading and replacing files.
+//! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `reload`: its command; `files`: reading and replacing files.
 
 mod actions;
 mod directory;
 mod files;
 mod publish;
 mod read;
+mod reload;
 mod status;
 mod watch;
 
@@ -17,12 +18,13 @@ use clap::{Args, Subcommand};
 use quorate::ErrorCode;
 use quorate_proto::v1::{ConfigAction, ServiceKey};
 use quorate_server_admin::{Admin, Call};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_types::input;
 use serde_json::Value;
 
 use self::actions::{Action, act};
+pub(crate) use self::read::all_with_drift;
 use super::admin::once;
 use super::{Context, Ending, failure};
 
@@ -92,6 +94,13 @@ pub(super) struct Name {
     document: String,
 }
 
+#[derive(Args, Debug)]
+pub(super) struct Profiles {
+    /// Merge the sections of these profiles, such as prod,eu [default: the text has all sections]
+    #[arg(long = "profiles", visible_alias = "profile", value_name = "PROFILES")]
+    profiles: Vec<String>,
+}
+
 impl Name {
     fn key(&self, context: &Context) -> Result<ServiceKey, Failure> {
         key(&self.document, &context.connection.namespace)
@@ -128,6 +137,16 @@ async fn send<T>(context: &Context, call: impl FnOnce(Admin) -> Call<T>) -> Resu
         }
     };
     once(&context.connection, Duration::ZERO, call).await?
+}
+
+fn print_warnings(key: &ServiceKey, warnings: &[String]) {
+    for warning in warnings {
+        warn(format!(
+            "{}: {}",
+            quorate_documents::json::full_name(key),
+            printable(warning, 2_000)
+        ));
+    }
 }
 
 /// A line for people.

@@ -8,7 +8,7 @@ use quorate_documents::json::{Change, full_name};
 use quorate_documents::secrets::MAX_SECRET_BYTES;
 use quorate_documents::{format_named, format_of_file};
 use quorate_proto::v1::{
-    ConfigChange, ConfigFormat, ConfigParents, ConfigPlan, ConfigPublication, ConfigVersionState,
+    ConfigChange, ConfigFormat, ConfigParents, ConfigPublication, ConfigVersionState,
     PublishConfigRequest,
 };
 use quorate_server_base::failure::{Exit, Failure};
@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::actions::{Force, Plan};
 use super::status::Waiting;
-use super::{files, key, line, print_diff, send};
+use super::{files, key, line, print_diff, print_warnings, send};
 use crate::admin::Signing;
 use crate::input_file::read_text;
 use crate::output::Format;
@@ -147,8 +147,11 @@ pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
     };
     submit(
         context,
-        vec![publication],
-        given.plan.given(),
+        PublishConfigRequest {
+            documents: vec![publication],
+            plan: given.plan.given(),
+            ..PublishConfigRequest::default()
+        },
         given.options,
         |_| Ok(()),
     )
@@ -187,8 +190,7 @@ fn secret(argument: &str) -> Result<(String, String), Failure> {
 /// `stored` gets the changes before any waiting, unless this is a dry run.
 pub(super) async fn submit(
     context: &Context,
-    documents: Vec<ConfigPublication>,
-    plan: Option<ConfigPlan>,
+    request: PublishConfigRequest,
     options: Options,
     stored: impl FnOnce(&[ConfigChange]) -> Result<(), Failure>,
 ) -> Ending {
@@ -199,21 +201,26 @@ pub(super) async fn submit(
         mut waiting,
         signing,
     } = options;
-    for key in documents.iter().flat_map(|one| &one.document) {
+    for key in request.documents.iter().flat_map(|one| &one.document) {
         waiting.count_listeners(context, key).await;
     }
     let request = PublishConfigRequest {
-        documents,
         draft,
-        plan,
         dry_run,
         force,
         signature: Some(signing.into()),
+        awaits_release: waiting.wait && request.plan.is_none(),
+        ..request
     };
     let changes = send(context, |server| server.publish_config(request))
         .await?
         .changes;
+    let (skipped, changes): (Vec<_>, Vec<_>) = changes.into_iter().partition(|one| one.is_skipped);
     for change in &changes {
+        print_warnings(
+            &change.document.clone().unwrap_or_default(),
+            &change.warnings,
+        );
         if context.printer.format() == Format::Json {
             context.printer.json(&json!(Change::from(change.clone())))?;
             continue;
@@ -226,10 +233,22 @@ pub(super) async fn submit(
     if !dry_run {
         stored(&changes)?;
     }
-    let versions = changes
-        .into_iter()
-        .map(|change| (change.document.unwrap_or_default(), change.version));
-    waiting.wait_for(context, &Vec::from_iter(versions)).await
+    // A file that was left as it is does not wait for somebody else's release.
+    let is_own = |change: &ConfigChange| {
+        change.is_new || change.warnings.is_empty() || change.state() != ConfigVersionState::Current
+    };
+    let versions = changes.into_iter().filter(is_own);
+    let versions = versions.map(|change| (change.document.unwrap_or_default(), change.version));
+    let ending = waiting.wait_for(context, &Vec::from_iter(versions)).await?;
+    match Vec::from_iter(skipped.iter().flat_map(|one| &one.document).map(full_name)).join(", ") {
+        names if names.is_empty() => Ok(ending),
+        names => Err(Failure::new(
+            Exit::NotAcquired,
+            format!(
+                "not published, because another version is being released: {names}; push again when that has ended"
+            ),
+        )),
+    }
 }
 
 fn outcome(change: &ConfigChange, is_dry_run: bool) -> String {

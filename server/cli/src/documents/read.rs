@@ -15,10 +15,10 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::{Value, json};
 
-use super::{Name, files, line, print_diff, version};
+use super::{Name, Profiles, files, line, print_diff, version};
 use crate::admin::{print_signed, query};
 use crate::output::Format;
-use crate::{Context, Ending};
+use crate::{Connection, Context, Ending};
 
 #[derive(Args, Debug)]
 pub(crate) struct Get {
@@ -33,6 +33,8 @@ pub(crate) struct Get {
     /// Print what programs get: with inherited values, and with secrets in clear text
     #[arg(long, conflicts_with_all = ["version", "schema"])]
     effective: bool,
+    #[command(flatten)]
+    profiles: Profiles,
 }
 
 #[derive(Args, Debug)]
@@ -53,6 +55,7 @@ pub(crate) struct Diff {
 pub(super) async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, Failure> {
     let request = ListConfigsRequest {
         namespace: context.connection.namespace.clone(),
+        compare_rules: false,
     };
     let listed = query(&context.connection, |server: Admin| {
         server.list_configs(request.clone())
@@ -62,6 +65,20 @@ pub(super) async fn documents(context: &Context) -> Result<Vec<ConfigDocument>, 
         warn("you may not read every document, so some may be missing");
     }
     Ok(listed.documents)
+}
+
+/// Those of all namespaces that the user may read.
+pub(crate) async fn all_with_drift(
+    connection: &Connection,
+) -> Result<Vec<ConfigDocument>, Failure> {
+    let request = ListConfigsRequest {
+        namespace: "*".to_owned(),
+        compare_rules: true,
+    };
+    let listed = query(connection, |server: Admin| {
+        server.list_configs(request.clone())
+    });
+    Ok(listed.await?.documents)
 }
 
 pub(super) async fn source(
@@ -129,9 +146,13 @@ pub(super) async fn get(context: &Context, given: Get) -> Ending {
         given.name.key(context)?,
         context.printer.format() == Format::Json,
     );
+    if !given.effective && !given.profiles.profiles.is_empty() {
+        return Err(Failure::new(Exit::Usage, "--profiles needs --effective"));
+    }
     if given.effective {
         let request = ReadConfigRequest {
             document: Some(key),
+            profiles: given.profiles.profiles,
             ..ReadConfigRequest::default()
         };
         let event = query(&context.connection, |server: Admin| {

@@ -40,7 +40,7 @@ pub(crate) struct Status {
 pub(super) struct Waiting {
     /// Wait until every listener has the version in force, and exit with a code for the result
     #[arg(long)]
-    wait: bool,
+    pub(super) wait: bool,
     /// Stop waiting after this long; a release continues [default: no limit]
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = seconds)]
     timeout: Option<Duration>,

@@ -1,12 +1,11 @@
 //! `quorate config watch`: a listener for a program that reads a file.
 
 use std::ffi::OsString;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::Duration;
 
 use clap::Args;
+use futures::FutureExt as _;
 use quorate::ErrorCode;
 use quorate_documents::selection;
 use quorate_proto::v1::{
@@ -15,9 +14,11 @@ use quorate_proto::v1::{
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
-use super::{Name, files};
+use super::reload::{FIRST_ATTEMPTS, Reloader, Verdict};
+use super::{Name, Profiles};
 use crate::admin::answer;
 use crate::reach::first;
 use crate::{Context, Ending, seconds};
@@ -25,13 +26,19 @@ use crate::{Context, Ending, seconds};
 /// Short enough to leave a silent server soon.
 const POLL_WAIT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// While the command runs, so that the servers do not take the listener for gone.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// Before the further attempts at a rejected version. The last one repeats while the service runs on no version.
+const BACKOFF_SECONDS: [u64; 4] = [5, 15, 45, 60];
 
 #[derive(Args, Debug)]
 pub(crate) struct Watch {
     #[command(flatten)]
     name: Name,
-    /// Gets the document with its inherited values and its secrets. It is replaced in one step
+    /// Gets the document with its inherited values and its secrets. It is replaced in one step, or in place if it is a mount
     file: PathBuf,
+    #[command(flatten)]
+    profiles: Profiles,
     /// Exit after the first version, as in an init container
     #[arg(long)]
     once: bool,
@@ -47,7 +54,7 @@ pub(crate) struct Watch {
     /// Kill the command after this long
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     command_timeout: Duration,
-    /// Runs at the start, and after each change. If it fails, the file gets its former content back, and the version counts as rejected
+    /// Runs at the start, and after each change. If it keeps failing, the version counts as rejected, and it runs on the former content again
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -70,85 +77,202 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
             None => format!("{:032x}", fastrand::u128(..)),
         },
         host,
+        process: format!("{:032x}", fastrand::u128(..)),
         zone: given.zone.clone().unwrap_or_default(),
         labels: selection::labels(&given.label.join(","))
             .map_err(|why| Failure::new(Exit::Usage, why))?,
         ..ConfigListener::default()
     };
-    let mut request = ReadConfigRequest {
+    let request = ReadConfigRequest {
         document: Some(given.name.key(context)?),
+        profiles: given.profiles.profiles.clone(),
         // A reader that leaves at once would look like a listener that never confirms.
         listener: Some(listener).filter(|_| !given.once),
         ..ReadConfigRequest::default()
     };
-    let (mut catalog, mut outage) = ((0, 0), None);
-    // Whether the command has passed the file's content. An earlier process may have died before it did.
-    let mut has_passed = false;
+    let mut watcher = Watcher {
+        context,
+        request,
+        reloader: Reloader::new(&given.file, &given.command, given.command_timeout),
+        latest: None,
+        retry: None,
+        catalog: (0, 0),
+        trouble: None,
+    };
     loop {
-        let polled = tokio::select! {
-            polled = poll(context, &request) => polled,
-            _ = terminate.recv() => return Ok(0.into()),
-            _ = interrupt.recv() => return Ok(0.into()),
+        let is_first = watcher.latest.is_none();
+        let news = tokio::select! {
+            news = watcher.next() => news,
+            _ = terminate.recv() => break,
+            _ = interrupt.recv() => break,
         };
-        let event = match polled {
-            Ok(event) => event,
+        match (watcher.handle(news).await, &watcher.request.report) {
             // A mistake in the command line shows at the first request.
-            Err(failure)
-                if request.report.is_none()
-                    && (given.once || failure.exit() != Exit::Unavailable) =>
+            (Err(failure), _)
+                if (is_first && (given.once || failure.exit() != Exit::Unavailable))
+                    || failure.exit() == Exit::CannotRun =>
             {
                 return Err(failure);
             }
-            Err(failure) => {
-                if outage.replace(failure.exit()) != Some(failure.exit()) {
+            (Err(failure), _) => {
+                if watcher.trouble.replace(failure.exit()) != Some(failure.exit()) {
                     warn(format!(
                         "{failure}; the file stays as it is, and this command keeps trying"
                     ));
                 }
                 sleep(RETRY_INTERVAL).await;
-                continue;
+            }
+            (Ok(()), Some(report)) if given.once => {
+                return report
+                    .rejection
+                    .clone()
+                    .map_or(Ok(0.into()), |why| Err(Failure::new(Exit::Failed, why)));
+            }
+            (Ok(()), _) => watcher.trouble = None,
+        }
+    }
+    let leaving = ReadConfigRequest {
+        is_leaving: true,
+        wait_ms: 0,
+        ..watcher.request
+    };
+    drop(timeout(RETRY_INTERVAL, poll(context, &leaving)).await);
+    Ok(0.into())
+}
+
+struct Watcher<'a> {
+    context: &'a Context,
+    /// With the verdict on `latest`.
+    request: ReadConfigRequest,
+    reloader: Reloader<'a>,
+    latest: Option<ConfigUpdate>,
+    /// When to try that again, and how often it has been.
+    retry: Option<(Instant, usize)>,
+    /// The cluster and the catalog's version that it is from.
+    catalog: (u64, u64),
+    /// What was warned of last.
+    trouble: Option<Exit>,
+}
+
+enum News {
+    Polled(Box<Result<ConfigEvent, Failure>>),
+    Deleted,
+    RetryIsDue,
+}
+
+impl Watcher<'_> {
+    async fn next(&self) -> News {
+        let local = async {
+            loop {
+                if self.reloader.is_deleted() {
+                    return News::Deleted;
+                }
+                if self.retry.is_some_and(|(at, _)| at <= Instant::now()) {
+                    return News::RetryIsDue;
+                }
+                sleep(RETRY_INTERVAL).await;
             }
         };
-        outage = None;
-        let seen = (
-            event.header.map_or(0, |header| header.cluster_id),
-            event.catalog_version,
-        );
-        if event.is_stale && seen.0 == catalog.0 && seen.1 < catalog.1 {
-            sleep(RETRY_INTERVAL).await;
-            continue;
-        }
-        let Some(update) = event.update else {
-            continue;
-        };
-        let rejection = apply(&given, &update, has_passed).await?.err();
-        has_passed |= rejection.is_none();
-        let (version, state) = (
-            update.version,
-            if rejection.is_some() {
-                "rejected"
+        // After a failure here, the servers get their turn first.
+        let local = async {
+            sleep(if self.trouble == Some(Exit::Failed) {
+                HEARTBEAT_INTERVAL
             } else {
-                "in_force"
-            },
-        );
-        let text = rejection
-            .as_ref()
-            .map_or(format!("version {version} is in force"), |why| {
-                format!("version {version} is rejected: {why}")
-            });
-        context.printer.step(
-            &[&text],
-            &json!({"version": version, "state": state, "rejection": rejection}),
-        )?;
-        if given.once {
-            return rejection.map_or(Ok(0.into()), |why| Err(Failure::new(Exit::Failed, why)));
+                Duration::ZERO
+            })
+            .await;
+            local.await
+        };
+        tokio::select! {
+            polled = poll(self.context, &self.request) => News::Polled(Box::new(polled)),
+            news = local => news,
         }
-        (catalog, request.wait_ms) = (seen, POLL_WAIT.as_millis() as u32);
-        request.report = Some(ConfigReport {
+    }
+
+    async fn handle(&mut self, news: News) -> Result<(), Failure> {
+        let (context, request) = (self.context, self.request.clone());
+        let (update, retries) = match news {
+            News::Deleted => {
+                staying(context, &request, self.reloader.restore()).await?;
+                self.retry = self
+                    .retry
+                    .or((!self.reloader.is_running).then(|| (Instant::now(), 0)));
+                return Ok(());
+            }
+            News::RetryIsDue => (self.latest.clone(), self.retry.map(|(_, count)| count + 1)),
+            News::Polled(polled) => {
+                let event = (*polled)?;
+                let seen = (
+                    event.header.map_or(0, |header| header.cluster_id),
+                    event.catalog_version,
+                );
+                if event.is_stale && seen.0 == self.catalog.0 && seen.1 < self.catalog.1 {
+                    sleep(RETRY_INTERVAL).await;
+                    return Ok(());
+                }
+                self.catalog = if event.update.is_some() {
+                    seen
+                } else {
+                    self.catalog
+                };
+                (event.update, None)
+            }
+        };
+        let Some(update) = update else {
+            return Ok(());
+        };
+        let attempts = if retries.is_some() { 1 } else { FIRST_ATTEMPTS };
+        let verdict = staying(context, &request, self.reloader.apply(&update, attempts)).await?;
+        let count = retries.unwrap_or(0);
+        let pause = BACKOFF_SECONDS
+            .get(count)
+            .or(BACKOFF_SECONDS.last().filter(|_| !self.reloader.is_running));
+        self.retry = pause
+            .filter(|_| verdict.is_err())
+            .map(|seconds| (Instant::now() + Duration::from_secs(*seconds), count));
+        self.report(update, verdict)
+    }
+
+    fn report(&mut self, update: ConfigUpdate, verdict: Verdict) -> Result<(), Failure> {
+        let (version, rejection) = (update.version, verdict.err());
+        let (state, text) = match &rejection {
+            Some(why) => ("rejected", format!("version {version} is rejected: {why}")),
+            None => ("in_force", format!("version {version} is in force")),
+        };
+        let json = json!({"version": version, "state": state, "rejection": rejection});
+        let report = Some(ConfigReport {
             index: update.index,
             rejection,
+            age_ms: 0,
         });
+        (self.latest, self.request.wait_ms) = (Some(update), POLL_WAIT.as_millis() as u32);
+        match std::mem::replace(&mut self.request.report, report) == self.request.report {
+            true => Ok(()),
+            false => self.context.printer.step(&[&text], &json),
+        }
     }
+}
+
+/// Keeps the listener counted while it works.
+async fn staying<T>(
+    context: &Context,
+    request: &ReadConfigRequest,
+    work: impl Future<Output = T>,
+) -> T {
+    let request = ReadConfigRequest {
+        wait_ms: 0,
+        ..request.clone()
+    };
+    let done = CancellationToken::new();
+    // A heartbeat is never broken off: it could arrive after the verdict, and undo it.
+    let heartbeats = async {
+        let mut pause = RETRY_INTERVAL;
+        while request.listener.is_some() && done.run_until_cancelled(sleep(pause)).await.is_some() {
+            drop(Box::pin(poll(context, &request)).await);
+            pause = HEARTBEAT_INTERVAL;
+        }
+    };
+    tokio::join!(Box::pin(work).inspect(|_| done.cancel()), heartbeats).0
 }
 
 /// Prefers a server that has a leader.
@@ -178,7 +302,7 @@ async fn poll(context: &Context, request: &ReadConfigRequest) -> Result<ConfigEv
         Err(_) => reach(false).await?,
     };
     let event = answer(event)?;
-    if event.update.is_some() {
+    if event.update.is_some() || request.wait_ms == 0 {
         return Ok(event);
     }
     let silent = |_| Failure::new(Exit::Unavailable, "the server does not respond");
@@ -190,64 +314,4 @@ async fn poll(context: &Context, request: &ReadConfigRequest) -> Result<ConfigEv
         .await
         .map_err(silent)?,
     )
-}
-
-/// The inner error is why the command has rejected the version.
-async fn apply(
-    given: &Watch,
-    update: &ConfigUpdate,
-    has_passed: bool,
-) -> Result<Result<(), String>, Failure> {
-    let (file, former) = (&given.file, std::fs::read(&given.file).ok());
-    if former.as_deref() == Some(&update.data) {
-        return if has_passed {
-            Ok(Ok(()))
-        } else {
-            reload(given).await
-        };
-    }
-    files::replace(file, &update.data, update.has_secrets)?;
-    if update.has_secrets
-        && file
-            .metadata()
-            .is_ok_and(|file| file.permissions().mode() & 0o004 != 0)
-    {
-        warn(format!(
-            "{} has secrets, and every user can read it; restrict it with chmod",
-            file.display()
-        ));
-    }
-    let verdict = reload(given).await;
-    if !matches!(verdict, Ok(Ok(()))) {
-        match former {
-            Some(former) => files::replace(file, &former, true)?,
-            None => drop(std::fs::remove_file(file)),
-        }
-    }
-    verdict
-}
-
-async fn reload(given: &Watch) -> Result<Result<(), String>, Failure> {
-    let Some((program, arguments)) = given.command.split_first() else {
-        return Ok(Ok(()));
-    };
-    let mut command = tokio::process::Command::new(program);
-    let running = command
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(std::io::stderr())
-        .kill_on_drop(true)
-        .status();
-    match timeout(given.command_timeout, running).await {
-        Ok(Ok(status)) if status.success() => Ok(Ok(())),
-        Ok(Ok(status)) => Ok(Err(format!("the command has failed with {status}"))),
-        Ok(Err(error)) => Err(Failure::new(
-            Exit::CannotRun,
-            format!("cannot run {}: {error}", program.display()),
-        )),
-        Err(_) => Ok(Err(format!(
-            "the command has not ended within {:?}",
-            given.command_timeout
-        ))),
-    }
 }

@@ -1,13 +1,12 @@
 //! JSON. A raw value is a slice of the text, which gives its line.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::{Source, check_depth, repeated};
-use crate::tree::{Kind, Node, Problem};
+use crate::tree::{Kind, Map, Node, Problem};
 
 pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
     node(source, read(source, source.text, serde_json::from_str)?, 0)
@@ -20,7 +19,7 @@ fn read<'a, T>(
     parse: impl FnOnce(&'a str) -> serde_json::Result<T>,
 ) -> Result<T, Problem> {
     parse(part).map_err(|error| {
-        let first = source.at(offset(source, part)).line;
+        let first = source.at(source.offset(part)).line;
         let message = error.to_string();
         let message = message
             .rsplit_once(" at line ")
@@ -31,18 +30,15 @@ fn read<'a, T>(
     })
 }
 
-fn offset(source: &Source<'_>, part: &str) -> usize {
-    part.as_ptr().addr() - source.text.as_ptr().addr()
-}
-
 fn node<'a>(source: &Source<'a>, raw: &'a RawValue, depth: usize) -> Result<Node, Problem> {
     let text = raw.get();
-    let place = source.at(offset(source, text));
+    let place = source.at(source.offset(text));
     check_depth(place, depth)?;
-    let kind = match text.as_bytes().first() {
+    source.count_node(place)?;
+    let mut kind = match text.as_bytes().first() {
         Some(b'{') => {
             let pairs = |text| serde_json::Deserializer::from_str(text).deserialize_map(Pairs);
-            let mut map = BTreeMap::new();
+            let mut map = Map::new();
             for (key, value) in read(source, text, pairs)? {
                 let value = node(source, value, depth + 1)?;
                 if map.contains_key(&key) {
@@ -64,7 +60,9 @@ fn node<'a>(source: &Source<'a>, raw: &'a RawValue, depth: usize) -> Result<Node
             Kind::bare(text, Some(text.to_owned()))
         }
     };
-    Ok(Node { place, kind })
+    let start = source.offset(text);
+    source.locate(&mut kind, |_| Some(start..start + text.len()));
+    Ok(Node::new(place, kind))
 }
 
 /// Reads an object's fields, also those that it has twice.

@@ -5,10 +5,17 @@ mod properties;
 mod toml;
 mod yaml;
 
-use quorate_proto::v1::ConfigFormat;
+use std::cell::Cell;
+use std::ops::Range;
+
+use quorate_proto::v1::{ConfigFormat, ConfigRules, ConfigVersion};
 use quorate_types::input;
 
+use crate::secrets;
 use crate::tree::{Kind, MAX_DEPTH, Node, Place, Problem};
+
+/// Values, lists and maps, in all sections. A tree of the most costly kind then takes about 20 MiB.
+pub(crate) const MAX_NODES: usize = 50_000;
 
 /// Each format's name comes before its other suffixes.
 const NAMES: [(&str, ConfigFormat); 7] = [
@@ -42,55 +49,119 @@ pub fn format_of_file(name: &str) -> Option<ConfigFormat> {
     format_named(name.rsplit_once('.')?.1).ok()
 }
 
-/// Parses the document that has the index `layer` among those that will be merged.
-///
-/// # Errors
-/// The first mistake in its syntax.
-pub fn parse(format: ConfigFormat, content: &str, layer: usize) -> Result<Node, Problem> {
-    let text = content.trim_start_matches('\u{feff}');
-    let source = Source {
-        text,
-        layer,
-        line_starts: text.match_indices('\n').map(|(at, _)| at + 1).collect(),
-    };
-    let node = match format {
-        ConfigFormat::Yaml => yaml::parse(&source)?,
-        ConfigFormat::Json => json::parse(&source)?,
-        ConfigFormat::Toml => toml::parse(&source)?,
-        ConfigFormat::Properties => properties::parse(&source)?,
-        ConfigFormat::Text | ConfigFormat::Unspecified => {
-            return Ok(Node {
-                place: source.line(0),
-                kind: Kind::string(content),
-            });
+/// A content, and how to read it.
+#[derive(Clone, Copy)]
+pub(crate) struct Text<'a> {
+    pub(crate) content: &'a str,
+    pub(crate) format: ConfigFormat,
+    pub(crate) rules: ConfigRules,
+    /// Its index among those that will be merged.
+    pub(crate) layer: usize,
+    /// A stored version is read whatever its size.
+    pub(crate) is_limited: bool,
+}
+
+impl<'a> Text<'a> {
+    pub(crate) fn of(version: &'a ConfigVersion) -> Self {
+        Self {
+            content: version.body.as_ref().map_or("", |body| &body.content),
+            format: version.format(),
+            rules: version.rules(),
+            layer: 0,
+            is_limited: true,
         }
-    };
-    match node.kind {
-        Kind::Scalar(_) => Err(node.place.problem(
-            "",
-            "expected keys with values, but the document is one value",
-        )),
-        _ => Ok(node),
+    }
+
+    pub(crate) fn has_sections(&self) -> bool {
+        self.rules != ConfigRules::Legacy
+            && matches!(self.format, ConfigFormat::Yaml | ConfigFormat::Properties)
     }
 }
 
+/// The sections, of which there is at least one.
+///
+/// # Errors
+/// The first mistake in its syntax.
+pub(crate) fn parse(given: Text<'_>) -> Result<Vec<Node>, Problem> {
+    let text = given.content.trim_start_matches('\u{feff}');
+    let source = Source {
+        text,
+        given,
+        line_starts: text.match_indices('\n').map(|(at, _)| at + 1).collect(),
+        nodes: Cell::new(0),
+    };
+    let mut sections = match given.format {
+        ConfigFormat::Yaml => yaml::parse(&source)?,
+        ConfigFormat::Json => vec![json::parse(&source)?],
+        ConfigFormat::Toml => vec![toml::parse(&source)?],
+        ConfigFormat::Properties => properties::parse(&source)?,
+        ConfigFormat::Text | ConfigFormat::Unspecified => {
+            return Ok(vec![Node::new(source.line(0), Kind::string(given.content))]);
+        }
+    };
+    if let Some(one) = sections
+        .iter()
+        .find(|one| matches!(one.kind, Kind::Scalar(_)))
+    {
+        let why = "expected keys with values, but the document is one value";
+        return Err(one.place.problem("", why));
+    }
+    if sections.is_empty() {
+        sections.push(Node::empty(source.line(0)));
+    }
+    Ok(sections)
+}
+
 struct Source<'a> {
+    /// Without a byte order mark.
     text: &'a str,
-    layer: usize,
+    given: Text<'a>,
     /// Of the lines after the first.
     line_starts: Vec<usize>,
+    nodes: Cell<usize>,
+}
+
+pub(crate) fn too_many_nodes(place: Place) -> Problem {
+    let why = format!(
+        "a document has at most 10000 values, and {MAX_NODES} with its lists, its maps and all its sections; split it"
+    );
+    place.problem("", why)
 }
 
 impl Source<'_> {
     fn line(&self, line: usize) -> Place {
         Place {
-            layer: self.layer,
+            layer: self.given.layer,
             line,
         }
     }
 
     fn at(&self, offset: usize) -> Place {
         self.line(self.line_starts.partition_point(|start| *start <= offset) + 1)
+    }
+
+    /// Of a slice of the text.
+    fn offset(&self, part: &str) -> usize {
+        part.as_ptr().addr() - self.text.as_ptr().addr()
+    }
+
+    /// To be called before a node is made.
+    fn count_node(&self, place: Place) -> Result<(), Problem> {
+        self.nodes.set(self.nodes.get() + 1);
+        match self.given.is_limited && self.nodes.get() > MAX_NODES {
+            true => Err(too_many_nodes(place)),
+            false => Ok(()),
+        }
+    }
+
+    /// Notes where in the text a value with a secret is.
+    fn locate(&self, kind: &mut Kind, span: impl FnOnce(&str) -> Option<Range<usize>>) {
+        let skipped = self.given.content.len() - self.text.len();
+        if let Kind::Scalar(scalar) = kind
+            && scalar.text.contains(secrets::START)
+        {
+            scalar.span = span(&scalar.text).map(|span| span.start + skipped..span.end + skipped);
+        }
     }
 }
 

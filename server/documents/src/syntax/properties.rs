@@ -1,48 +1,62 @@
 //! Java's properties, in UTF-8. The keys stay flat, since `a` and `a.b` may both have a value.
 
-use std::collections::BTreeMap;
 use std::str::Chars;
 
 use super::{Source, json_number};
-use crate::tree::{Kind, Node, Problem};
+use crate::tree::{Kind, Map, Node, Problem};
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
-pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
-    let text = source.text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut lines = text
-        .lines()
-        .map(|line| line.trim_start_matches(BLANKS))
-        .zip(1..);
-    let mut map = BTreeMap::new();
-    while let Some((first, number)) = lines.next() {
-        if first.is_empty() || first.starts_with(['#', '!']) {
+pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
+    let lines = source.text.lines().flat_map(|line| line.split('\r'));
+    let mut lines = lines.zip(1..);
+    let (mut sections, mut map, mut last_comment) = (Vec::new(), Map::new(), None);
+    while let Some((whole, number)) = lines.next() {
+        let first = whole.trim_start_matches(BLANKS);
+        let comment = first.get(..1).filter(|mark| ["#", "!"].contains(mark));
+        if comment.is_none() {
+            last_comment = None;
+        } else if source.given.has_sections() {
+            // As in Spring, dashes beside a comment are a part of it.
+            if comment != last_comment
+                && first == whole
+                && first[1..].trim_end_matches(BLANKS) == "---"
+            {
+                sections.extend(Some(std::mem::take(&mut map)).filter(|map| !map.is_empty()));
+            } else {
+                if map.is_empty() {
+                    map = sections.pop().unwrap_or_default();
+                }
+                last_comment = comment;
+            }
+        }
+        if first.is_empty() || comment.is_some() {
             continue;
         }
         let (mut line, mut last, place) = (first.to_owned(), first, source.line(number));
         while (last.len() - last.trim_end_matches('\\').len()) % 2 == 1 {
             line.pop();
-            last = lines.next().map_or("", |(next, _)| next);
+            let next = lines.next().map_or(&last[last.len()..], |(next, _)| next);
+            last = next.trim_start_matches(BLANKS);
             line.push_str(last);
         }
         let (key, value) = split(&line);
+        let before_value = line.len() - value.len();
+        let span = source.offset(first) + before_value..source.offset(last) + last.len();
         let invalid = || place.problem(key, "\\u must have four hexadecimal digits of a character");
         let (key, value) = unescape(key).zip(unescape(value)).ok_or_else(invalid)?;
         let literal = json_number(&value)
             .or_else(|| ["true", "false"].contains(&&*value).then(|| value.clone()));
+        let mut kind = Kind::bare(value, literal);
+        source.locate(&mut kind, |_| (before_value < first.len()).then_some(span));
         // As in Java, a later line wins.
-        map.insert(
-            key,
-            Node {
-                place,
-                kind: Kind::bare(value, literal),
-            },
-        );
+        if map.insert(key, Node::new(place, kind)).is_none() {
+            source.count_node(place)?;
+        }
     }
-    Ok(Node {
-        place: source.line(0),
-        kind: Kind::Map(map),
-    })
+    sections.push(map);
+    let section = |map| Node::new(source.line(0), Kind::Map(map));
+    Ok(sections.into_iter().map(section).collect())
 }
 
 fn split(line: &str) -> (&str, &str) {

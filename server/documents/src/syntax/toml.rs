@@ -2,11 +2,15 @@
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+use toml_parser::lexer::TokenKind;
 
-use super::{Source, check_depth, json_real};
+use super::{MAX_NODES, Source, check_depth, json_real, too_many_nodes};
 use crate::tree::{Kind, Node, Problem};
 
 pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
+    if source.given.is_limited {
+        check_tokens(source)?;
+    }
     let table = DeTable::parse(source.text).map_err(|error| {
         let place = error
             .span()
@@ -20,10 +24,29 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
     )
 }
 
+/// The parser builds its whole tree first, with about 1 KiB for each table.
+fn check_tokens(source: &Source<'_>) -> Result<(), Problem> {
+    let (mut tables, mut values) = (0, 0);
+    for token in toml_parser::Source::new(source.text).lex() {
+        match token.kind() {
+            TokenKind::Dot | TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => {
+                tables += 1
+            }
+            TokenKind::Comma | TokenKind::Equals => values += 1,
+            _ => {}
+        }
+        if tables.max(values) > MAX_NODES {
+            return Err(too_many_nodes(source.at(token.span().start())));
+        }
+    }
+    Ok(())
+}
+
 fn node(source: &Source<'_>, value: &Spanned<DeValue<'_>>, depth: usize) -> Result<Node, Problem> {
     let place = source.at(value.span().start);
     check_depth(place, depth)?;
-    let kind = match value.get_ref() {
+    source.count_node(place)?;
+    let mut kind = match value.get_ref() {
         DeValue::String(text) => Kind::string(&**text),
         DeValue::Integer(integer) => {
             let number = i64::from_str_radix(integer.as_str(), integer.radix());
@@ -39,11 +62,14 @@ fn node(source: &Source<'_>, value: &Spanned<DeValue<'_>>, depth: usize) -> Resu
             Kind::List(items.collect::<Result<_, _>>()?)
         }
         DeValue::Table(table) => {
-            let fields = table.iter().map(|(key, value)| {
+            let mut fields = Vec::from_iter(table);
+            fields.sort_by_key(|(key, _)| key.span().start);
+            let fields = fields.into_iter().map(|(key, value)| {
                 Ok((key.get_ref().to_string(), node(source, value, depth + 1)?))
             });
             Kind::Map(fields.collect::<Result<_, Problem>>()?)
         }
     };
-    Ok(Node { place, kind })
+    source.locate(&mut kind, |_| Some(value.span()));
+    Ok(Node::new(place, kind))
 }

@@ -1,59 +1,102 @@
 //! YAML 1.2, with anchors and the merge key `<<`.
 
-use std::collections::{BTreeMap, HashMap};
+use std::cell::Cell;
+use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::str::Chars;
 
 use yaml_rust2::Yaml;
-use yaml_rust2::parser::{Event, Parser};
+use yaml_rust2::parser::{Event, Parser, Tag};
 use yaml_rust2::scanner::TScalarStyle;
 
-use super::{Source, check_depth, json_real, repeated};
-use crate::tree::{Kind, Node, Place, Problem};
+use super::{Source, check_depth, json_real, repeated, too_many_nodes};
+use crate::tree::{Kind, Map, Node, Place, Problem, Quotes};
 
 /// Of all that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
 const MAX_COPIED_BYTES: usize = 16 << 20;
+const BYTES_PER_COPY: usize = 72;
+/// The parser keeps every token of a collection in brackets until it knows whether that is a key. It may read ahead over
+/// so many separators.
+const MAX_LOOKAHEAD: usize = 200_000;
 
 struct Reader<'a> {
     source: &'a Source<'a>,
-    parser: Parser<Chars<'a>>,
+    parser: Parser<Letters<'a>>,
+    lookahead: &'a Cell<usize>,
+    /// Of the latest event.
+    column: usize,
     anchors: HashMap<usize, Node>,
     copied: usize,
 }
 
-pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
+/// The text. It ends early when the parser has read too far ahead.
+struct Letters<'a> {
+    letters: Chars<'a>,
+    /// The separators from the first bracket after the latest event on.
+    lookahead: &'a Cell<usize>,
+    is_limited: bool,
+}
+
+impl Iterator for Letters<'_> {
+    type Item = char;
+
+    fn next(&mut self) -> Option<char> {
+        let count = self.lookahead.get();
+        let letter = self.letters.next().filter(|_| count <= MAX_LOOKAHEAD)?;
+        let separators = if count > 0 { "[]{},:?&*!\"'" } else { "[{" };
+        if self.is_limited && separators.contains(letter) {
+            self.lookahead.set(count + 1);
+        }
+        Some(letter)
+    }
+}
+
+pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
+    let lookahead = &Cell::new(0);
     let mut reader = Reader {
         source,
-        parser: Parser::new_from_str(source.text),
+        parser: Parser::new(Letters {
+            letters: source.text.chars(),
+            is_limited: source.given.is_limited,
+            lookahead,
+        }),
+        lookahead,
+        column: 0,
         anchors: HashMap::new(),
         copied: 0,
     };
-    let mut document = None;
+    let mut sections = Vec::new();
     loop {
         let node = match reader.next()? {
-            (Event::StreamEnd, _) => break,
+            (Event::StreamEnd, _) => return Ok(sections),
             (Event::StreamStart | Event::DocumentStart | Event::DocumentEnd, _) => continue,
             first => reader.node(first, 0)?,
         };
-        let place = node.place;
-        let is_empty =
-            matches!(&node.kind, Kind::Scalar(one) if one.is_bare && one.text.is_empty());
-        if !is_empty && document.replace(node).is_some() {
-            return Err(place.problem(
+        if matches!(&node.kind, Kind::Scalar(one) if one.quotes == Quotes::None && one.text.is_empty())
+        {
+            continue;
+        }
+        if !sections.is_empty() && !source.given.has_sections() {
+            return Err(node.place.problem(
                 "",
-                "a second YAML document begins here; publish each one by itself",
+                "a second YAML document begins here; sections need cluster version 6, see 'quorate cluster-version'",
             ));
         }
+        sections.push(node);
     }
-    Ok(document.unwrap_or(Node {
-        place: source.line(0),
-        kind: Kind::Map(BTreeMap::new()),
-    }))
 }
 
 impl Reader<'_> {
     fn next(&mut self) -> Result<(Event, Place), Problem> {
-        match self.parser.next_token() {
-            Ok((event, mark)) => Ok((event, self.source.line(mark.line()))),
+        let next = self.parser.next_token();
+        if self.lookahead.replace(0) > MAX_LOOKAHEAD {
+            return Err(too_many_nodes(self.source.line(0)));
+        }
+        match next {
+            Ok((event, mark)) => {
+                self.column = mark.col();
+                Ok((event, self.source.line(mark.line())))
+            }
             Err(error) => {
                 let hint = match error.info().starts_with("unexpected character") {
                     true => "; put the value in quotes",
@@ -65,38 +108,91 @@ impl Reader<'_> {
         }
     }
 
-    fn node(&mut self, (event, place): (Event, Place), depth: usize) -> Result<Node, Problem> {
+    fn node(&mut self, first: (Event, Place), depth: usize) -> Result<Node, Problem> {
+        self.source.count_node(first.1)?;
+        self.key(first, depth)
+    }
+
+    /// A node that does not count against the limit.
+    fn key(&mut self, (event, place): (Event, Place), depth: usize) -> Result<Node, Problem> {
         check_depth(place, depth)?;
-        let (kind, anchor) = match event {
+        let (kind, anchor, tag) = match event {
             Event::Scalar(text, style, anchor, tag) => {
-                let is_plain =
-                    style == TScalarStyle::Plain && tag.is_none_or(|tag| tag.suffix != "str");
-                (
-                    if is_plain {
-                        plain(text)
-                    } else {
-                        Kind::string(text)
-                    },
-                    anchor,
-                )
+                let is_string = tag.as_ref().is_some_and(|tag| tag.suffix == "str");
+                let mut kind = match style {
+                    TScalarStyle::Plain if !is_string => plain(text),
+                    _ => Kind::string(text),
+                };
+                if let (Kind::Scalar(scalar), TScalarStyle::SingleQuoted) = (&mut kind, style) {
+                    scalar.quotes = Quotes::Single;
+                }
+                self.source
+                    .locate(&mut kind, |value| self.span(place, style, value));
+                (kind, anchor, tag)
             }
-            Event::SequenceStart(anchor, _) => (self.list(depth)?, anchor),
-            Event::MappingStart(anchor, _) => (self.map(depth)?, anchor),
+            Event::SequenceStart(anchor, tag) => (self.list(depth)?, anchor, tag),
+            Event::MappingStart(anchor, tag) => (self.map(depth)?, anchor, tag),
             Event::Alias(anchor) => {
                 let known = self.anchors.get(&anchor);
                 let known =
                     known.ok_or_else(|| place.problem("", "an alias is inside its own anchor"))?;
-                charge(&mut self.copied, known, place, depth)?;
+                charge(self.source, &mut self.copied, known, place, depth)?;
                 return Ok(known.clone());
             }
             _ => return Err(place.problem("", "expected a value")),
         };
-        let node = Node { place, kind };
+        let tag = tag.map(written);
+        // A directive can make a short tag stand for a long one.
+        self.copied += tag.as_ref().map_or(0, |tag| tag.len());
+        let node = Node {
+            tag: tag.filter(|_| self.copied <= MAX_COPIED_BYTES),
+            ..Node::new(place, kind)
+        };
         if anchor > 0 {
-            charge(&mut self.copied, &node, place, depth)?;
+            charge(self.source, &mut self.copied, &node, place, depth)?;
             self.anchors.insert(anchor, node.clone());
         }
         Ok(node)
+    }
+
+    /// The bytes of the latest scalar. The parser tells only where it begins.
+    fn span(&self, place: Place, style: TScalarStyle, value: &str) -> Option<Range<usize>> {
+        let (text, starts) = (self.source.text, &self.source.line_starts);
+        let line = place
+            .line
+            .checked_sub(2)
+            .map_or(Some(&0), |at| starts.get(at))?;
+        let start = line + text[*line..].char_indices().nth(self.column)?.0;
+        let mut letters = text[start..].char_indices().peekable();
+        let (at, last) = match style {
+            TScalarStyle::SingleQuoted | TScalarStyle::DoubleQuoted => {
+                let (_, quote) = letters.next()?;
+                loop {
+                    match letters.next()? {
+                        (_, '\\') if quote == '"' => drop(letters.next()),
+                        (_, '\'')
+                            if quote == '\''
+                                && letters.next_if(|next| next.1 == quote).is_some() => {}
+                        end if end.1 == quote => break end,
+                        _ => {}
+                    }
+                }
+            }
+            // Without escapes, only white space differs between the text and the value.
+            _ => {
+                let count = value.chars().filter(|one| !one.is_whitespace()).count();
+                letters
+                    .filter(|(_, one)| !one.is_whitespace())
+                    .nth(count.checked_sub(1)?)?
+            }
+        };
+        let end = start + at + last.len_utf8();
+        match style {
+            TScalarStyle::Literal | TScalarStyle::Folded => {
+                Some(text[..start].rfind(['|', '>'])?..end)
+            }
+            _ => Some(start..end),
+        }
     }
 
     fn list(&mut self, depth: usize) -> Result<Kind, Problem> {
@@ -110,11 +206,11 @@ impl Reader<'_> {
     }
 
     fn map(&mut self, depth: usize) -> Result<Kind, Problem> {
-        let (mut map, mut merged) = (BTreeMap::new(), Vec::new());
+        let (mut map, mut merged) = (Map::new(), HashSet::new());
         loop {
-            let Node { place, kind } = match self.next()? {
-                (Event::MappingEnd, _) => break,
-                first => self.node(first, depth + 1)?,
+            let Node { place, kind, .. } = match self.next()? {
+                (Event::MappingEnd, _) => return Ok(Kind::Map(map)),
+                first => self.key(first, depth + 1)?,
             };
             let Kind::Scalar(key) = kind else {
                 return Err(place.problem("", "a key must be one value; put it in quotes"));
@@ -122,31 +218,65 @@ impl Reader<'_> {
             let first = self.next()?;
             let value = Node {
                 place,
+                key_quotes: key.quotes,
                 ..self.node(first, depth + 1)?
             };
-            match value.kind {
-                Kind::List(maps) if key.is_bare && key.text == "<<" => merged.extend(maps),
-                _ if key.is_bare && key.text == "<<" => merged.push(value),
-                _ if map.contains_key(&key.text) => return Err(repeated(place, &key.text)),
-                _ => drop(map.insert(key.text, value)),
+            if key.quotes != Quotes::None || key.text != "<<" {
+                if map.contains_key(&key.text) && !merged.remove(&key.text) {
+                    return Err(repeated(place, &key.text));
+                }
+                map.insert(key.text, value);
+                continue;
             }
-        }
-        for other in merged {
-            let Kind::Map(other) = other.kind else {
-                return Err(other.place.problem("<<", "only a map can be merged"));
+            let others = match value.kind {
+                Kind::List(maps) => maps,
+                _ => vec![value],
             };
-            for (key, value) in other {
-                map.entry(key).or_insert(value);
+            for other in others {
+                let Kind::Map(other) = other.kind else {
+                    return Err(other.place.problem("<<", "only a map can be merged"));
+                };
+                for (key, value) in other {
+                    if !map.contains_key(&key) {
+                        merged.insert(key.clone());
+                        map.insert(key, value);
+                    }
+                }
             }
         }
-        Ok(Kind::Map(map))
     }
 }
 
+fn written(Tag { handle, suffix }: Tag) -> Box<str> {
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || "-#;/?:@&=+$_.~*'()".contains(one);
+    match &*handle {
+        "" if suffix == "!" => suffix,
+        "!" if suffix.chars().all(is_plain) => format!("!{suffix}"),
+        "tag:yaml.org,2002:" if suffix.chars().all(is_plain) => format!("!!{suffix}"),
+        _ => {
+            let whole = (handle + &suffix).into_bytes().into_iter().map(char::from);
+            let escaped = whole.map(|one| match is_plain(one) || "!,[]".contains(one) {
+                true => one.to_string(),
+                false => format!("%{:02X}", u32::from(one)),
+            });
+            format!("!<{}>", String::from_iter(escaped))
+        }
+    }
+    .into()
+}
+
 /// Counts a copy of `node` at `depth`.
-fn charge(copied: &mut usize, node: &Node, place: Place, depth: usize) -> Result<(), Problem> {
+fn charge(
+    source: &Source<'_>,
+    copied: &mut usize,
+    node: &Node,
+    place: Place,
+    depth: usize,
+) -> Result<(), Problem> {
     check_depth(place, depth)?;
-    *copied += size_of::<Node>()
+    source.count_node(place)?;
+    *copied += BYTES_PER_COPY
+        + node.tag.as_ref().map_or(0, |tag| tag.len())
         + match &node.kind {
             Kind::Map(map) => map.keys().map(String::len).sum(),
             Kind::List(_) => 0,
@@ -162,7 +292,7 @@ fn charge(copied: &mut usize, node: &Node, place: Place, depth: usize) -> Result
         ));
     }
     let mut children = node.children().into_iter();
-    children.try_for_each(|child| charge(copied, child, place, depth + 1))
+    children.try_for_each(|child| charge(source, copied, child, place, depth + 1))
 }
 
 fn plain(text: String) -> Kind {

@@ -2,9 +2,10 @@
 //!
 //! - `pool`: the connections; `body`: a response on its way back; `websocket`: upgraded connections;
 //! - `protocol`: errors in the form of a request's protocol; `read_only`: which requests cannot write;
-//! - `sharing`: upstream streams that clients share, for `watch` and `renewals`.
+//! - `sharing`: upstream streams that clients share, for `watch` and `renewals`; `documents`: copies of those that they read.
 
 mod body;
+pub(crate) mod documents;
 mod pool;
 mod protocol;
 mod read_only;
@@ -29,6 +30,7 @@ use quorate_server_api::request_body::RequestBody;
 use quorate_server_api::{BrowserPolicy, Scope, forwarded};
 use quorate_server_base::service_error::{ServiceError, from_code, nothing_done, server_stopped};
 use quorate_server_node::auth::Auth;
+use quorate_server_node::edge::documents::Copies;
 use quorate_types::ErrorCode;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -60,6 +62,8 @@ pub(crate) struct Forwarder {
     pool: Arc<Pool>,
     watches: Hubs<watch::Command>,
     renewals: Hubs<renewals::Renewal>,
+    documents: Arc<Copies>,
+    followers: documents::Followers,
 }
 
 impl Forwarder {
@@ -79,6 +83,8 @@ impl Forwarder {
             pool: Pool::new(node.link.tls.clone()),
             watches: Hubs::default(),
             renewals: Hubs::default(),
+            documents: Arc::clone(&node.edge.documents),
+            followers: documents::Followers::default(),
         })
     }
 
@@ -100,7 +106,10 @@ impl Forwarder {
             }
             // Pausing renewals would let leases expire.
             let is_paced = head.uri.path() != KEEP_ALIVE;
-            let body = self.request_body(&head, body);
+            let mut body = self.request_body(&head, body);
+            if self.port.is_none() && documents::is_read(&head) {
+                body = self.follow_document(&head, body).await;
+            }
             self.send(lease, head, body, is_paced).await
         };
         let response = Box::pin(forwarding).await;
@@ -116,6 +125,11 @@ impl Forwarder {
             return Err(quorate_server_service::read_only_edge());
         }
         Ok(())
+    }
+
+    /// Whether it has had time to move to another member, and has found none.
+    pub(crate) async fn is_cut_off(&self) -> bool {
+        self.link.await_connection().await.is_err()
     }
 
     async fn member(&self) -> Result<Arc<Connection>, ServiceError> {

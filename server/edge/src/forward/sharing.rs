@@ -57,6 +57,27 @@ pub(super) struct Hub<C> {
     pub(super) end: Arc<SetOnce<Status>>,
 }
 
+impl Channel {
+    /// On the connection of the client whose request has these headers.
+    pub(super) fn new(forwarder: &Arc<Forwarder>, headers: &HeaderMap) -> Self {
+        Self {
+            forwarder: Arc::clone(forwarder),
+            sender: HEADERS.map(|name| headers.get(name).cloned()),
+            client: quorate_server_api::Scope::connection(),
+        }
+    }
+
+    /// The same for a stream that outlasts that client.
+    pub(super) fn shared(&self) -> Self {
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        Self {
+            // Odd, unlike the number of a client's connection.
+            client: (STARTED.fetch_add(1, Ordering::Relaxed) / HUBS_PER_CONNECTION) << 1 | 1,
+            ..self.clone()
+        }
+    }
+}
+
 impl<C> Default for Hubs<C> {
     fn default() -> Self {
         Self(Arc::default())
@@ -71,7 +92,6 @@ impl<C: Send + 'static> Hubs<C> {
         channel: &Channel,
         run: fn(Channel, mpsc::UnboundedReceiver<C>) -> BoxFuture<'static, Result<(), Status>>,
     ) -> Hub<C> {
-        static STARTED: AtomicUsize = AtomicUsize::new(0);
         let (key, mut all) = ((url.to_owned(), channel.sender.clone()), self.0.lock());
         if let Some((commands, end)) = all.get(&key)
             && let Some(commands) = commands.upgrade().filter(|one| !one.is_closed())
@@ -81,12 +101,7 @@ impl<C: Send + 'static> Hubs<C> {
         }
         let ((commands, received), end) = (mpsc::unbounded_channel(), Arc::<SetOnce<_>>::default());
         all.insert(key.clone(), (commands.downgrade(), Arc::clone(&end)));
-        // Odd, unlike the number of a client's connection.
-        let client = (STARTED.fetch_add(1, Ordering::Relaxed) / HUBS_PER_CONNECTION) << 1 | 1;
-        let channel = Channel {
-            client,
-            ..channel.clone()
-        };
+        let channel = channel.shared();
         let (running, all, ended) = (
             run(channel, received),
             Arc::clone(&self.0),
@@ -129,11 +144,7 @@ impl Forwarder {
         member: &Connection,
         request: Request<RequestBody>,
     ) -> Response<Body> {
-        let channel = Channel {
-            forwarder: Arc::clone(self),
-            sender: HEADERS.map(|name| request.headers().get(name).cloned()),
-            client: quorate_server_api::Scope::connection(),
-        };
+        let channel = Channel::new(self, request.headers());
         let max_bytes = Some(member.status.max_request_bytes as usize + MESSAGE_OVERHEAD);
         let (url, is_watch, body) = (
             member.url.clone(),

@@ -131,6 +131,7 @@ impl EdgeNode {
             status: replica.status.subscribe(),
             traffic: Traffic::of_edge(id, interval, &registry, move |report| reports.push(report)),
             quotas: governance.quotas.clone(),
+            documents: Arc::default(),
             stopping,
         };
         let mut tasks = JoinSet::new();

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io::{Read as _, Write as _};
 
-use quorate_proto::v1::ConfigFormat;
 use quorate_types::Error;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveWriter};
 use serde_json::{Value, json};
@@ -28,9 +27,7 @@ pub(crate) fn read(zip: &[u8]) -> Result<Vec<Item>, Error> {
         files(zip).map_err(|why| invalid(format!("cannot read the zip file: {why}")))?;
     let metadata = files
         .remove(METADATA)
-        .and_then(|text| quorate_documents::parse(ConfigFormat::Yaml, &text, 0).ok());
-    let metadata = metadata
-        .and_then(|tree| serde_json::to_value(&tree).ok())
+        .and_then(|text| quorate_documents::foreign::yaml_value(&text))
         .unwrap_or_default();
     let listed = metadata["metadata"].as_array().into_iter().flatten();
     let kinds = HashMap::<_, _>::from_iter(listed.filter_map(|one| {

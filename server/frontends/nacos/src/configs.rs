@@ -8,8 +8,8 @@ use std::time::Duration;
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use quorate_documents::state::{active_release, number};
-use quorate_documents::{format_name, format_named, format_of_file, parse};
-use quorate_proto::v1::{self, ConfigAction, ConfigFormat, ConfigVersionState};
+use quorate_documents::{foreign, format_name, format_named, format_of_file};
+use quorate_proto::v1::{self, ConfigAction, ConfigFormat, ConfigRules, ConfigVersionState};
 use quorate_server_base::blocking::away;
 use quorate_server_service::{Caller, ChosenConfig, ConfigWatch};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
@@ -89,47 +89,40 @@ fn no_leader() -> Error {
 pub(crate) async fn format_of(
     key: &ServiceKey,
     kind: &str,
-    content: &str,
+    (content, rules): (&str, ConfigRules),
     exists: bool,
 ) -> Result<ConfigFormat, Error> {
     let stated = format_named(kind)
         .ok()
         .filter(|format| *format != ConfigFormat::Text);
     if stated.or(format_of_file(key.name())) == Some(ConfigFormat::Yaml)
-        && has_profiles(content).await?
+        && is_only_text(content, rules).await?
     {
         return Ok(ConfigFormat::Text);
     }
     match stated {
         Some(format) => Ok(format),
         None if exists => Ok(ConfigFormat::Unspecified),
-        None => or_text(format_of_file(key.name()), content).await,
+        None => or_text(format_of_file(key.name()), (content, rules)).await,
     }
 }
 
-/// Whether this is several valid YAML documents, as Spring has them for profiles. Only a text can hold those.
-async fn has_profiles(content: &str) -> Result<bool, Error> {
-    if !content.contains("\n---") || content.len() > quorate_documents::MAX_CONTENT_BYTES {
-        return Ok(false);
-    }
-    let (content, is_valid) = (content.to_owned(), |text: &str| {
-        parse(ConfigFormat::Yaml, text, 0).is_ok()
-    });
-    away(move || Ok(!is_valid(&content) && content.split("\n---").all(is_valid)))
+async fn is_only_text(content: &str, rules: ConfigRules) -> Result<bool, Error> {
+    let content = content.to_owned();
+    away(move || Ok(foreign::is_only_text(&content, rules)))
         .await
         .map_err(failed)
 }
 
 pub(crate) async fn or_text(
     format: Option<ConfigFormat>,
-    content: &str,
+    (content, rules): (&str, ConfigRules),
 ) -> Result<ConfigFormat, Error> {
-    let Some(format) = format.filter(|_| content.len() <= quorate_documents::MAX_CONTENT_BYTES)
-    else {
+    let Some(format) = format else {
         return Ok(ConfigFormat::Text);
     };
     let content = content.to_owned();
-    let is_valid = away(move || Ok(parse(format, &content, 0).is_ok()))
+    let is_valid = away(move || Ok(foreign::is_valid(format, &content, rules)))
         .await
         .map_err(failed)?;
     Ok(if is_valid { format } else { ConfigFormat::Text })
@@ -345,7 +338,7 @@ impl Api {
         let format = format_of(
             &key,
             &given.kind,
-            &given.content,
+            (&given.content, self.service.config_rules()),
             number(document.current.as_ref()) > 0,
         )
         .await?;
@@ -363,6 +356,7 @@ impl Api {
                 ..Default::default()
             }),
             signature: signature(if is_gray { GRAY } else { "" }),
+            awaits_release: !is_gray && gray_release(&document).is_some(),
             ..Default::default()
         };
         let changes = Box::pin(self.service.publish_config(caller, request))

@@ -32,6 +32,7 @@ impl Api {
     ) -> Result<Vec<Name>, Error> {
         let request = v1::ListConfigsRequest {
             namespace: names::namespace(namespace).to_owned(),
+            compare_rules: false,
         };
         let documents = Box::pin(self.service.list_configs(caller, request))
             .await
@@ -137,9 +138,10 @@ impl Api {
             let stated = format_named(&item.kind)
                 .ok()
                 .filter(|format| *format != v1::ConfigFormat::Text);
+            let content = (&*item.content, self.service.config_rules());
             let format = match exists {
-                true => format_of(&key, "", &item.content, true).await?,
-                false => or_text(stated.or(format_of_file(key.name())), &item.content).await?,
+                true => format_of(&key, "", content, true).await?,
+                false => or_text(stated.or(format_of_file(key.name())), content).await?,
             };
             bytes += item.content.len();
             if batches

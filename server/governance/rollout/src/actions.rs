@@ -66,6 +66,7 @@ pub fn start(
         max_wait_ms: millis(settings.max_wait.unwrap_or(DEFAULT_MAX_WAIT)),
         slow_start_ms: millis(policy.balancer.apply(&balancer).slow_start.window),
         bounds: bounds(settings),
+        judges_last_step: false,
     };
     let number = previous.map_or(0, |previous| previous.number) + 1;
     Ok(begin(service, number, plan, signature))
@@ -85,7 +86,12 @@ pub(crate) fn begin(
         started: Some(signature.clone()),
         ..Rollout::default()
     };
-    go_to(&mut rollout, 0, by("started", signature), signature.at_ms);
+    go_to(
+        &mut rollout,
+        (0, false),
+        by("started", signature),
+        signature.at_ms,
+    );
     rollout
 }
 
@@ -143,7 +149,7 @@ pub fn act(
                 Action::Promote => rollout.step as usize + 1,
                 _ => usize::MAX,
             };
-            go_to(&mut next, step, by("promoted", signature), now_ms);
+            go_to(&mut next, (step, false), by("promoted", signature), now_ms);
         }
         (_, state) => {
             return Err(rejected(format!(

@@ -18,7 +18,7 @@ use crate::outages::Outages;
 use crate::rejections::Rejections;
 
 /// A side that fails this fraction of its calls is failing, unless the plan's bound on errors allows more.
-const FAILING_RATE: f64 = 0.1;
+pub(crate) const FAILING_RATE: f64 = 0.1;
 
 /// The calls on a rollout's route in one step.
 #[derive(Clone, Debug)]
@@ -156,6 +156,7 @@ impl Evidence {
             slow_score: self.slow.total,
             outage_calls: self.outage.canary.plus(self.outage.stable).calls,
             bounds: self.bounds.iter().map(bound).collect(),
+            checks: Vec::new(),
         }
     }
 }
@@ -213,7 +214,7 @@ fn failures(counts: &TrafficCounts) -> Rate {
     }
 }
 
-fn failures_in(point: &TrafficPoint) -> Rate {
+pub(crate) fn failures_in(point: &TrafficPoint) -> Rate {
     Rate {
         calls: point.calls.saturating_sub(point.undecided),
         bad: point.errors,

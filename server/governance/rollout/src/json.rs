@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, Type};
 
-use crate::{ROLLBACK_SCORE, bound_name};
+use crate::{ROLLBACK_SCORE, bound_name, check_state_name};
 
 /// A service's latest rollout.
 #[derive(Debug, Serialize, ToSchema)]
@@ -88,6 +88,19 @@ struct Evidence {
     outage_calls: u64,
     /// The plan's absolute bounds.
     bounds: Vec<Bound>,
+    /// What was checked, and what could not be.
+    checks: Vec<Check>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutCheck)]
+struct Check {
+    /// `acceptance`, `health`, `exits`, `served_calls`, `latency` or `made_calls`.
+    name: String,
+    /// `passed`, `pending`, `failed` or `not_checked`.
+    state: String,
+    /// For people: the figures, or why there are none.
+    detail: String,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -230,6 +243,11 @@ impl From<Rollout> for RolloutDocument {
                 rollback_score: ROLLBACK_SCORE,
                 outage_calls: evidence.outage_calls,
                 bounds: bounds.collect(),
+                checks: Vec::from_iter(evidence.checks.into_iter().map(|check| Check {
+                    state: check_state_name(check.state()),
+                    name: check.name,
+                    detail: check.detail,
+                })),
             },
             started: Start {
                 at_ms: started.at_ms,

@@ -2,13 +2,17 @@
 //!
 //! - `evidence`, `outages`: the calls that count; `judge`: the sequential test that compares a canary with the
 //!   other targets of its route;
-//! - `verdict`: what may be concluded; `targets`: each side's instances; `stopwatch`: the times of a step;
+//! - `incidents`: the test for crashes and failed health checks; `instances`: those of a rollout;
+//! - `verdict`: what may be concluded; `checks`: by each kind of evidence; `targets`: each side's instances; `stopwatch`: the times of a step;
 //! - `steps`: what the server does with a rollout after each look at its traffic; `actions`: what operators do;
 //! - `releases`: the same judge and steps for a version of a configuration document;
 //! - `split`: the weights that a rollout lays over a policy; `json`: a rollout for HTTP and the command line.
 
 mod actions;
+mod checks;
 mod evidence;
+mod incidents;
+mod instances;
 mod json;
 mod judge;
 mod outages;
@@ -23,6 +27,8 @@ mod tests;
 mod verdict;
 
 pub use self::actions::{act, start};
+pub use self::checks::check_state_name;
+pub use self::instances::{History, Sighting};
 pub use self::json::{RolloutDocument, action_name, state_name, to_json};
 pub use self::judge::ROLLBACK_SCORE;
 pub use self::split::{overlay, split_of};

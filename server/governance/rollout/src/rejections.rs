@@ -83,8 +83,19 @@ impl Rejections {
             as_overload = as_overload.saturating_add(unreported.min(reported.overloaded));
             suspect_errors = suspect_errors.saturating_add(reported.maybe_rejected);
         }
+        // A caller that has reported rejections as such is no suspect, if the errors of the others explain the rest.
+        let is_silent = |caller: &Caller| caller.reported.unnamed_rejections == 0;
+        let silent = callers.values().filter(|caller| is_silent(caller));
+        let explained = silent.fold(0, |sum, it| it.reported.maybe_rejected.saturating_add(sum));
+        let lag = callers
+            .values()
+            .fold(0, |sum, it| it.lag.saturating_add(sum));
+        let is_explained = explained > 0
+            && explained.saturating_add(explained / NEGLIGIBLE_PART)
+                >= unattributed.saturating_sub(lag);
         callers.retain(|_, caller| {
             caller.reported.maybe_rejected > 0
+                && (is_silent(caller) || !is_explained)
                 && unattributed.saturating_sub(caller.lag) > suspect_errors / NEGLIGIBLE_PART
         });
         Self {

@@ -1,16 +1,19 @@
 //! What the server does with a rollout after a look at its traffic: wait, step on, pause or roll back.
 //!
-//! A look depends only on the stored rollout and on the traffic since its step began, so a new leader needs nothing
-//! from the old one.
+//! A look depends on the stored rollout, on the traffic since its step began, and on what this leader has seen of the
+//! instances, so a new leader needs nothing from the old one.
 
 use std::time::Duration;
 
 use quorate_policy::Policy;
 use quorate_proto::v1::{
-    Rollout, RolloutEvent, RolloutEvidence, RolloutPlan, RolloutState, ServiceStatistics,
+    Rollout, RolloutCheckState as State, RolloutEvent, RolloutEvidence, RolloutPlan, RolloutState,
+    ServiceStatistics,
 };
 
+use crate::checks::{Checks, LATENCY, MADE_CALLS, SERVED_CALLS};
 use crate::evidence::Evidence;
+use crate::instances::{History, MAX_ABSENCES};
 use crate::stopwatch::Elapsed;
 use crate::targets::{Side, Targets};
 use crate::verdict;
@@ -30,6 +33,23 @@ pub struct Observation {
     pub elapsed: Elapsed,
     /// For how long this leader has been looking. An outage of the servers does not use up `max_wait`.
     pub looking_ms: u64,
+    /// Empty unless the leader has called [`remember`](Self::remember).
+    pub history: History,
+}
+
+impl Observation {
+    /// Adds this look's instances to those of the leader's earlier looks.
+    pub fn remember(&mut self, mut history: History) {
+        let is_missing = self.targets.canary == Side::Missing;
+        history.absences = if is_missing { history.absences + 1 } else { 0 };
+        if history.absences >= MAX_ABSENCES {
+            self.targets.canary = Side::Vanished;
+        }
+        if let Some(instances) = &self.targets.instances {
+            history.update(instances, self.looking_ms);
+        }
+        self.history = history;
+    }
 }
 
 /// The result of a look.
@@ -57,6 +77,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         targets,
         elapsed,
         looking_ms,
+        history,
     } = observation;
     let plan = rollout.plan.clone().unwrap_or_default();
     let evidence = Evidence::of(&plan, policy, statistics);
@@ -78,11 +99,33 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
              have reported as errors"
         ),
     });
+    let mut checks = Checks::default();
+    let proof = format!("failed calls: {}", evidence.failures.all);
+    match (failure(&plan, &evidence, targets), doubt) {
+        (Some(failure), _) => checks.note(SERVED_CALLS, State::Failed, failure),
+        (None, Some(doubt)) => checks.note(SERVED_CALLS, State::Pending, doubt),
+        (None, None) => checks.note(SERVED_CALLS, State::Passed, &proof),
+    }
+    history.judge(
+        targets.instances.as_deref().unwrap_or_default(),
+        &mut checks,
+    );
+    if plan.slow_micros == 0 && plan.bounds.iter().all(|bound| bound.latency_micros == 0) {
+        checks.note(
+            LATENCY,
+            State::NotChecked,
+            "the plan has neither slow nor max_latency",
+        );
+    }
+    checks.note(
+        MADE_CALLS,
+        State::NotChecked,
+        "calls are reported by the caller's name, which both sides share",
+    );
     let findings = Findings {
         evidence: evidence.summary(),
-        failure: failure(&plan, &evidence, targets),
-        doubt,
-        proof: format!("failed calls: {}", evidence.failures.all),
+        checks,
+        proof,
         // Instances that have crashed stay registered for a while.
         stable: match &targets.stable {
             Side::Up if evidence.is_in_outage => Side::Unknown,
@@ -95,10 +138,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
 /// What one look has found.
 pub(crate) struct Findings {
     pub(crate) evidence: RolloutEvidence,
-    /// Why the canary has failed, if it has.
-    pub(crate) failure: Option<String>,
-    /// Why it has not passed yet, if it has not.
-    pub(crate) doubt: Option<String>,
+    pub(crate) checks: Checks,
     /// What a pass rests on.
     pub(crate) proof: String,
     /// Whether there is anything to roll back to.
@@ -117,10 +157,15 @@ pub(crate) fn decide(
     let waited = elapsed.held.saturating_sub(plan.hold_ms).min(looking_ms);
     // A verdict outlasts its evidence, which is in memory.
     let stored = Some(rollout.failure.clone()).filter(|failure| !failure.is_empty());
+    let [failure, doubt] =
+        [State::Failed, State::Pending].map(|state| findings.checks.first(state));
     if stored.is_none() {
-        rollout.evidence = Some(findings.evidence);
+        rollout.evidence = Some(RolloutEvidence {
+            checks: findings.checks.0,
+            ..findings.evidence
+        });
     }
-    if let Some(reason) = stored.or(findings.failure) {
+    if let Some(reason) = stored.or(failure) {
         let is_overdue = waited >= plan.max_wait_ms;
         return roll_back(rollout, &findings.stable, reason, is_overdue, now_ms);
     }
@@ -129,7 +174,7 @@ pub(crate) fn decide(
     }
 
     let in_seconds = |ms: u64| time(ms.div_ceil(1_000) * 1_000);
-    rollout.reason = match findings.doubt {
+    rollout.reason = match doubt {
         _ if elapsed.slow_start_left > 0 => {
             format!("slow start ends in {}", in_seconds(elapsed.slow_start_left))
         }
@@ -146,7 +191,7 @@ pub(crate) fn decide(
         None => {
             let reason = format!("passed at {}%; {}", rollout.percent(), findings.proof);
             let next = rollout.step as usize + 1;
-            go_to(&mut rollout, next, reason, now_ms);
+            go_to(&mut rollout, (next, plan.judges_last_step), reason, now_ms);
             return Outcome::Changed(rollout);
         }
     };
@@ -205,13 +250,18 @@ fn no_instance(plan: &RolloutPlan) -> String {
     format!("no instance of the subset {} can take calls", plan.subset)
 }
 
-/// Begins a step. The rollout has succeeded after the last one, and at 100%, where nothing is left to compare with.
-pub(crate) fn go_to(rollout: &mut Rollout, step: usize, reason: String, now_ms: u64) {
+/// Begins a step. The rollout has succeeded after the last one, and at 100% unless that step `is_judged` too.
+pub(crate) fn go_to(
+    rollout: &mut Rollout,
+    (step, is_judged): (usize, bool),
+    reason: String,
+    now_ms: u64,
+) {
     let plan = rollout.plan.clone().unwrap_or_default();
     let reached = step.min(plan.steps.len().saturating_sub(1));
     rollout.step = reached as u32;
     rollout.percent = plan.steps.get(reached).copied();
-    if step > reached || rollout.percent() >= 100 {
+    if step > reached || (rollout.percent() >= 100 && !is_judged) {
         return enter(rollout, RolloutState::Succeeded, reason, now_ms);
     }
     // For a leader of a release that has no stopwatches.
@@ -239,7 +289,7 @@ fn record(rollout: &mut Rollout, reason: String, at_ms: u64) {
     });
 }
 
-fn time(ms: u64) -> String {
+pub(crate) fn time(ms: u64) -> String {
     match (ms / 60_000, ms % 60_000) {
         (0, ms) => format!("{:?}", Duration::from_millis(ms)),
         (minutes, 0) => format!("{minutes}m"),

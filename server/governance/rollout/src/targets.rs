@@ -8,6 +8,7 @@ use quorate_proto::v1::{FleetEjection, Rollout, RolloutAction, RolloutWarning, S
 use quorate_types::Instance;
 
 use crate::actions::act;
+use crate::instances::Sighting;
 
 /// The state of one side's instances.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +32,8 @@ pub struct Targets {
     pub stable: Side,
     /// The id of an instance of the canary that is ejected for all callers.
     pub ejected: Option<String>,
+    /// Those of both sides; `None` while the registry cannot rule out others.
+    pub instances: Option<Vec<Sighting>>,
 }
 
 impl Targets {
@@ -63,7 +66,25 @@ impl Targets {
         let ejected = ejections
             .iter()
             .find(|one| one.subset.split(',').any(|name| name == subset));
+        let sighting = |one: &Instance| {
+            let has_label =
+                |key: &str, value: &str| one.metadata.get(key).is_some_and(|own| own == value);
+            let is_in = |name: &str| {
+                let mut named = policy.subsets.iter().filter(|it| &*it.name == name);
+                named.any(|it| {
+                    it.selector
+                        .admits(one.zone.as_bytes(), one.version.as_bytes(), has_label)
+                })
+            };
+            let is_canary = is_in(subset);
+            (is_canary || others.iter().any(|(name, _)| is_in(name))).then(|| Sighting {
+                id: one.id.clone(),
+                status: one.status,
+                is_canary,
+            })
+        };
         Self {
+            instances: is_complete.then(|| instances.iter().filter_map(sighting).collect()),
             canary: side(capacity.in_subset(subset) > 0),
             stable: side(stable.any(|(name, _)| capacity.in_subset(name) > 0)),
             ejected: ejected.map(|one| one.id.clone()),

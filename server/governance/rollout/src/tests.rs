@@ -104,7 +104,9 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
             canary: Side::Up,
             stable: Side::Up,
             ejected: None,
+            instances: None,
         },
+        history: History::default(),
         elapsed: Elapsed::default(),
         looking_ms: u64::MAX,
     }
@@ -206,6 +208,7 @@ fn failures_slow_calls_ejection_and_absence_roll_back_even_while_paused() {
     shut_out[1].fallbacks = 85;
     let with = |canary, ejected| Observation {
         targets: Targets {
+            instances: None,
             canary,
             stable: Side::Up,
             ejected,
@@ -363,5 +366,51 @@ fn a_split_outlasts_every_change_but_one_of_its_route() {
         ("main", "other"),
     ] {
         assert!(changed(from, to).is_none(), "{to}");
+    }
+}
+
+#[test]
+fn instances_of_the_canary_that_go_down_or_keep_restarting_roll_it_back_unless_stables_do_too() {
+    use quorate_types::InstanceStatus::{Down, Up};
+    type Statuses = fn(u64) -> Option<quorate_types::InstanceStatus>;
+    let (up, falls, loops): (Statuses, Statuses, Statuses) = (
+        |_| Some(Up),
+        |look| Some(if look < 1 { Up } else { Down }),
+        |look| (look % 2 == 0).then_some(Up),
+    );
+    for (canary, stable, expected) in [
+        (
+            falls,
+            up,
+            Some("instances of the canary went down 2 times, and stable's never"),
+        ),
+        (
+            loops,
+            up,
+            Some("instances of the canary restarted again 2 times, and stable's never"),
+        ),
+        (|look| (look != 2).then_some(Up), up, None),
+        (falls, falls, None),
+        (loops, loops, None),
+    ] {
+        let mut history = History::default();
+        let failure = (0..8).find_map(|look| {
+            // One instance of each side stays up.
+            let statuses = [canary, canary, up, stable, stable, up]
+                .into_iter()
+                .enumerate();
+            let sightings = Vec::from_iter(statuses.filter_map(|(id, status)| {
+                Some(Sighting {
+                    id: id.to_string(),
+                    is_canary: id < 3,
+                    status: status(look)?,
+                })
+            }));
+            let mut checks = checks::Checks::default();
+            history.update(&sightings, look * 10_000);
+            history.judge(&sightings, &mut checks);
+            checks.first(quorate_proto::v1::RolloutCheckState::Failed)
+        });
+        assert_eq!(failure.as_deref(), expected);
     }
 }

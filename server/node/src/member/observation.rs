@@ -66,6 +66,7 @@ impl Member {
             statistics,
             elapsed,
             looking_ms: 0,
+            history: Default::default(),
         })
     }
 

@@ -7,6 +7,7 @@ use std::hash::Hash;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use quorate_auth::Actor;
 use quorate_proto::log::Amendment;
+use quorate_proto::v1::Rollout;
 use quorate_server_base::clock::steady_ms;
 use quorate_server_base::service_error::to_error;
 use quorate_server_base::version;
@@ -25,6 +26,17 @@ pub(super) fn term(member: &Member) -> Option<u64> {
         && member.options().cluster_version.get() >= version::POLICIES
         && !member.catalog().is_standby();
     is_in_charge.then(|| member.node().status().term)
+}
+
+/// Without what the cluster's version does not have.
+pub(super) fn storable(member: &Member, mut rollout: Rollout) -> Rollout {
+    if member.options().cluster_version.get() < version::SECTIONS {
+        rollout
+            .evidence
+            .iter_mut()
+            .for_each(|evidence| evidence.checks.clear());
+    }
+    rollout
 }
 
 /// Commits a change of the newest catalog. `change` returns `None`, and this `false`, if nothing is left to change.

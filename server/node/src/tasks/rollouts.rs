@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_proto::v1::{Rollout, RolloutState};
 use quorate_registry::Registry;
-use quorate_rollout::{Outcome, Side};
+use quorate_rollout::{History, Outcome};
 use quorate_server_base::clock::{now_ms, steady_ms};
 use quorate_server_catalog::rollouts;
 use quorate_types::{Error, ServiceKey};
@@ -13,21 +13,19 @@ use quorate_types::{Error, ServiceKey};
 use super::leading;
 use crate::member::Member;
 
-/// A canary has vanished when it is missing at so many looks in a row.
-pub(super) const MAX_ABSENCES: u32 = 3;
 /// For how long a rollout is kept after its split has left the policy.
 const RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Runs until this future is dropped.
 pub async fn advance(member: Member, registry: Registry) {
     let all = || Vec::from_iter(rollouts::all(&member.catalog()));
-    let look = |service, rollout, absences: Option<u32>, since_ms| {
+    let look = |service, rollout, history: Option<(u64, History)>, since_ms| {
         look(
             member.clone(),
             registry.clone(),
             service,
             rollout,
-            absences.unwrap_or(0),
+            history,
             since_ms,
         )
     };
@@ -49,16 +47,17 @@ async fn time_steps(member: &Member) {
     }
 }
 
-/// Returns the count of absences while the canary is missing.
+/// `history` is that of the rollout with its number. Returns it for the next look.
 async fn look(
     member: Member,
     registry: Registry,
     service: ServiceKey,
     rollout: Rollout,
-    absences: u32,
+    history: Option<(u64, History)>,
     since_ms: u64,
-) -> Option<u32> {
-    let mut is_missing = false;
+) -> Option<(u64, History)> {
+    let history = history.filter(|(number, _)| *number == rollout.number);
+    let mut history = history.map(|(_, history)| history).unwrap_or_default();
     let looked = async {
         if let Some(next) = rollouts::released(&member.catalog(), &service, &rollout, now_ms()) {
             return store(&member, &service, &rollout, Some(next)).await;
@@ -72,19 +71,26 @@ async fn look(
         }
         let mut observation = Box::pin(member.observe(&registry, &service, &rollout)).await?;
         observation.looking_ms = steady_ms() - since_ms;
-        is_missing = observation.targets.canary == Side::Missing;
-        if is_missing && absences + 1 >= MAX_ABSENCES {
-            observation.targets.canary = Side::Vanished;
-        }
-        match quorate_rollout::look(&rollout, &observation, now_ms()) {
-            Outcome::Changed(next) => store(&member, &service, &rollout, Some(next)).await,
+        observation.remember(std::mem::take(&mut history));
+        let outcome = quorate_rollout::look(&rollout, &observation, now_ms());
+        history = observation.history;
+        match outcome {
+            Outcome::Changed(next) => {
+                store(
+                    &member,
+                    &service,
+                    &rollout,
+                    Some(leading::storable(&member, next)),
+                )
+                .await
+            }
             Outcome::Waiting(_) => Ok(()),
         }
     };
     if let Err(error) = looked.await {
         tracing::warn!(%service, %error, "cannot judge or update a rollout; will retry");
     }
-    is_missing.then_some(absences + 1)
+    quorate_rollout::is_active(&rollout).then_some((rollout.number, history))
 }
 
 /// Replaces or deletes a rollout, unless an operator or a change of policy has come first.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use quorate_auth::ServiceRight::{ReadConfig, Register, Secrets};
+use quorate_documents::Profiles;
 use quorate_documents::secrets::is_quoted;
 use quorate_proto::{convert, v1};
 use quorate_server_base::printable::printable;
@@ -19,9 +20,10 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::require;
+use crate::site::Site;
 use crate::{Caller, Requests, Responses, Service, User};
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// A listener responds to each heartbeat. After so many without a request, it is gone.
 const MAX_MISSED_HEARTBEATS: u32 = 4;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +39,7 @@ pub(super) struct Subscription {
     pub(super) member: Member,
     pub(super) user: User,
     form: v1::ConfigForm,
+    profiles: Profiles,
     pub(super) listening: Listening,
     /// The index that the reader has, or why it has none.
     sent: Option<Result<u64, Error>>,
@@ -58,6 +61,9 @@ impl Service {
                 "the wait is longer than 10m; poll again instead",
             ));
         }
+        if let Site::Edge(edge, _) = self.site() {
+            return Box::pin(self.read_copy(edge, caller, request)).await;
+        }
         let (key, mut subscription) = Box::pin(self.subscribe(caller, &mut request)).await?;
         let (mut event, mut rights) =
             (subscription.open(request.report).await, self.auth_changes());
@@ -76,7 +82,9 @@ impl Service {
             event = subscription.next_event().await;
         }
         // A reader that breaks off its poll does not get here, and has left.
-        subscription.listening.expect_return();
+        subscription
+            .listening
+            .note(|record, _| record.expect_return());
         match subscription.sent.take() {
             Some(Err(error)) => Err(error.into()),
             _ => Ok(event),
@@ -106,6 +114,9 @@ impl Service {
         else {
             return Ok(stream::empty().boxed());
         };
+        if let Site::Edge(edge, _) = self.site() {
+            return self.listen_to_copy(edge, caller, &first, requests);
+        }
         let (key, mut subscription) = self.subscribe(caller, &mut first).await?;
         let (opened, member) = (
             subscription.open(first.report).await,
@@ -165,21 +176,46 @@ impl Service {
             member,
             user,
             form: request.form(),
+            profiles: Profiles::new(&request.profiles).map_err(ServiceError::invalid_argument)?,
             listening,
             sent: None,
             with_secrets: None,
             has_caught_up,
         };
-        subscription.describe(request.listener.take())?;
+        subscription.note(request)?;
         Ok((key, subscription))
     }
 }
 
 impl Subscription {
-    fn describe(&mut self, listener: Option<v1::ConfigListener>) -> Result<(), Error> {
-        let Some(mut listener) = listener else {
-            return Ok(());
-        };
+    /// Takes what a request says of the listener, other than its report.
+    fn note(&mut self, request: &mut v1::ReadConfigRequest) -> Result<(), Error> {
+        if let Some(listener) = request.listener.take() {
+            let sent = self.sent.as_ref().and_then(|sent| sent.as_ref().ok());
+            let is_earlier = request
+                .report
+                .as_ref()
+                .zip(sent)
+                .is_some_and(|(report, sent)| report.index != *sent);
+            self.describe(listener, is_earlier)?;
+        }
+        self.listening.note(|record, now| {
+            request
+                .calls
+                .iter()
+                .for_each(|totals| record.count_calls(totals, now));
+            if request.is_leaving {
+                record.expect_end();
+            }
+        });
+        Ok(())
+    }
+
+    fn describe(
+        &mut self,
+        mut listener: v1::ConfigListener,
+        is_earlier: bool,
+    ) -> Result<(), Error> {
         if listener.id.is_empty() || listener.encoded_len() > MAX_LISTENER_BYTES {
             let why = format!(
                 "a listener needs an id, and has at most {} KiB of labels and instances",
@@ -187,7 +223,12 @@ impl Subscription {
             );
             return Err(Error::new(ErrorCode::InvalidArgument, why));
         }
-        for text in [&mut listener.id, &mut listener.host, &mut listener.zone] {
+        for text in [
+            &mut listener.id,
+            &mut listener.host,
+            &mut listener.zone,
+            &mut listener.process,
+        ] {
             *text = printable(text, MAX_NAME);
         }
         listener.instances.truncate(MAX_INSTANCES);
@@ -196,7 +237,7 @@ impl Subscription {
             convert::service_key(one.service.as_ref())
                 .is_ok_and(|service| self.user.require(&service, Register).is_ok())
         });
-        self.listening.describe(listener)
+        self.listening.describe(listener, is_earlier)
     }
 
     /// The first event. It has no update if the reader's report is about the versions that it should have.
@@ -213,18 +254,19 @@ impl Subscription {
         if self.sent != Some(Ok(report.index)) {
             return false;
         }
+        let verdict = report.rejection.map_or(Ok(()), |why| {
+            let why = printable(&why, MAX_REJECTION);
+            let secrets = self
+                .with_secrets
+                .iter()
+                .flat_map(|resolved| &resolved.secrets);
+            Err(match is_quoted(&why, secrets.map(String::as_str)) {
+                true => "withheld, because it quotes a secret".to_owned(),
+                false => why,
+            })
+        });
         self.listening
-            .set_verdict(report.rejection.map_or(Ok(()), |why| {
-                let why = printable(&why, MAX_REJECTION);
-                let secrets = self
-                    .with_secrets
-                    .iter()
-                    .flat_map(|resolved| &resolved.secrets);
-                Err(match is_quoted(&why, secrets.map(String::as_str)) {
-                    true => "withheld, because it quotes a secret".to_owned(),
-                    false => why,
-                })
-            }));
+            .note(|record, now| record.set_verdict(verdict, report.age_ms, now));
         true
     }
 
@@ -240,7 +282,7 @@ impl Subscription {
     /// An event with whatever has changed for this reader.
     async fn next_event(&mut self) -> v1::ConfigEvent {
         let mut event = self.event();
-        let (view, choice) = self.listening.choose();
+        let (view, choice) = self.listening.choose(&self.profiles);
         event.catalog_version = view.catalog_version;
         let resolved = async {
             let choice = choice.as_ref().map_err(Error::clone)?;
@@ -251,7 +293,7 @@ impl Subscription {
             if self.sent == Some(Ok(choice.index)) {
                 return Ok(None);
             }
-            view.resolve(&self.member, choice, self.form)
+            view.resolve(&self.member, choice, (self.form, &self.profiles))
                 .await
                 .map(Some)
         };
@@ -314,17 +356,18 @@ impl<R: Requests<v1::ReadConfigRequest>> Conversation<R> {
             tokio::select! {
                 biased;
                 request = self.requests.try_next() => {
-                    let Some(request) = request? else {
+                    let Some(mut request) = request? else {
                         return Ok(None);
                     };
                     self.missed = 0;
+                    let is_described = request.listener.is_some();
+                    subscription.note(&mut request)?;
                     if let Some(report) = request.report {
                         subscription.take(report);
                     }
-                    if request.listener.is_none() {
+                    if !is_described {
                         continue;
                     }
-                    subscription.describe(request.listener)?;
                 }
                 _ = subscription.listening.view.changed() => {}
                 () = &mut self.heartbeat => {

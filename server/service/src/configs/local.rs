@@ -2,6 +2,7 @@
 //! front end decides when this member's state is new enough.
 
 use quorate_auth::ServiceRight::{ReadConfig, Secrets};
+use quorate_documents::Profiles;
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::to_error;
@@ -25,6 +26,11 @@ pub struct ConfigWatch {
 }
 
 impl Service {
+    /// Those of a version that is published now.
+    pub fn config_rules(&self) -> v1::ConfigRules {
+        configs::rules(self.site().cluster_version())
+    }
+
     /// What a listener with this description gets, or without one the current versions.
     pub fn choose_config(
         &self,
@@ -77,7 +83,12 @@ impl ChosenConfig {
         let (member, choice) = (self.member.clone(), self.choice.clone());
         let read = move || {
             let (catalog, keys) = (member.catalog(), &member.options().secret_keys);
-            let resolved = configs::resolve(&catalog, &choice, v1::ConfigForm::Content, keys)?;
+            let resolved = configs::resolve(
+                &catalog,
+                &choice,
+                (v1::ConfigForm::Content, &Profiles::default()),
+                keys,
+            )?;
             let own = choice
                 .versions
                 .last()
@@ -96,7 +107,7 @@ impl ConfigWatch {
             listening,
             ..
         } = &mut self.subscription;
-        let (_, choice) = listening.choose();
+        let (_, choice) = listening.choose(&Profiles::default());
         user.require_on_document(&self.key, ReadConfig)?;
         listening.set_sent(choice.clone().ok());
         let chosen = ChosenConfig::new(member, user, choice?);
@@ -110,7 +121,9 @@ impl ConfigWatch {
 
     /// Keeps the listener counted until its next long poll is due.
     pub fn expect_return(&self) {
-        self.subscription.listening.expect_return();
+        self.subscription
+            .listening
+            .note(|record, _| record.expect_return());
     }
 
     /// Resolves when the choice may differ from the last one.

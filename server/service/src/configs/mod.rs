@@ -1,12 +1,15 @@
 //! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` and
-//! `local` what programs get.
+//! `local` what programs get, and `cut_off` what they get from an edge node without a member.
 
+mod cut_off;
 mod listen;
 mod local;
 mod read;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
+use futures::{StreamExt as _, stream};
 use quorate_auth::ServiceRight::{self, ReadConfig, WriteConfig};
 use quorate_documents::state::active_release;
 
@@ -20,11 +23,29 @@ use quorate_server_catalog::configs::{self, Request};
 use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
+use tokio::sync::Semaphore;
 
 pub use self::local::{ChosenConfig, ConfigWatch};
 use super::admin::Admin;
 use super::registry_admission::scope_of;
 use super::{Caller, Service, User, audit};
+
+/// A check or a diff can take 100 MiB, and any reader may ask for one. Changes take turns anyway.
+static REVIEWS: Semaphore = Semaphore::const_new(2);
+/// Of the documents of one publication.
+const CONCURRENT_CENSUSES: usize = 16;
+
+/// As [`away`], with at most a few at a time.
+async fn review<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
+) -> Result<T, ServiceError> {
+    let permit = REVIEWS.acquire().await;
+    away(move || {
+        let _permit = permit;
+        work()
+    })
+    .await
+}
 
 pub(super) async fn require_version(member: &Member) -> Result<(), ServiceError> {
     member
@@ -37,7 +58,7 @@ struct Change {
     user: User,
     member: Member,
     signature: v1::Signature,
-    listeners: Vec<v1::ConfigListenerState>,
+    listeners: HashMap<ServiceKey, Vec<v1::ConfigListenerState>>,
     force: bool,
 }
 
@@ -59,8 +80,8 @@ impl Service {
             .map(|one| require(&user, one.document.as_ref(), right));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let mut change = Change::new(admin, user, request.signature.clone(), request.force).await?;
-        if let (Some(plan), [key]) = (&request.plan, &keys[..]) {
-            change.count_listeners(key, plan.target.as_ref()).await;
+        if let Some(plan) = &request.plan {
+            change.count_listeners(&keys, plan.target.as_ref()).await;
         }
         let is_dry_run = request.dry_run;
         let publish = move |catalog: &Catalog, parts: &Request<'_>| {
@@ -80,13 +101,15 @@ impl Service {
         let stored = configs::document(&admin.member.catalog(), &key).unwrap_or_default();
         let target = match request.action() {
             ConfigAction::Release => request.plan.as_ref().map(|plan| &plan.target),
-            ConfigAction::Promote => active_release(&stored).map(|release| &release.target),
+            ConfigAction::Promote | ConfigAction::Resume => {
+                active_release(&stored).map(|release| &release.target)
+            }
             _ => None,
         };
-        if let Some(target) = target {
-            change.count_listeners(&key, target.as_ref()).await;
-        }
         let keys = [key.clone()];
+        if let Some(target) = target {
+            change.count_listeners(&keys, target.as_ref()).await;
+        }
         let act = move |catalog: &Catalog, parts: &Request<'_>| {
             configs::change(catalog, &key, &request, parts)
         };
@@ -131,15 +154,20 @@ impl Change {
             user,
             member: admin.member.clone(),
             signature,
-            listeners: Vec::new(),
+            listeners: HashMap::new(),
             force,
         })
     }
 
-    async fn count_listeners(&mut self, key: &ServiceKey, target: Option<&v1::ConfigTarget>) {
-        self.listeners = Box::pin(self.member.config_census(key, target))
-            .await
-            .listeners;
+    async fn count_listeners(&mut self, keys: &[ServiceKey], target: Option<&v1::ConfigTarget>) {
+        let member = &self.member;
+        let count = |key: ServiceKey| async move {
+            let census = Box::pin(member.config_census(&key, target, false)).await;
+            (key, census.listeners)
+        };
+        let keys = keys.iter().take(configs::MAX_DOCUMENTS).cloned();
+        let counts = stream::iter(Vec::from_iter(keys.map(count)));
+        self.listeners = counts.buffer_unordered(CONCURRENT_CENSUSES).collect().await;
     }
 
     /// Makes, or only plans, the amendment that `plan` derives from the newest catalog.
@@ -161,17 +189,19 @@ impl Change {
                 is_root: self.user.is_root(),
                 keys: &self.member.options().secret_keys,
                 listeners: &self.listeners,
+                cluster_version: self.member.options().cluster_version.get(),
                 force: self.force,
             };
             plan(catalog, &request).map_err(from_error)
         });
+        if is_dry_run {
+            let catalog = admin.member.catalog();
+            return Ok(review(move || planner(&catalog)).await?.1);
+        }
         let plan = |catalog: Catalog| {
             let planner = Arc::clone(&planner);
             away(move || planner(&catalog))
         };
-        if is_dry_run {
-            return Ok(plan(admin.member.catalog()).await?.1);
-        }
         let scopes = keys.iter().map(|key| scope_of(key.namespace(), key.name()));
         admin.amend_all(&user, scopes.collect(), plan).await
     }

@@ -3,16 +3,16 @@
 use quorate_auth::ServiceRight::ReadConfig;
 use quorate_documents::state::{active_release, candidate, number};
 use quorate_proto::{convert, v1};
-use quorate_rollout::{Outcome, releases};
+use quorate_rollout::Outcome;
+use quorate_rollout::releases::Judge;
 use quorate_server_base::blocking::away;
-use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_base::version;
 use quorate_server_catalog::configs;
 use quorate_server_node::member::Member;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
 
-use super::require;
+use super::{require, review};
 use crate::registry_admission::ALL_NAMESPACES;
 use crate::{Caller, Service};
 
@@ -65,11 +65,17 @@ impl Service {
                 .filter(|(key, _)| [ALL_NAMESPACES, key.namespace()].contains(&namespace));
             let readable = all.filter(|(key, _)| user.require_on_document(key, ReadConfig).is_ok());
             let keys = &member.options().secret_keys;
-            let mut documents =
-                Vec::from_iter(readable.map(|(key, document)| v1::ConfigDocument {
+            let mut documents = Vec::from_iter(readable.map(|(key, document)| {
+                v1::ConfigDocument {
                     secrets_key: configs::secrets_key(&catalog, &key, &document, keys).into(),
+                    drift: document
+                        .current
+                        .as_ref()
+                        .filter(|_| request.compare_rules)
+                        .map_or(0, |current| configs::drift(&catalog, &key, current).into()),
                     ..document
-                }));
+                }
+            }));
             let rollouts = documents
                 .iter_mut()
                 .filter_map(|one| one.release.as_mut()?.rollout.as_mut());
@@ -130,11 +136,12 @@ impl Service {
             0 => configs::version(&catalog, &key, to.base).unwrap_or_default(),
             number => configs::version(&catalog, &key, number)?,
         };
-        away(move || {
+        review(move || {
+            let require = |key: &ServiceKey, right| user.require_on_document(key, right);
             Ok(v1::DiffConfigResponse {
                 from: from.number,
                 to: to.number,
-                diff: quorate_documents::diff(&from, &to),
+                diff: configs::diff(&key, [(&catalog, &from), (&catalog, &to)], &require),
             })
         })
         .await
@@ -155,14 +162,11 @@ impl Service {
             super::require_version(member).await?;
         }
         let target = active_release(&document).and_then(|release| release.target.as_ref());
-        let v1::ConfigCensus {
-            mut listeners,
-            unreachable,
-        } = Box::pin(member.config_census(&key, target)).await;
-        if active_release(&document).is_some()
-            && let Some(release) = &mut document.release
-        {
-            Box::pin(add_evidence(member, &key, release, &listeners)).await;
+        let is_releasing = active_release(&document).is_some();
+        let census = Box::pin(member.config_census(&key, target, is_releasing)).await;
+        let (mut listeners, unreachable) = (census.listeners.clone(), census.unreachable.clone());
+        if let Some(release) = document.release.as_mut().filter(|_| is_releasing) {
+            Box::pin(add_evidence(member, &key, release, census)).await;
         }
         let version = number(candidate(&document).or(document.current.as_ref()));
         let count = |counts: &dyn Fn(&v1::ConfigListenerState) -> bool| {
@@ -185,6 +189,11 @@ impl Service {
             MAX_LISTED.min(request.limit as usize)
         });
         for one in &mut listeners {
+            let health = one.history.take().unwrap_or_default().health;
+            one.history = Some(v1::ConfigHistory {
+                health,
+                ..Default::default()
+            });
             let own = convert::service_key(one.document.as_ref());
             if own
                 .and_then(|own| user.require_on_document(&own, ReadConfig))
@@ -214,11 +223,12 @@ async fn add_evidence(
     member: &Member,
     key: &ServiceKey,
     release: &mut v1::ConfigRelease,
-    listeners: &[v1::ConfigListenerState],
+    census: v1::ConfigCensus,
 ) {
-    let observed = member.observe_release(key, release, listeners).await;
+    let observed = member.observe_release(key, release, census).await;
+    let outcome = observed.map(|observation| Judge::default().look(release, &observation));
     let rollout = release.rollout.get_or_insert_default();
-    match observed.map(|observation| releases::look(rollout, &observation, now_ms())) {
+    match outcome {
         _ if member.catalog().is_standby() || !member.has_leader() => {
             "on hold: the cluster is a standby, or has no leader".clone_into(&mut rollout.reason);
         }

@@ -89,6 +89,8 @@ pub(crate) struct Shared {
     pub(crate) identity: ArcSwap<Identity>,
     /// Whether the demand for fleet limits is to be reported before its next turn.
     demand_requested: AtomicBool,
+    /// All calls and failures up to the latest report, for the listeners of documents.
+    pub(crate) made_calls: Mutex<(u64, u64)>,
     pub(crate) clock: Arc<Clock>,
     options: DiscoveryOptions,
     disk_counts: Arc<DiskCounts>,
@@ -199,6 +201,7 @@ impl SessionDriver {
                 providers: ArcSwap::default(),
                 identity: ArcSwap::from_pointee(identity),
                 demand_requested: AtomicBool::new(false),
+                made_calls: Mutex::new((0, 0)),
                 clock: Arc::new(Clock::new()),
                 options,
                 disk_counts,

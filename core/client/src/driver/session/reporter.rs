@@ -80,10 +80,16 @@ impl Reporter {
     pub(super) fn report(&mut self, shared: &Shared, sessions: &mut Sessions) {
         let (services, providers) = (shared.services(), shared.providers.load_full());
         let mut traffic: BTreeMap<&ServiceKey, v1::ServiceTraffic> = BTreeMap::new();
+        let mut made = *shared.made_calls.lock();
         for service in services.values() {
             let edges = service.traffic.take();
             if edges.is_empty() {
                 continue;
+            }
+            for counts in edges.iter().flat_map(|edge| &edge.counts) {
+                let failed =
+                    counts.fail + counts.timeout + counts.connect_fail + counts.no_endpoints;
+                made = (made.0 + counts.ok + failed, made.1 + failed);
             }
             let traffic = traffic.entry(&service.key).or_default();
             traffic.edges = edges;
@@ -100,6 +106,7 @@ impl Reporter {
                 });
             });
         }
+        *shared.made_calls.lock() = made;
         for provider in providers.values() {
             let admitted = provider.admitter.take_admitted();
             if admitted > 0 {

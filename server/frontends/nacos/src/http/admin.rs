@@ -275,6 +275,7 @@ pub(super) async fn namespaces(
     }
     let wanted = v1::ListConfigsRequest {
         namespace: ALL_NAMESPACES.to_owned(),
+        compare_rules: false,
     };
     let documents = Box::pin(api.service.list_configs(&request.caller, wanted))
         .await

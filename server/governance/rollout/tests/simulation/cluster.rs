@@ -34,9 +34,15 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(second: u64) -> Self {
+        Self::with(&[service()], second)
+    }
+
+    pub(crate) fn with(services: &[ServiceKey], second: u64) -> Self {
         let now = ORIGIN_MS + second * 1_000;
-        let (mut replica, slot) = (Replica::new(timing(), now), service().slot().number());
-        replica.keep(&[0], |kept| kept == slot);
+        let mut replica = Replica::new(timing(), now);
+        replica.keep(&[0], |kept| {
+            services.iter().any(|one| one.slot().number() == kept)
+        });
         Self {
             now,
             collector: Collector::new(timing(), now),
@@ -51,7 +57,7 @@ impl Cluster {
         traffic: ServiceTraffic,
     ) {
         let services = vec![ServiceTraffic {
-            service: Some(traffic_name(&service())),
+            service: traffic.service.clone().or(Some(traffic_name(&service()))),
             ..traffic
         }];
         let report = Report::check(
@@ -133,9 +139,24 @@ impl Cluster {
             Period::Within(Duration::from_millis(ms)),
             clock_ms,
         );
+        self.answer(&service(), &query, clock_ms)
+    }
+
+    /// The same by instance.
+    pub(crate) fn by_instance(
+        &self,
+        service: &ServiceKey,
+        period: Duration,
+        clock_ms: u64,
+    ) -> ServiceStatistics {
+        let query = Query::of_evidence(service, Period::Within(period), clock_ms).by_instance();
+        self.answer(service, &query, clock_ms)
+    }
+
+    fn answer(&self, service: &ServiceKey, query: &Query, clock_ms: u64) -> ServiceStatistics {
         let selected = self
             .replica
-            .select(&query, &[service().slot().number().into()], clock_ms);
+            .select(query, &[service.slot().number().into()], clock_ms);
         selected.answer().services.pop().unwrap_or_default()
     }
 }

@@ -11,7 +11,7 @@ use quorate_proto::v1::{
     AdmissionTraffic, EdgeTraffic, InstanceTraffic, Rollout, RolloutState, ServiceTraffic,
     Signature, TrafficCounts,
 };
-use quorate_rollout::{Observation, Side, Stopwatches, Targets};
+use quorate_rollout::{History, Observation, Stopwatches, Targets};
 use quorate_traffic::Counts as _;
 use quorate_types::{Instance, ServiceKey, latency};
 
@@ -59,7 +59,7 @@ struct Fleet<'a> {
     /// The first one leads.
     members: [Member; 2],
     leading_since: u64,
-    absences: u32,
+    history: History,
 }
 
 /// The rollout when it stops running. Panics if a step takes away the last instance that can be called.
@@ -130,7 +130,7 @@ impl<'a> Fleet<'a> {
             cluster: Cluster::new(0),
             second: 0,
             leading_since: 0,
-            absences: 0,
+            history: History::default(),
             scenario,
             random,
             authored,
@@ -181,14 +181,14 @@ impl<'a> Fleet<'a> {
                 Event::Stop(index) => gone.push(index),
                 Event::LeaderChange => {
                     self.members.swap(0, 1);
-                    (self.leading_since, self.absences) = (second, 0);
+                    (self.leading_since, self.history) = (second, History::default());
                 }
                 Event::Restart => {
                     self.members
                         .iter_mut()
                         .for_each(|member| member.stopwatches = Stopwatches::default());
-                    (self.cluster, self.leading_since, self.absences) =
-                        (Cluster::new(second), second, 0);
+                    (self.cluster, self.leading_since, self.history) =
+                        (Cluster::new(second), second, History::default());
                     self.push();
                 }
                 Event::ClockStep(index, ms) => {
@@ -356,30 +356,24 @@ impl<'a> Fleet<'a> {
             .stopwatches
             .read(&service(), &self.rollout, now.as_millis());
         let policy = self.authored.policy().clone();
-        let mut targets = Targets::of(
+        let targets = Targets::of(
             ("main", "canary"),
             &policy,
             (&self.instances, true),
             &ejections,
         );
-        self.absences = if targets.canary == Side::Missing {
-            self.absences + 1
-        } else {
-            0
-        };
-        if self.absences >= 3 {
-            targets.canary = Side::Vanished;
-        }
-        let observation = Observation {
+        let mut observation = Observation {
+            history: History::default(),
             statistics: self.cluster.recent(elapsed.judged, leader.wall_ms),
             looking_ms: (self.second - self.leading_since) * 1_000,
             policy,
             targets,
             elapsed,
         };
-        if let quorate_rollout::Outcome::Changed(next) =
-            quorate_rollout::look(&self.rollout, &observation, leader.wall_ms)
-        {
+        observation.remember(std::mem::take(&mut self.history));
+        let outcome = quorate_rollout::look(&self.rollout, &observation, leader.wall_ms);
+        self.history = observation.history;
+        if let quorate_rollout::Outcome::Changed(next) = outcome {
             let callable = |fleet: &Self| {
                 Capacity::of(Some(&fleet.policy), &fleet.instances, &ejected)
                     .count(Availability::Callable)

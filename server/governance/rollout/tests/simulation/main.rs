@@ -6,6 +6,7 @@
 mod cluster;
 mod fleet;
 mod limits;
+mod releases;
 mod scenario;
 
 use std::collections::BTreeMap;
@@ -28,12 +29,25 @@ fn seeds() -> Range<u64> {
     }
 }
 
+/// Runs each seed, on all cores.
+fn run_all<T: Send>(run: impl Fn(u64) -> T + Sync) -> Vec<T> {
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let part = |first| seeds().skip(first).step_by(threads).map(&run);
+        let workers: Vec<_> = (0..threads)
+            .map(part)
+            .map(|part| scope.spawn(|| Vec::from_iter(part)))
+            .collect();
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
+    })
+}
+
 #[test]
 fn rollouts_reach_the_right_verdict() {
-    let (seeds, threads) = (
-        seeds(),
-        std::thread::available_parallelism().map_or(1, usize::from),
-    );
+    let seeds = seeds();
     let run = |seed| {
         let scenario = Scenario::new(seed);
         let rollout = fleet::run(&scenario);
@@ -44,24 +58,24 @@ fn rollouts_reach_the_right_verdict() {
             format!("seed {seed}: {}", rollout.reason),
             scenario.truth,
             rollout.state(),
+            scenario.obstacle(&rollout.reason),
         )
     };
-    let results: Vec<_> = std::thread::scope(|scope| {
-        let part = |first| seeds.clone().skip(first).step_by(threads).map(run);
-        let workers: Vec<_> = (0..threads)
-            .map(part)
-            .map(|part| scope.spawn(|| Vec::from_iter(part)))
-            .collect();
-        workers
-            .into_iter()
-            .flat_map(|worker| worker.join().unwrap())
-            .collect()
-    });
-    let mut table = BTreeMap::<_, u32>::new();
-    for (_, truth, state) in &results {
+    let results = run_all(run);
+    let (mut table, mut pauses) = (BTreeMap::<_, u32>::new(), BTreeMap::<_, Vec<_>>::new());
+    for (text, truth, state, obstacle) in &results {
         *table.entry((truth, state_name(*state))).or_default() += 1;
+        if (*truth, *state) == (Truth::Good, RolloutState::Paused) {
+            pauses.entry(obstacle).or_default().push(text);
+        }
     }
     println!("{table:?}");
+    for (obstacle, texts) in &pauses {
+        println!("Good, paused by {obstacle:?}: {}", texts.len());
+    }
+    let unexplained = pauses.remove(&None).unwrap_or_default();
+    println!("{unexplained:#?}");
+    assert!(unexplained.len() <= 1 + results.len() / 200);
     let check = |truth: Truth, wrong: RolloutState, max_rate: f64| {
         let all: Vec<_> = results.iter().filter(|one| one.1 == truth).collect();
         let wrong = Vec::from_iter(all.iter().filter(|one| one.2 == wrong).map(|one| &one.0));
@@ -81,7 +95,7 @@ fn rollouts_reach_the_right_verdict() {
         [true; 3]
     );
     // A judge that always waits would pass the above.
-    let is_right = |one: &&(_, _, _)| {
+    let is_right = |one: &&(_, _, _, _)| {
         one.2
             == if one.1 == Truth::Good {
                 Succeeded

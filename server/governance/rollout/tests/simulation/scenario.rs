@@ -67,7 +67,52 @@ pub(crate) struct Scenario {
     pub(crate) document: Value,
 }
 
+/// Why no judge could pass a good canary by its plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Obstacle {
+    /// Every instance of stable has crashed.
+    NoStable,
+    /// The first step's share of all calls does not bring `min_calls` in an hour.
+    ThinTraffic,
+    /// The plan has `slow`, and no caller can report a latency.
+    NoLatencies,
+    /// gRPC in Node.js reports a limit's rejections as errors, and the other callers make too few calls.
+    RejectionsAsErrors,
+}
+
 impl Scenario {
+    /// From the ground truth. The `reason` of the pause only has to agree.
+    pub(crate) fn obstacle(&self, reason: &str) -> Option<Obstacle> {
+        let has_crashed = |index| {
+            self.events
+                .iter()
+                .any(|event| matches!(event.1, Event::Crash(one) if one == index))
+        };
+        let has = |kinds: &[Kind]| self.callers.iter().any(|one| kinds.contains(&one.kind));
+        let obstacles = [
+            (
+                Obstacle::NoStable,
+                (self.canaries..self.instances).all(has_crashed),
+            ),
+            (
+                Obstacle::ThinTraffic,
+                self.calls_per_second * 3_600 / 20 < 2_000,
+            ),
+            (
+                Obstacle::NoLatencies,
+                self.document["rollout"]["slow"].is_string() && !has(&[Kind::Sdk, Kind::OlderSdk]),
+            ),
+            (
+                Obstacle::RejectionsAsErrors,
+                has(&[Kind::GrpcJs]) && reason.contains("providers have rejected"),
+            ),
+        ];
+        obstacles
+            .into_iter()
+            .find(|(_, is_there)| *is_there)
+            .map(|(one, _)| one)
+    }
+
     pub(crate) fn new(seed: u64) -> Self {
         let random = &mut Rng::with_seed(seed);
         let truth = [

@@ -8,6 +8,7 @@ use quorate_documents::selection::Target;
 use quorate_proto::convert;
 use quorate_proto::v1::{ConfigCensus, ConfigCensusRequest, ConfigTarget};
 use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_rollout::releases::merge_censuses;
 use quorate_server_base::blocking::away;
 use quorate_types::ServiceKey;
 
@@ -16,27 +17,45 @@ use crate::member::Member;
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Of one member's part.
 const MAX_BYTES: usize = 16 << 20;
+/// The calls of so many listeners with the lowest buckets, and with the highest, stand for both sides.
+const CALLS_AT_EACH_END: usize = 500;
 
 impl Member {
     pub(crate) async fn own_config_census(&self, request: ConfigCensusRequest) -> ConfigCensus {
         let member = self.clone();
         let counted = away(move || {
             let key = convert::service_key(request.document.as_ref())?;
-            let mut listeners =
-                member.config_listeners(&key, &Target::new(request.target.as_ref())?);
+            let target = Target::new(request.target.as_ref())?;
+            let mut census = member.config_listeners(&key, &target, request.with_history);
+            let ConfigCensus {
+                listeners,
+                departures,
+                ..
+            } = &mut census;
             // What is left out is the same each time, and is no rejection.
             listeners.sort_unstable_by_key(|one| (one.rejection.is_none(), one.bucket));
-            let (all, mut bytes) = (listeners.len(), 0);
-            listeners.retain(|one| {
-                bytes += one.encoded_len();
-                bytes <= MAX_BYTES
-            });
-            Ok((listeners.len() == all, listeners))
+            departures
+                .sort_unstable_by_key(|one| one.history.as_ref().map(|history| history.end_ago_ms));
+            let all = listeners.len();
+            for one in listeners
+                .iter_mut()
+                .take(all.saturating_sub(CALLS_AT_EACH_END))
+                .skip(CALLS_AT_EACH_END)
+            {
+                one.history.get_or_insert_default().calls.clear();
+            }
+            for (part, mut room) in [(&mut *listeners, MAX_BYTES), (departures, MAX_BYTES / 16)] {
+                part.retain(|one| {
+                    room = room.saturating_sub(one.encoded_len());
+                    room > 0
+                });
+            }
+            Ok((listeners.len() == all, census))
         });
-        let (is_complete, listeners) = counted.await.unwrap_or_default();
+        let (is_complete, census) = counted.await.unwrap_or_default();
         ConfigCensus {
-            listeners,
             unreachable: Vec::from_iter((!is_complete).then(|| self.options().name.clone())),
+            ..census
         }
     }
 
@@ -45,10 +64,12 @@ impl Member {
         &self,
         key: &ServiceKey,
         target: Option<&ConfigTarget>,
+        with_history: bool,
     ) -> ConfigCensus {
         let request = &ConfigCensusRequest {
             document: Some(key.into()),
             target: target.cloned(),
+            with_history,
         };
         let parts = self
             .node()
@@ -65,29 +86,11 @@ impl Member {
                 match tokio::time::timeout(PEER_TIMEOUT, call).await {
                     Ok(Ok(PeerAnswer::ConfigCensus(part))) => part,
                     _ => ConfigCensus {
-                        listeners: Vec::new(),
                         unreachable: vec![known.member.name],
+                        ..ConfigCensus::default()
                     },
                 }
             });
-        let mut all = ConfigCensus::default();
-        for part in join_all(parts).await {
-            all.listeners.extend(part.listeners);
-            all.unreachable.extend(part.unreachable);
-        }
-        // A listener that has moved counts where it has the newest version.
-        all.listeners.sort_unstable_by(|a, b| {
-            let rank = |one: &quorate_proto::v1::ConfigListenerState| {
-                (
-                    one.is_gone,
-                    std::cmp::Reverse(one.version),
-                    !one.is_in_force,
-                )
-            };
-            (&a.id, &a.user, rank(a)).cmp(&(&b.id, &b.user, rank(b)))
-        });
-        all.listeners
-            .dedup_by(|a, b| (&a.id, &a.user, &a.document) == (&b.id, &b.user, &b.document));
-        all
+        merge_censuses(join_all(parts).await)
     }
 }

@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prost::Message as _;
+use quorate_documents::Profiles;
 use quorate_documents::selection::{Target, bucket};
-use quorate_proto::v1::{ConfigInstance, ConfigListener, ConfigListenerState, Instance};
+use quorate_proto::v1::{ConfigCensus, ConfigListener, ConfigListenerState};
+use quorate_rollout::releases::Record;
+use quorate_server_base::clock::steady_ms;
 use quorate_server_catalog::configs::{Choice, Lineage};
 use quorate_share::{Holder, Tally};
 use quorate_store::Catalog;
@@ -21,10 +23,8 @@ use crate::member::Member;
 /// Of all listeners of a member. Each counts with its description, and a fixed size for its state.
 const MAX_BYTES: usize = 256 << 20;
 const STATE_BYTES: usize = 2 << 10;
-/// How long a listener counts between two long polls.
-const POLL_GAP: Duration = Duration::from_secs(15);
-/// A program may exit when it rejects a version. Its rejection stays for so long.
-const REJECTION_RETENTION: Duration = Duration::from_secs(60);
+/// Of one document: the listeners that have ended, and are kept as evidence while the member has room to spare.
+const MAX_DEPARTURES: usize = 1_000;
 
 /// Who reads a document.
 pub struct Reader {
@@ -51,15 +51,12 @@ struct Entry {
     state: Mutex<State>,
 }
 
+#[derive(Clone)]
 struct State {
-    listener: Arc<ConfigListener>,
-    opened: Instant,
-    ended: Option<Instant>,
-    /// Whether it has the response to a long poll, and so comes back with another.
-    will_return: bool,
+    record: Record,
     sent: Option<Choice>,
-    /// On what it was sent: `None` until it reports.
-    verdict: Option<Result<(), String>>,
+    /// What it was sent before that, if it has rejected it.
+    rejected: Option<Choice>,
 }
 
 /// A reader's subscription, until it is dropped.
@@ -82,20 +79,6 @@ impl Audience {
                 .map(|lineage| *view = View::new(lineage, catalog.version()))
                 .is_some()
         });
-    }
-}
-
-impl State {
-    /// Whether it is listed, and whether it is gone all the same.
-    fn presence(&self) -> (bool, bool) {
-        let Some(absence) = self.ended.map(|ended| ended.elapsed()) else {
-            return (true, false);
-        };
-        let is_gone = !self.will_return || absence >= POLL_GAP;
-        (
-            !is_gone || (matches!(self.verdict, Some(Err(_))) && absence < REJECTION_RETENTION),
-            is_gone,
-        )
     }
 }
 
@@ -137,12 +120,24 @@ impl Member {
     /// Forgets the listeners that have left, and the content that was kept for the others.
     pub(crate) fn sweep_config_listeners(&self) {
         let Listeners { audiences, bytes } = &mut *self.configs().listeners.lock();
+        let (now, has_room) = (
+            steady_ms(),
+            bytes.iter().map(|(_, size)| size).sum::<usize>() < MAX_BYTES / 4,
+        );
         audiences.retain(|_, audience| {
             audience.view.borrow().forget();
+            let entries = audience.entries.values();
+            let mut absences = Vec::from_iter(
+                entries.filter_map(|(entry, _)| entry.state.lock().record.absence(now)),
+            );
+            absences.sort_unstable();
+            let longest = absences.get(MAX_DEPARTURES).copied().unwrap_or(u64::MAX);
             audience.entries.retain(|(holder, _), (entry, size)| {
-                let (is_listed, _) = entry.state.lock().presence();
-                bytes.remove(holder, if is_listed { 0 } else { *size });
-                is_listed
+                let record = &entry.state.lock().record;
+                let is_kept = record.is_listed(now)
+                    || (has_room && record.is_evidence(now) && record.absence(now) < Some(longest));
+                bytes.remove(holder, if is_kept { 0 } else { *size });
+                is_kept
             });
             audience.view.receiver_count() + audience.entries.len() > 0
         });
@@ -153,7 +148,8 @@ impl Member {
         &self,
         key: &ServiceKey,
         target: &Target,
-    ) -> Vec<ConfigListenerState> {
+        with_history: bool,
+    ) -> ConfigCensus {
         let mut entries = Vec::new();
         for (document, audience) in &self.configs().listeners.lock().audiences {
             if audience.view.borrow().lineage.has(key) {
@@ -165,135 +161,157 @@ impl Member {
                 );
             }
         }
-        let states = entries.into_iter().filter_map(|(document, entry)| {
-            let (reader, state) = (&entry.reader, entry.state.lock());
-            let (is_listed, is_gone) = state.presence();
-            let mut versions = state.sent.iter().flat_map(|choice| &choice.versions);
-            let version = versions
+        let number = |choice: &Option<Choice>| {
+            let mut versions = choice.iter().flat_map(|choice| &choice.versions);
+            versions
                 .find(|(one, _)| one == key)
-                .map(|(_, number)| *number);
-            let listener = &state.listener;
-            let id_of = |one: &ConfigInstance| ConfigInstance {
-                service: one.service.clone(),
-                instance: one.instance.as_ref().map(|whole| Instance {
-                    id: whole.id.clone(),
-                    ..Default::default()
-                }),
-            };
+                .map(|(_, number)| *number)
+        };
+        let (mut census, now) = (ConfigCensus::default(), steady_ms());
+        for (document, entry) in entries {
+            let (
+                reader,
+                State {
+                    record,
+                    sent,
+                    rejected,
+                },
+            ) = (&entry.reader, &*entry.state.lock());
             // An heir may inherit the document in only one of its versions.
-            (is_listed && (version.is_some() || document == *key)).then(|| ConfigListenerState {
-                id: listener.id.clone(),
-                host: listener.host.clone(),
+            if (number(sent).is_none() && document != *key)
+                || !(with_history || record.is_listed(now))
+            {
+                continue;
+            }
+            let mut state = ConfigListenerState {
                 source: reader
                     .source
                     .map(|source| source.to_canonical().to_string())
                     .unwrap_or_default(),
-                zone: listener.zone.clone(),
                 user: reader.user.clone(),
                 member: self.options().name.clone(),
                 document: Some((&document).into()),
-                version: version.unwrap_or(0),
-                is_in_force: state.verdict == Some(Ok(())),
-                rejection: state.verdict.clone().and_then(Result::err),
-                is_gone,
-                age_ms: listener
-                    .age_ms
-                    .saturating_add(state.opened.elapsed().as_millis() as u64),
-                instances: listener.instances.iter().map(id_of).collect(),
-                bucket: bucket(key, listener),
-                is_targeted: target.includes(listener, reader.source),
-            })
-        });
-        states.collect()
+                version: number(sent).unwrap_or(0),
+                bucket: bucket(key, record.listener()),
+                is_targeted: target.includes(record.listener(), reader.source),
+                ..record.state(with_history, now)
+            };
+            state.history.get_or_insert_default().rejected_version = number(rejected).unwrap_or(0);
+            census
+                .departures
+                .extend((with_history && state.is_gone).then(|| state.clone()));
+            census
+                .listeners
+                .extend(record.is_listed(now).then_some(state));
+        }
+        census
     }
 }
 
 impl Listening {
-    /// Counts the reader as this listener, in place of an earlier one with its id. A later description keeps the id.
+    /// Counts the reader as this listener, in place of an earlier one with its id. A later description keeps the id, and
+    /// `is_earlier` if the listener wrote it before it got what it was sent last.
     ///
     /// # Errors
     /// `ResourceExhausted`.
-    pub fn describe(&mut self, mut listener: ConfigListener) -> Result<(), Error> {
-        if let Some(reader) = self.reader.take() {
-            let state = State {
-                listener: Arc::new(listener.clone()),
-                opened: Instant::now(),
-                ended: None,
-                will_return: false,
-                sent: None,
-                verdict: None,
-            };
-            self.entry = Some(Arc::new(Entry {
-                reader,
-                state: Mutex::new(state),
-            }));
-        }
+    pub fn describe(
+        &mut self,
+        mut listener: ConfigListener,
+        is_earlier: bool,
+    ) -> Result<(), Error> {
         let Listeners { audiences, bytes } = &mut *self.member.configs().listeners.lock();
-        let Some((entry, audience)) = self.entry.as_ref().zip(audiences.get_mut(&self.key)) else {
+        let reader = self
+            .reader
+            .as_ref()
+            .or(self.entry.as_ref().map(|entry| &entry.reader));
+        let Some((holder, audience)) = reader
+            .map(|reader| reader.holder)
+            .zip(audiences.get_mut(&self.key))
+        else {
             return Ok(());
         };
-        let (holder, size) = (entry.reader.holder, listener.encoded_len() + STATE_BYTES);
-        listener.id.clone_from(&entry.state.lock().listener.id);
-        if let Some((old, size)) = audience.entries.remove(&(holder, listener.id.clone())) {
-            bytes.remove(&holder, size);
-            let old = old.state.lock();
-            listener.age_ms = old
-                .listener
-                .age_ms
-                .saturating_add(old.opened.elapsed().as_millis() as u64);
+        if let Some(entry) = &self.entry {
+            listener
+                .id
+                .clone_from(&entry.state.lock().record.listener().id);
         }
+        let (name, size) = (
+            (holder, listener.id.clone()),
+            listener.encoded_len() + STATE_BYTES,
+        );
+        let earlier = audience.entries.remove(&name).map(|(old, size)| {
+            bytes.remove(&holder, size);
+            old
+        });
         if !bytes.usage(&holder, holder.is_root).admits(size, MAX_BYTES) {
             let why = "this member has too many listeners of configuration documents; spread them over more members";
             return Err(Error::new(ErrorCode::ResourceExhausted, why));
         }
+        match self.reader.take() {
+            Some(reader) => {
+                let earlier = earlier.map(|old| old.state.lock().clone());
+                let (sent, rejected) = earlier
+                    .as_ref()
+                    .map(|old| (old.sent.clone(), old.rejected.clone()))
+                    .unwrap_or_default();
+                let record = Record::new(listener, earlier.map(|old| old.record), steady_ms());
+                let state = Mutex::new(State {
+                    record,
+                    sent,
+                    rejected,
+                });
+                self.entry = Some(Arc::new(Entry { reader, state }));
+            }
+            None => self.note(|record, now| record.describe(listener, is_earlier, now)),
+        }
         bytes.add(holder, size);
         audience
             .entries
-            .insert((holder, listener.id.clone()), (Arc::clone(entry), size));
-        let mut state = entry.state.lock();
-        (state.listener, state.opened) = (Arc::new(listener), Instant::now());
+            .extend(self.entry.clone().map(|entry| (name, (entry, size))));
         Ok(())
     }
 
     /// The newest view, and the versions in it that this reader gets.
-    pub fn choose(&mut self) -> (Arc<View>, Result<Choice, Error>) {
+    pub fn choose(&mut self, profiles: &Profiles) -> (Arc<View>, Result<Choice, Error>) {
         let view = Arc::clone(&self.view.borrow_and_update());
         let listener = self
             .entry
             .as_ref()
-            .map(|entry| Arc::clone(&entry.state.lock().listener));
+            .map(|entry| Arc::clone(entry.state.lock().record.listener()));
         let source = self.entry.as_ref().and_then(|entry| entry.reader.source);
         let choice = view.lineage.choose(listener.as_deref(), source);
-        (view, choice)
+        (view, choice.map(|choice| choice.with(profiles)))
     }
 
     /// Notes the versions that the listener was sent, if there are any.
     pub fn set_sent(&self, choice: Option<Choice>) {
         if let Some(entry) = &self.entry {
             let mut state = entry.state.lock();
-            (state.sent, state.verdict) = (choice, None);
+            let has_rejected = state
+                .record
+                .set_sent(choice.as_ref().map(|one| one.index), steady_ms());
+            if state.sent != choice {
+                state.rejected =
+                    std::mem::replace(&mut state.sent, choice).filter(|_| has_rejected);
+            }
         }
     }
 
-    /// Keeps the listener counted until its next long poll is due.
-    pub fn expect_return(&self) {
+    /// Changes the listener's record, which gets the time.
+    pub fn note(&self, change: impl FnOnce(&mut Record, u64)) {
         if let Some(entry) = &self.entry {
-            entry.state.lock().will_return = true;
+            change(&mut entry.state.lock().record, steady_ms());
         }
     }
 
-    /// Notes that it has them in force, or why not.
+    /// Notes that it has what it was sent in force, or why not.
     pub fn set_verdict(&self, verdict: Result<(), String>) {
-        if let Some(entry) = &self.entry {
-            entry.state.lock().verdict = Some(verdict);
-        }
+        self.note(|record, now| record.set_verdict(verdict, 0, now));
     }
 }
 
 impl Drop for Listening {
     fn drop(&mut self) {
-        if let Some(entry) = &self.entry {
-            entry.state.lock().ended = Some(Instant::now());
-        }
+        self.note(Record::end);
     }
 }

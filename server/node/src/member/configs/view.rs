@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_documents::Profiles;
 use quorate_proto::v1::ConfigForm;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::to_error;
@@ -12,6 +13,9 @@ use quorate_types::Error;
 use tokio::sync::OnceCell;
 
 use crate::member::Member;
+
+/// Readers choose their profiles, and so how many contents there are.
+const MAX_SHARED: usize = 32;
 
 type Shared = Arc<OnceCell<Result<Arc<Resolved>, Error>>>;
 
@@ -38,21 +42,22 @@ impl View {
         &self,
         member: &Member,
         choice: &Choice,
-        form: ConfigForm,
+        (form, profiles): (ConfigForm, &Profiles),
     ) -> Result<Arc<Resolved>, Error> {
-        let shared = Arc::clone(
-            self.resolved
-                .lock()
-                .entry((choice.index, form))
-                .or_default(),
-        );
+        let shared = {
+            let mut all = self.resolved.lock();
+            if all.len() >= MAX_SHARED && !all.contains_key(&(choice.index, form)) {
+                all.clear();
+            }
+            Arc::clone(all.entry((choice.index, form)).or_default())
+        };
         let resolve = || {
-            let (member, choice) = (member.clone(), choice.clone());
+            let (member, choice, profiles) = (member.clone(), choice.clone(), profiles.clone());
             let work = move || {
                 Ok(configs::resolve(
                     &member.catalog(),
                     &choice,
-                    form,
+                    (form, &profiles),
                     &member.options().secret_keys,
                 ))
             };

@@ -204,7 +204,13 @@ async fn publish(
             .inherits
             .map(|all| all.iter().map(parent).collect::<Result<_, _>>())
             .transpose()?;
-        request.plan = given.plan.map(Plan::read).transpose()?.or(request.plan);
+        let plan = given.plan.map(Plan::read).transpose()?;
+        if !request.documents.is_empty() && plan != request.plan {
+            return Err(HttpError::invalid(
+                "the documents of one request need the same plan, or none",
+            ));
+        }
+        request.plan = plan;
         request.documents.push(v1::ConfigPublication {
             document: Some(key(own, &name)),
             content: given.content,

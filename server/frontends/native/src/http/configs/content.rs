@@ -30,6 +30,8 @@ pub(super) struct Reading {
     /// Return `values` instead of `content`.
     #[serde(deserialize_with = "fields::boolean")]
     values: bool,
+    /// Select the document's sections, such as `prod,eu`. Without any, `content` has all sections.
+    profiles: String,
     /// The `index` of the previous response, or `0` for none. It also reports that this version is in force.
     index: Option<String>,
     /// Maximum time to wait for another index, such as `1.5s`, up to `10m`.
@@ -62,7 +64,7 @@ pub(super) struct Content {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     format: Option<&'static str>,
-    /// Byte for byte, unless the document inherits or has secrets.
+    /// Byte for byte but for its secrets, unless the document inherits or `profiles` select its sections.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     content: Option<String>,
@@ -85,6 +87,7 @@ pub(super) async fn read_config(
     let Reading {
         namespace,
         values,
+        profiles,
         index,
         wait,
         rejected,
@@ -130,12 +133,15 @@ pub(super) async fn read_config(
         report: Some(v1::ConfigReport {
             index,
             rejection: rejected,
+            age_ms: 0,
         }),
         wait_ms: wait
             .unwrap_or(DEFAULT_WAIT)
             .as_millis()
             .try_into()
             .unwrap_or(u32::MAX),
+        profiles: vec![profiles],
+        ..Default::default()
     };
     let event = budget::read(|| Box::pin(service.read_config(&caller, request.clone())))
         .await?

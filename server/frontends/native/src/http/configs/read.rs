@@ -61,6 +61,7 @@ pub(super) async fn list_configs(
     let cursor = cursor.map(|key| (key.namespace, key.name));
     let request = v1::ListConfigsRequest {
         namespace: listing.namespace,
+        compare_rules: false,
     };
     let listed = budget::read(|| service.list_configs(&caller, request.clone()))
         .await?

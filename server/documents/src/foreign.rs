@@ -1,0 +1,43 @@
+//! Contents from Nacos, which checks none. One that is invalid in its format is stored as a text.
+
+use quorate_proto::v1::{ConfigBody, ConfigFormat, ConfigRules, ConfigVersion};
+use serde_json::Value;
+
+use crate::syntax::{Text, parse};
+use crate::{MAX_CONTENT_BYTES, Stack};
+
+/// Whether a document without parents or a schema could have it.
+pub fn is_valid(format: ConfigFormat, content: &str, rules: ConfigRules) -> bool {
+    let version = || ConfigVersion {
+        format: format.into(),
+        rules: rules.into(),
+        body: Some(ConfigBody {
+            content: content.to_owned(),
+            ..ConfigBody::default()
+        }),
+        ..ConfigVersion::default()
+    };
+    content.len() <= MAX_CONTENT_BYTES && Stack::unchecked([&version()]).check(None).is_ok()
+}
+
+/// Whether it is several YAML documents that cannot be sections: by these rules, or by their values.
+pub fn is_only_text(content: &str, rules: ConfigRules) -> bool {
+    content.contains("\n---")
+        && content.len() <= MAX_CONTENT_BYTES
+        && !is_valid(ConfigFormat::Yaml, content, rules)
+        && content
+            .split("\n---")
+            .all(|part| yaml_value(part).is_some())
+}
+
+/// Of one YAML document.
+pub fn yaml_value(content: &str) -> Option<Value> {
+    let text = Text {
+        content,
+        format: ConfigFormat::Yaml,
+        rules: ConfigRules::Legacy,
+        layer: 0,
+        is_limited: true,
+    };
+    serde_json::to_value(parse(text).ok()?.first()?).ok()
+}

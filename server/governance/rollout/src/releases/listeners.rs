@@ -1,0 +1,228 @@
+//! The listeners of all members, as one step of a release sees them. Times count back from the look, in ms.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use quorate_proto::v1::{
+    ConfigCensus, ConfigEnd, ConfigHealth, ConfigHistory, ConfigListenerState, ConfigRelease,
+    Rollout, RolloutPlan, ServiceKey,
+};
+use quorate_types::worker;
+
+use super::Observation;
+use super::selection::is_chosen;
+
+/// Listeners need this long to find another member, however short the report interval is.
+const MIN_GRACE_MS: u64 = 3_000;
+/// Trouble that has nothing to be compared with is the version's after twice the hold, or after this time.
+const MAX_LASTING_MS: u64 = 300_000;
+/// A listener that was sent its version sooner than this after its start has never had another.
+const START_MS: u64 = 1_000;
+
+/// Joins the members' parts. A listener that has moved counts where it has the newest version, and an end counts once for
+/// each process.
+pub fn merge_censuses(parts: impl IntoIterator<Item = ConfigCensus>) -> ConfigCensus {
+    let mut all = ConfigCensus::default();
+    for part in parts {
+        all.listeners.extend(part.listeners);
+        all.departures.extend(part.departures);
+        all.unreachable.extend(part.unreachable);
+    }
+    all.listeners.sort_unstable_by(|a, b| {
+        let rank =
+            |one: &ConfigListenerState| (one.is_gone, Reverse(one.version), !one.is_in_force);
+        (&a.id, &a.user, rank(a)).cmp(&(&b.id, &b.user, rank(b)))
+    });
+    all.listeners
+        .dedup_by(|a, b| (&a.id, &a.user, &a.document) == (&b.id, &b.user, &b.document));
+    let process = |one: &ConfigListenerState| {
+        let process = one.history.as_ref().map(|history| &history.process);
+        (
+            one.user.clone(),
+            process
+                .filter(|id| !id.is_empty())
+                .unwrap_or(&one.id)
+                .clone(),
+        )
+    };
+    let present = all.listeners.iter().filter(|one| !one.is_gone);
+    let mut known = HashSet::<_>::from_iter(present.map(process));
+    all.departures
+        .sort_by_key(|one| one.history.as_ref().map(|history| history.end_ago_ms));
+    all.departures.retain(|one| known.insert(process(one)));
+    all
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Group {
+    /// Chosen in this step.
+    Fresh,
+    /// Chosen in an earlier one.
+    Veteran,
+    Other,
+}
+
+pub(super) struct Listener<'a> {
+    pub(super) state: &'a ConfigListenerState,
+    pub(super) history: Cow<'a, ConfigHistory>,
+    pub(super) group: Group,
+    pub(super) has_version: bool,
+    /// Whether it rejected the version that the release started from.
+    pub(super) has_rejected_before: bool,
+    /// Whether its health has not changed since before it was sent what it has.
+    pub(super) is_as_before: bool,
+}
+
+pub(super) struct Step<'a> {
+    pub(super) release: &'a ConfigRelease,
+    pub(super) rollout: Cow<'a, Rollout>,
+    pub(super) plan: RolloutPlan,
+    pub(super) observation: &'a Observation,
+    /// With the departures.
+    pub(super) listeners: Vec<Listener<'a>>,
+    /// When the step began, and the release.
+    pub(super) step_ms: u64,
+    pub(super) release_ms: u64,
+    /// An absence or a downtime that is shorter may be nothing.
+    pub(super) grace_ms: u64,
+    pub(super) lasting_ms: u64,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn new(release: &'a ConfigRelease, observation: &'a Observation) -> Self {
+        let rollout = release
+            .rollout
+            .as_ref()
+            .map_or(Cow::default(), Cow::Borrowed);
+        let (census, step_ms) = (&observation.census, observation.elapsed.judged);
+        let history = |state: &'a ConfigListenerState| match &state.history {
+            Some(history) => Cow::Borrowed(history),
+            None => Cow::Owned(ConfigHistory {
+                sent_ago_ms: state.age_ms.min(step_ms),
+                end: if state.is_gone {
+                    ConfigEnd::Stop
+                } else {
+                    ConfigEnd::None
+                }
+                .into(),
+                ..ConfigHistory::default()
+            }),
+        };
+        // One that is listed although it has gone is among the departures too, unless its member keeps none.
+        let listed = census
+            .listeners
+            .iter()
+            .filter(|one| !one.is_gone || one.history.is_none());
+        let all = Vec::from_iter(
+            listed
+                .chain(&census.departures)
+                .map(|state| (state, history(state))),
+        );
+        let with_version = all
+            .iter()
+            .filter(|(state, _)| state.version == rollout.number);
+        let release_ms =
+            with_version.fold(step_ms, |ago, (_, history)| history.sent_ago_ms.max(ago));
+        let base = release.version.as_ref().map(|version| version.base);
+        let listeners = all.into_iter().map(|(state, history)| {
+            let has_version = state.version == rollout.number;
+            let is_veteran =
+                rollout.step > 0 && (state.is_targeted || state.bucket < release.previous_cut);
+            let is_older =
+                state.age_ms > release_ms || state.age_ms > history.sent_ago_ms + START_MS;
+            Listener {
+                group: match has_version || (!state.is_gone && is_chosen(release, state)) {
+                    true if is_veteran => Group::Veteran,
+                    true => Group::Fresh,
+                    false => Group::Other,
+                },
+                has_rejected_before: base
+                    .is_some_and(|base| base > 0 && base == history.rejected_version),
+                is_as_before: is_older && history.health_ago_ms > history.sent_ago_ms,
+                has_version,
+                history,
+                state,
+            }
+        });
+        let listeners = listeners.collect();
+        // They may be at a member that does not respond, until their streams time out.
+        let factor = if census.unreachable.is_empty() { 1 } else { 3 };
+        let grace_ms = factor * (2 * observation.interval_ms).max(MIN_GRACE_MS);
+        let plan = rollout.plan.clone().unwrap_or_default();
+        Self {
+            lasting_ms: (2 * plan.hold_ms).min(MAX_LASTING_MS).max(2 * grace_ms),
+            release,
+            rollout,
+            plan,
+            observation,
+            listeners,
+            step_ms,
+            release_ms,
+            grace_ms,
+        }
+    }
+}
+
+impl<'a> Listener<'a> {
+    pub(super) fn is_present(&self) -> bool {
+        self.history.end() == ConfigEnd::None
+    }
+
+    pub(super) fn is_canary(&self) -> bool {
+        self.group != Group::Other
+    }
+
+    pub(super) fn is_in_force(&self) -> bool {
+        self.has_version && self.state.is_in_force
+    }
+
+    pub(super) fn is_down(&self) -> bool {
+        self.history.health() == ConfigHealth::Down
+    }
+
+    /// Whether it is in the same trouble as before the version, and so says nothing about it.
+    pub(super) fn is_excused(&self) -> bool {
+        (self.is_down() && self.is_as_before)
+            || (self.has_rejected_before && self.state.rejection.is_some())
+    }
+
+    /// For how long it has run on what it has, with its instances ready or as they were.
+    pub(super) fn steady_ms(&self) -> Option<u64> {
+        let history = &self.history;
+        let since = match history.health() {
+            ConfigHealth::Unregistered => history.sent_ago_ms,
+            ConfigHealth::NotReady if self.is_as_before => history.sent_ago_ms,
+            ConfigHealth::Up => history.sent_ago_ms.min(history.health_ago_ms),
+            ConfigHealth::NotReady | ConfigHealth::Down => return None,
+        };
+        self.is_present().then_some(since)
+    }
+
+    /// Equal for a process and the one that replaces it after a restart.
+    pub(super) fn slot(&self) -> (&'a str, Cow<'a, str>) {
+        let first = self
+            .state
+            .instances
+            .first()
+            .and_then(|one| one.instance.as_ref());
+        (
+            &self.state.host,
+            first.map_or(Cow::default(), |one| worker::endpoint_id(&one.id)),
+        )
+    }
+}
+
+/// The listeners of one program read one document, and have one service. They can be compared with each other.
+pub(super) fn program(listener: &ConfigListenerState) -> String {
+    let name = |key: &ServiceKey| format!("{}/{}", key.namespace, key.name);
+    let document = listener.document.as_ref().map(name).unwrap_or_default();
+    match listener
+        .instances
+        .first()
+        .and_then(|one| one.service.as_ref())
+    {
+        Some(service) => format!("{} ({document})", name(service)),
+        None => document,
+    }
+}

@@ -1,0 +1,227 @@
+//! The release of a configuration document's version. It is a rollout whose canary is the listeners that get the
+//! version, and the instances that their programs have registered.
+//!
+//! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
+//! - `programs`: the verdict by health and exits; `calls`: by calls, with `before` where no sibling can be compared;
+//! - `selection`: the listeners that a step chooses.
+
+mod before;
+mod calls;
+mod listeners;
+mod programs;
+mod record;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_proto::v1::{
+    ConfigCensus, ConfigPlan, ConfigRelease, Rollout, RolloutCheckState as State, RolloutPlan,
+    RolloutState, ServiceStatistics, Signature,
+};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use self::listeners::Step;
+pub use self::listeners::merge_censuses;
+pub use self::record::Record;
+pub use self::selection::{WITHIN_HOST, begin_release, transition};
+use crate::actions::{DEFAULT_MAX_WAIT, begin};
+use crate::checks::{ACCEPTANCE, Checks};
+use crate::steps::{Findings, Outcome, decide, enter};
+use crate::stopwatch::Elapsed;
+use crate::targets::Side;
+
+const CANARY: &str = "canary";
+const DEFAULT_STEPS: [u32; 2] = [10, 50];
+const DEFAULT_HOLD_MS: u64 = 120_000;
+const DEFAULT_MIN_CALLS: u64 = 100;
+const WORSE: f64 = 3.0;
+const MAX_STEPS: usize = 10;
+/// Traffic statistics are kept for an hour.
+const MAX_HOLD_MS: u64 = 3_600_000;
+/// The time before a release that it is compared with.
+const BASELINE_MS: u64 = 600_000;
+/// Of those that the chosen listeners have registered, so many are compared.
+const MAX_SERVICES: usize = 32;
+
+/// The facts for one look.
+#[derive(Clone, Debug, Default)]
+pub struct Observation {
+    /// With the release's target and the history.
+    pub census: ConfigCensus,
+    /// For each of the [`services`](Self::services): its trusted calls by instance, with series.
+    pub calls: BTreeMap<ServiceKey, ServiceStatistics>,
+    /// The times of the step.
+    pub elapsed: Elapsed,
+    /// The report interval.
+    pub interval_ms: u64,
+    /// The clock that the calls' times are of.
+    pub now_ms: u64,
+}
+
+impl Observation {
+    /// The services whose calls a look needs, and for how long.
+    pub fn services(&self, release: &ConfigRelease) -> (Vec<ServiceKey>, Duration) {
+        let step = Step::new(release, self);
+        let services = calls::services(&step).into_iter().take(MAX_SERVICES);
+        (
+            services.collect(),
+            Duration::from_millis(step.release_ms + BASELINE_MS),
+        )
+    }
+}
+
+/// What a leader keeps between its looks at one release. The default only reports, and never ends a wait.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Judge {
+    /// As in a rollout's observation.
+    pub looking_ms: u64,
+    /// Since which `looking_ms` too few of the chosen listeners have been fit to judge by.
+    lacking_since: Option<u64>,
+}
+
+/// A release at its first step. `first` is the percentage of the listeners that the plan's target has, if it has one.
+/// `judges_last_step` needs cluster version 6.
+///
+/// # Errors
+/// `InvalidArgument`.
+pub fn start(
+    document: &ServiceKey,
+    version: u64,
+    (plan, first): (&ConfigPlan, Option<u32>),
+    judges_last_step: bool,
+    signature: &Signature,
+) -> Result<Rollout, Error> {
+    let invalid = |why: String| Err(Error::new(ErrorCode::InvalidArgument, why));
+    let given = &plan.steps;
+    if given.len() > MAX_STEPS
+        || !given.is_sorted_by(|a, b| a < b)
+        || given.iter().any(|step| !(1..=100).contains(step))
+    {
+        return invalid(format!(
+            "the steps must be up to {MAX_STEPS} ascending percentages from 1 to 100, such as 10,50"
+        ));
+    }
+    let hold_ms = plan.hold_ms.unwrap_or(DEFAULT_HOLD_MS);
+    if hold_ms > MAX_HOLD_MS {
+        return invalid(
+            "a step is held for at most 1h; to stay longer, pause the release".to_owned(),
+        );
+    }
+    let first = first.map(|percent| percent.clamp(1, 99));
+    let later = if given.is_empty() && first.is_none() {
+        &DEFAULT_STEPS[..]
+    } else {
+        given
+    };
+    let later = later
+        .iter()
+        .copied()
+        .filter(|step| Some(*step) > first && *step < 100);
+    let plan = RolloutPlan {
+        subset: CANARY.to_owned(),
+        steps: first.into_iter().chain(later).chain([100]).collect(),
+        hold_ms,
+        min_calls: if plan.min_calls == 0 {
+            DEFAULT_MIN_CALLS
+        } else {
+            plan.min_calls
+        },
+        worse: WORSE,
+        slow_micros: plan.slow_micros,
+        max_wait_ms: plan
+            .max_wait_ms
+            .unwrap_or(DEFAULT_MAX_WAIT.as_millis() as u64),
+        judges_last_step,
+        ..RolloutPlan::default()
+    };
+    Ok(begin(document, version, plan, signature))
+}
+
+impl Judge {
+    /// Judges an active release. The result of a change is for [`transition`].
+    pub fn look(&mut self, release: &ConfigRelease, observation: &Observation) -> Outcome {
+        let rollout = &release.rollout.clone().unwrap_or_default();
+        let (step, mut checks) = (Step::new(release, observation), Checks::default());
+        let reach = acceptance(&step, &mut checks);
+        let is_lacking = programs::judge(&step, &mut checks);
+        let (evidence, calls) = calls::judge(&step, &mut checks);
+        let findings = Findings {
+            proof: format!("{reach}; {calls}{}", checks.omissions()),
+            stable: Side::Up,
+            evidence,
+            checks,
+        };
+        let outcome = decide(
+            rollout,
+            findings,
+            &observation.elapsed,
+            self.looking_ms,
+            observation.now_ms,
+        );
+        self.lacking_since = is_lacking.then(|| self.lacking_since.unwrap_or(self.looking_ms));
+        let is_overdue = self
+            .lacking_since
+            .is_some_and(|since| self.looking_ms - since >= step.grace_ms);
+        match outcome {
+            Outcome::Waiting(mut next) if is_overdue && selection::can_replace(&step) => {
+                let reason =
+                    "chose more listeners, because too few of the chosen ones are left to judge by";
+                enter(
+                    &mut next,
+                    RolloutState::Running,
+                    reason.to_owned(),
+                    observation.now_ms,
+                );
+                self.lacking_since = None;
+                Outcome::Changed(next)
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+/// The verdicts of the listeners' validators. Returns how far the version has got.
+fn acceptance(step: &Step<'_>, checks: &mut Checks) -> String {
+    let own = step.rollout.service.as_ref();
+    for one in step
+        .listeners
+        .iter()
+        .filter(|one| one.has_version && !one.has_rejected_before)
+    {
+        if let Some(why) = &one.state.rejection {
+            // The message of an heir's listener may quote values that this document's readers may not see.
+            let what = match one.state.document.as_ref() == own {
+                true => format!("it: {why}"),
+                false => "a document that inherits it".to_owned(),
+            };
+            checks.note(
+                ACCEPTANCE,
+                State::Failed,
+                format!("a listener on {} has rejected {what}", one.state.host),
+            );
+        }
+    }
+    let present = || step.listeners.iter().filter(|one| one.is_present());
+    let chosen = || present().filter(|one| one.is_canary() && !one.is_excused());
+    let (all, in_force) = (
+        chosen().count(),
+        chosen().filter(|one| one.is_in_force()).count(),
+    );
+    if all == 0 {
+        let why = match present().any(|one| one.is_canary()) {
+            true => "every chosen listener is down or rejects its version, as before the release",
+            false => "no chosen listener is connected",
+        };
+        checks.note(ACCEPTANCE, State::Pending, why);
+    } else if in_force < all {
+        let why = format!("the version is in force at {in_force} of {all} chosen listeners");
+        checks.note(ACCEPTANCE, State::Pending, why);
+    }
+    let in_force = present().filter(|one| one.is_in_force()).count();
+    let reach = format!("in force at {in_force} of {} listeners", present().count());
+    checks.note(ACCEPTANCE, State::Passed, &reach);
+    reach
+}

@@ -1,0 +1,246 @@
+//! What a member notes of one listener, from its first request until some time after its end. Times are in ms, on a clock
+//! that never steps.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorate_proto::v1::{
+    ConfigCalls, ConfigDowntime, ConfigEnd, ConfigHealth, ConfigHistory, ConfigInstance,
+    ConfigListener, ConfigListenerState, Instance, InstanceStatus,
+};
+
+/// How long a listener counts between two long polls.
+const POLL_GAP_MS: u64 = 15_000;
+/// A program may exit when it rejects a version. It stays listed for so long.
+const REJECTION_RETENTION_MS: u64 = 60_000;
+/// Longer than a step waits for its verdict by default.
+const RETENTION_MS: u64 = 65 * 60_000;
+const MAX_DOWNTIMES: usize = 8;
+/// There is one for each report interval with calls.
+const MAX_SAMPLES: usize = 96;
+
+/// One listener at one member.
+#[derive(Clone, Debug)]
+pub struct Record {
+    listener: Arc<ConfigListener>,
+    /// The ids and versions of the last instances that it had.
+    instances: Vec<ConfigInstance>,
+    started: u64,
+    ended: Option<u64>,
+    /// Whether it has the response to a long poll, and so comes back with another.
+    will_return: bool,
+    is_leaving: bool,
+    /// The index that it was sent, and when it first was.
+    sent: Option<(u64, u64)>,
+    /// On that: `None` until it reports.
+    verdict: Option<Result<(), String>>,
+    /// With the time at which it began.
+    health: (ConfigHealth, u64),
+    /// The start and the end of each.
+    downtimes: VecDeque<(u64, Option<u64>)>,
+    /// Its latest totals of calls and failures, and their growth by time.
+    totals: Option<(u64, u64)>,
+    samples: VecDeque<(u64, u32, u32)>,
+}
+
+impl Record {
+    /// Continues an `earlier` record with its id, unless that is of another process.
+    pub fn new(listener: ConfigListener, earlier: Option<Self>, now: u64) -> Self {
+        let earlier = earlier.filter(|one| one.listener.process == listener.process);
+        let mut record = earlier.unwrap_or_else(|| Self {
+            listener: Arc::default(),
+            instances: Vec::new(),
+            started: now.saturating_sub(listener.age_ms),
+            ended: None,
+            will_return: false,
+            is_leaving: false,
+            sent: None,
+            verdict: None,
+            health: (ConfigHealth::Unregistered, now),
+            downtimes: VecDeque::new(),
+            totals: None,
+            samples: VecDeque::new(),
+        });
+        (record.ended, record.will_return, record.is_leaving) = (None, false, false);
+        record.describe(listener, false, now);
+        record
+    }
+
+    /// Its latest description.
+    pub fn listener(&self) -> &Arc<ConfigListener> {
+        &self.listener
+    }
+
+    /// A description `is_earlier` if the listener wrote it before it got what it was sent last.
+    pub fn describe(&mut self, listener: ConfigListener, is_earlier: bool, now: u64) {
+        let statuses = listener.instances.iter().flat_map(|one| &one.instance);
+        let health = statuses.map(|one| match one.status() {
+            InstanceStatus::Down => ConfigHealth::Down,
+            InstanceStatus::Starting | InstanceStatus::Draining => ConfigHealth::NotReady,
+            InstanceStatus::Up | InstanceStatus::Unspecified => ConfigHealth::Up,
+        });
+        let health = health.max().unwrap_or(match self.instances.is_empty() {
+            true => ConfigHealth::Unregistered,
+            false => ConfigHealth::NotReady,
+        });
+        if health != self.health.0 {
+            let sent = self.sent.filter(|_| is_earlier);
+            let at = sent.map_or(now, |(_, at)| at.saturating_sub(1));
+            if let Some((_, end @ None)) = self.downtimes.back_mut() {
+                *end = Some(at);
+            }
+            if (self.health.0, health) == (ConfigHealth::Up, ConfigHealth::Down) {
+                self.downtimes
+                    .drain(..(self.downtimes.len() + 1).saturating_sub(MAX_DOWNTIMES));
+                self.downtimes.push_back((at, None));
+            }
+            self.health = (health, at);
+        }
+        if !listener.instances.is_empty() {
+            let brief = |one: &ConfigInstance| ConfigInstance {
+                service: one.service.clone(),
+                instance: one.instance.as_ref().map(|whole| Instance {
+                    id: whole.id.clone(),
+                    version: whole.version.clone(),
+                    ..Default::default()
+                }),
+            };
+            self.instances = listener.instances.iter().map(brief).collect();
+        }
+        self.listener = Arc::new(listener);
+    }
+
+    /// Notes what it was sent, if anything. Returns whether that replaces an index that it has rejected.
+    pub fn set_sent(&mut self, index: Option<u64>, now: u64) -> bool {
+        let has_rejected = matches!(self.verdict.take(), Some(Err(_)));
+        let is_new = self.sent.map(|(known, _)| known) != index;
+        if is_new {
+            self.sent = index.map(|index| (index, now));
+        }
+        is_new && has_rejected
+    }
+
+    /// Notes that it has had that for `age_ms`, in force or not.
+    pub fn set_verdict(&mut self, verdict: Result<(), String>, age_ms: u64, now: u64) {
+        self.verdict = Some(verdict);
+        if let Some((_, at)) = &mut self.sent {
+            *at = now.saturating_sub(age_ms).max(self.started).min(*at);
+        }
+    }
+
+    /// Takes the totals of the calls that its program has made.
+    pub fn count_calls(&mut self, totals: &ConfigCalls, now: u64) {
+        let Some((calls, failures)) = self.totals.replace((totals.calls, totals.failures)) else {
+            return;
+        };
+        let growth = |new: u64, old| u32::try_from(new.saturating_sub(old)).unwrap_or(u32::MAX);
+        let calls = growth(totals.calls, calls);
+        if calls > 0 {
+            if self.samples.len() >= MAX_SAMPLES {
+                // Some from before its version stay, to be compared with.
+                let earlier = self
+                    .samples
+                    .partition_point(|(at, ..)| Some(*at) < self.sent.map(|(_, at)| at));
+                self.samples.remove(if earlier <= MAX_SAMPLES / 3 {
+                    earlier
+                } else {
+                    0
+                });
+            }
+            self.samples
+                .push_back((now, calls, growth(totals.failures, failures).min(calls)));
+        }
+    }
+
+    /// Keeps it counted until its next long poll is due.
+    pub fn expect_return(&mut self) {
+        self.will_return = true;
+    }
+
+    /// Its end is an orderly one.
+    pub fn expect_end(&mut self) {
+        self.is_leaving = true;
+    }
+
+    /// Its stream or its long poll has ended.
+    pub fn end(&mut self, now: u64) {
+        self.ended = Some(now);
+    }
+
+    /// For how long it has been gone, if it is.
+    pub fn absence(&self, now: u64) -> Option<u64> {
+        let absence = now.saturating_sub(self.ended?);
+        (!self.will_return || self.is_leaving || absence >= POLL_GAP_MS).then_some(absence)
+    }
+
+    /// Whether a status shows it.
+    pub fn is_listed(&self, now: u64) -> bool {
+        self.absence(now).is_none_or(|absence| {
+            matches!(self.verdict, Some(Err(_))) && absence < REJECTION_RETENTION_MS
+        })
+    }
+
+    /// Whether a release may still be judged by it.
+    pub fn is_evidence(&self, now: u64) -> bool {
+        self.sent.is_some()
+            && self
+                .absence(now)
+                .is_none_or(|absence| absence < RETENTION_MS)
+    }
+
+    /// The fields that do not depend on the member, the document or the release.
+    pub fn state(&self, with_calls: bool, now: u64) -> ConfigListenerState {
+        let (listener, absence) = (&self.listener, self.absence(now));
+        let ago = |at: u64| now.saturating_sub(at);
+        let last = absence.and(self.ended).unwrap_or(now);
+        let downtimes = self.downtimes.iter().map(|(start, end)| ConfigDowntime {
+            ago_ms: ago(*start),
+            length_ms: end.unwrap_or(last).saturating_sub(*start),
+        });
+        let samples = self
+            .samples
+            .iter()
+            .filter(|_| with_calls && absence.is_none());
+        let calls = samples.map(|(at, calls, failures)| ConfigCalls {
+            calls: (*calls).into(),
+            failures: (*failures).into(),
+            ago_ms: ago(*at),
+        });
+        // A program that has drained or deregistered its instances was told to stop.
+        let has_drained = self.health.0 == ConfigHealth::NotReady
+            && listener
+                .instances
+                .iter()
+                .flat_map(|one| &one.instance)
+                .all(|one| one.status() == InstanceStatus::Draining);
+        let end = match absence {
+            None => ConfigEnd::None,
+            Some(_) if self.is_leaving || has_drained || listener.process.is_empty() => {
+                ConfigEnd::Stop
+            }
+            Some(_) => ConfigEnd::Crash,
+        };
+        ConfigListenerState {
+            id: listener.id.clone(),
+            host: listener.host.clone(),
+            zone: listener.zone.clone(),
+            is_in_force: self.verdict == Some(Ok(())),
+            rejection: self.verdict.clone().and_then(Result::err),
+            is_gone: absence.is_some(),
+            age_ms: ago(self.started),
+            instances: self.instances.clone(),
+            history: Some(ConfigHistory {
+                process: listener.process.clone(),
+                sent_ago_ms: self.sent.map_or(0, |(_, at)| ago(at)),
+                rejected_version: 0,
+                health: self.health.0.into(),
+                health_ago_ms: ago(self.health.1),
+                downtimes: downtimes.collect(),
+                calls: calls.collect(),
+                end: end.into(),
+                end_ago_ms: absence.unwrap_or(0),
+            }),
+            ..ConfigListenerState::default()
+        }
+    }
+}

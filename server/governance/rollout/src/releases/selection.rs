@@ -1,0 +1,149 @@
+//! Which listeners get a version in release.
+//!
+//! Each listener has a *bucket*, which orders it by a hash of its host. A step stores a *cut* in that order, so every
+//! member chooses the same listeners, a restarted program stays on its side, and a later step only adds some.
+
+use std::collections::BTreeSet;
+
+use quorate_proto::v1::{ConfigHealth, ConfigListenerState, ConfigRelease, Rollout, RolloutState};
+
+use super::listeners::{Step, program};
+use crate::steps::is_active;
+
+/// The bits of a bucket that order the listeners of one host.
+pub const WITHIN_HOST: u64 = u32::MAX as u64;
+/// Of a release. Its record is rewritten with each of them.
+const MAX_EVENTS: usize = 20;
+const MAX_PROGRAMS: usize = 64;
+/// A younger listener may be a script that reads the document once.
+const MIN_PROGRAM_AGE_MS: u64 = 60_000;
+
+pub(super) fn is_chosen(release: &ConfigRelease, listener: &ConfigListenerState) -> bool {
+    listener.is_targeted || listener.bucket < release.cut
+}
+
+fn has_target(release: &ConfigRelease) -> bool {
+    release
+        .target
+        .as_ref()
+        .is_some_and(|it| !it.selector.trim().is_empty() || !it.addresses.is_empty())
+}
+
+/// Whether it could show that a version works.
+fn is_fit(listener: &ConfigListenerState) -> bool {
+    let health = listener.history.as_ref().map(|history| history.health());
+    !listener.is_gone && listener.rejection.is_none() && health != Some(ConfigHealth::Down)
+}
+
+/// Chooses the first step's listeners: only the target's, if `is_targeted`.
+pub fn begin_release(
+    release: &mut ConfigRelease,
+    rollout: Rollout,
+    is_targeted: bool,
+    listeners: &[ConfigListenerState],
+) {
+    let percent = rollout.percent.filter(|_| !is_targeted);
+    release.rollout = Some(rollout);
+    choose(
+        release,
+        percent.map(|percent| share(percent, listeners)),
+        listeners,
+    );
+}
+
+/// Gives an active release its next state. `listeners` are needed unless it pauses or ends.
+pub fn transition(
+    release: &mut ConfigRelease,
+    mut next: Rollout,
+    listeners: &[ConfigListenerState],
+) {
+    let old = release.rollout.take().unwrap_or_default();
+    let is_new = next.events.last() != old.events.last()
+        && is_active(&next)
+        && next.state() == RolloutState::Running;
+    next.events
+        .drain(..next.events.len().saturating_sub(MAX_EVENTS));
+    let (step, percent) = (next.step, next.percent());
+    release.rollout = Some(next);
+    if !is_new {
+        return;
+    }
+    let wanted = if step != old.step {
+        if old.plan.is_some_and(|plan| plan.judges_last_step) {
+            release.previous_cut = release.cut;
+        }
+        if percent >= 100 {
+            release.cut = u64::MAX;
+        }
+        Some(share(percent, listeners))
+    } else {
+        // Unless it was resumed, the judge lacks listeners.
+        let chosen = listeners
+            .iter()
+            .filter(|one| is_fit(one) && is_chosen(release, one))
+            .count();
+        (old.state() == RolloutState::Running).then(|| share(percent, listeners).max(chosen + 1))
+    };
+    choose(release, wanted, listeners);
+}
+
+/// Whether the judge may have one more listener chosen. An operator's target is never widened.
+pub(super) fn can_replace(step: &Step<'_>) -> bool {
+    let (release, rollout) = (step.release, &step.rollout);
+    let others = step
+        .listeners
+        .iter()
+        .filter(|one| !one.is_canary() && is_fit(one.state));
+    step.plan.judges_last_step
+        && rollout.state() == RolloutState::Running
+        && !(rollout.step == 0 && has_target(release))
+        && others.count() >= 2
+}
+
+/// So many of the fit listeners: at least one.
+fn share(percent: u32, listeners: &[ConfigListenerState]) -> usize {
+    ((listeners.iter().filter(|one| is_fit(one)).count() * percent as usize + 50) / 100).max(1)
+}
+
+/// Moves the cut until `wanted` fit listeners are chosen, and all only if there is no other. If none is fit, the version may
+/// be meant to repair them, and all count.
+fn choose(release: &mut ConfigRelease, wanted: Option<usize>, listeners: &[ConfigListenerState]) {
+    let present = Vec::from_iter(listeners.iter().filter(|one| !one.is_gone));
+    let has_fit = listeners.iter().any(is_fit);
+    let fit = Vec::from_iter(present.iter().filter(|one| !has_fit || is_fit(one)));
+    let others = fit.iter().filter(|one| !one.is_targeted);
+    let mut buckets = Vec::from_iter(others.map(|one| one.bucket));
+    buckets.sort_unstable();
+    if let Some(wanted) = wanted {
+        let wanted = wanted.min(fit.len().saturating_sub(1)).max(1);
+        let more = wanted.saturating_sub(fit.len() - buckets.len());
+        if let Some(&last) = more.checked_sub(1).and_then(|index| buckets.get(index)) {
+            // A whole host is chosen also for the programs that start there later.
+            let splits_host = buckets
+                .get(more)
+                .is_some_and(|next| next ^ last <= WITHIN_HOST);
+            release.cut = release.cut.max(if splits_host {
+                last + 1
+            } else {
+                last | WITHIN_HOST
+            });
+        }
+    }
+    let chosen = present.iter().filter(|one| is_chosen(release, one)).count();
+    (release.expected_canary, release.expected_stable) =
+        (chosen as u32, (present.len() - chosen) as u32);
+
+    let plan = release
+        .rollout
+        .as_ref()
+        .and_then(|rollout| rollout.plan.as_ref());
+    if let Some(plan) = plan.filter(|plan| plan.judges_last_step) {
+        let settled = present
+            .iter()
+            .filter(|one| one.age_ms >= plan.hold_ms.min(MIN_PROGRAM_AGE_MS));
+        let mut programs = BTreeSet::from_iter(settled.map(|one| program(one)));
+        // Without `wanted`, an operator has accepted the loss of the others.
+        programs.extend(release.programs.drain(..).filter(|_| wanted.is_some()));
+        release.programs = programs.into_iter().take(MAX_PROGRAMS).collect();
+    }
+}

@@ -1,0 +1,327 @@
+//! Single rules. `tests/simulation` judges them all together.
+
+use quorate_proto::v1::{
+    ConfigInstance, ConfigListener, ConfigListenerState, Instance, InstanceStatus, TrafficPoint,
+    TrafficRow,
+};
+
+use super::*;
+
+/// The release begins at this time.
+const START: u64 = 10_000_000;
+const INTERVAL: u64 = 10_000;
+
+fn service() -> ServiceKey {
+    ServiceKey::new("", "web").unwrap()
+}
+
+fn description(id: usize, status: InstanceStatus) -> ConfigListener {
+    let instance = Instance {
+        id: id.to_string(),
+        status: status.into(),
+        ..Default::default()
+    };
+    ConfigListener {
+        id: id.to_string(),
+        host: id.to_string(),
+        process: id.to_string(),
+        instances: vec![ConfigInstance {
+            service: Some((&service()).into()),
+            instance: Some(instance),
+        }],
+        ..Default::default()
+    }
+}
+
+/// Listeners whose buckets are in the order of their ids. `calls` has the successes, the failures and the mean latency of a
+/// period, for a listener and a time.
+struct Fleet {
+    records: Vec<(Record, u64)>,
+    release: ConfigRelease,
+    judge: Judge,
+    now: u64,
+    step_began: u64,
+    calls: fn(usize, u64) -> (u64, u64, u64),
+}
+
+impl Fleet {
+    fn new(size: usize, prepare: impl FnOnce(&mut [(Record, u64)])) -> Self {
+        let record = |id| {
+            let mut record = Record::new(description(id, InstanceStatus::Up), None, 0);
+            record.set_sent(Some(1), 0);
+            (record, 1)
+        };
+        let mut fleet = Self {
+            records: (0..size).map(record).collect(),
+            release: ConfigRelease::default(),
+            judge: Judge::default(),
+            now: START,
+            step_began: START,
+            calls: |_, _| (0, 0, 0),
+        };
+        prepare(&mut fleet.records);
+        let rollout = start(
+            &service(),
+            2,
+            (&ConfigPlan::default(), None),
+            true,
+            &Signature::default(),
+        );
+        let listeners = fleet.census().listeners;
+        begin_release(&mut fleet.release, rollout.unwrap(), false, &listeners);
+        fleet.push();
+        fleet
+    }
+
+    fn census(&self) -> ConfigCensus {
+        let states =
+            self.records
+                .iter()
+                .zip(0..)
+                .map(|((record, version), id)| ConfigListenerState {
+                    document: Some((&ServiceKey::new("", "a").unwrap()).into()),
+                    version: *version,
+                    bucket: id << 32,
+                    ..record.state(true, self.now)
+                });
+        let (departures, listeners) = states.partition(|one| one.is_gone);
+        ConfigCensus {
+            listeners,
+            departures,
+            unreachable: Vec::new(),
+        }
+    }
+
+    fn push(&mut self) {
+        for ((record, version), id) in self.records.iter_mut().zip(0..) {
+            if id << 32 < self.release.cut && record.absence(self.now).is_none() {
+                *version = 2;
+                record.set_sent(Some(2), self.now);
+                record.set_verdict(Ok(()), 0, self.now);
+            }
+        }
+    }
+
+    /// The next event.
+    fn next(&mut self) -> String {
+        loop {
+            self.now += INTERVAL;
+            let row = |id: usize| {
+                let points = (START - BASELINE_MS..self.now)
+                    .step_by(INTERVAL as usize)
+                    .map(|from_ms| {
+                        let (ok, errors, mean_us) = (self.calls)(id, from_ms);
+                        TrafficPoint {
+                            from_ms,
+                            to_ms: from_ms + INTERVAL,
+                            calls: ok + errors,
+                            errors,
+                            mean_us,
+                            ..Default::default()
+                        }
+                    });
+                TrafficRow {
+                    instance: id.to_string(),
+                    series: points.filter(|one| one.calls > 0).collect(),
+                    ..Default::default()
+                }
+            };
+            let statistics = ServiceStatistics {
+                rows: (0..self.records.len()).map(row).collect(),
+                ..Default::default()
+            };
+            let judged = self.now - self.step_began;
+            let observation = Observation {
+                census: self.census(),
+                calls: [(service(), statistics)].into(),
+                elapsed: Elapsed {
+                    judged,
+                    held: judged,
+                    slow_start_left: 0,
+                },
+                interval_ms: INTERVAL,
+                now_ms: self.now,
+            };
+            self.judge.looking_ms += INTERVAL;
+            if let Outcome::Changed(next) = self.judge.look(&self.release, &observation) {
+                let event = format!("{}: {}", crate::state_name(next.state()), next.reason);
+                transition(&mut self.release, next, &observation.census.listeners);
+                self.step_began = self.now;
+                self.push();
+                return event;
+            }
+        }
+    }
+
+    #[track_caller]
+    fn expect(&mut self, start: &str) {
+        let event = self.next();
+        assert!(event.starts_with(start), "{event}");
+    }
+}
+
+#[test]
+fn every_step_is_judged_and_says_what_it_could_not_check() {
+    let mut fleet = Fleet::new(4, |_| {});
+    fleet.expect("running: passed at 10%; in force at 1 of 4 listeners; no calls to compare; not checked: served calls, latency, made calls");
+    fleet.expect("running: passed at 50%; in force at 2 of 4");
+    fleet.expect("succeeded: passed at 100%; in force at 4 of 4");
+
+    let mut fleet = Fleet::new(4, |_| {});
+    fleet.expect("running: passed at 10%");
+    fleet.expect("running: passed at 50%");
+    fleet.records[3]
+        .0
+        .describe(description(3, InstanceStatus::Down), false, fleet.now + 100);
+    fleet.records[2]
+        .0
+        .describe(description(2, InstanceStatus::Down), false, fleet.now + 100);
+    fleet.expect("rolled_back: chosen listeners of default/web (default/a) have gone down 2 times");
+}
+
+#[test]
+fn a_crash_rolls_back_and_an_orderly_stop_has_another_listener_chosen() {
+    let mut fleet = Fleet::new(4, |_| {});
+    fleet.records[0].0.end(START + 100);
+    fleet.expect("rolled_back: chosen listeners of default/web (default/a) have crashed once");
+
+    let mut fleet = Fleet::new(4, |_| {});
+    fleet.records[0].0.expect_end();
+    fleet.records[0].0.end(START + 100);
+    fleet.expect("running: chose more listeners");
+    fleet.expect("running: passed at 10%; in force at 1 of 3");
+}
+
+#[test]
+fn a_listener_that_was_down_before_is_no_witness_and_an_outage_is_no_success() {
+    let down = |id: usize, record: &mut Record| {
+        record.describe(description(id, InstanceStatus::Down), false, START - 5)
+    };
+    let mut fleet = Fleet::new(4, |records| down(0, &mut records[0].0));
+    fleet.expect("running: passed at 10%; in force at 2 of 4");
+
+    let mut fleet = Fleet::new(4, |records| {
+        (0..4).for_each(|id| down(id, &mut records[id].0))
+    });
+    fleet.expect("paused: no verdict within 30m: every chosen listener is down");
+}
+
+#[test]
+fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
+    const WELL: (u64, u64, u64) = (100, 0, 2_000);
+    type Calls = fn(usize, u64) -> (u64, u64, u64);
+    let cases: [(usize, Calls, &str); 12] = [
+        (5, |_, _| WELL, "running: passed"),
+        (
+            5,
+            |id, at| {
+                if id == 0 && at >= START {
+                    (95, 5, 2_000)
+                } else {
+                    WELL
+                }
+            },
+            "rolled_back: too many failed calls",
+        ),
+        (
+            5,
+            |id, _| if id == 0 { (95, 5, 2_000) } else { WELL },
+            "running: passed",
+        ),
+        (5, |_, _| (88, 12, 2_000), "running: passed"),
+        (
+            5,
+            |_, at| if at >= START { (50, 50, 2_000) } else { WELL },
+            "paused",
+        ),
+        (
+            5,
+            |id, at| {
+                (
+                    100,
+                    0,
+                    if id == 0 && at >= START {
+                        30_000
+                    } else {
+                        2_000
+                    },
+                )
+            },
+            "rolled_back: the instances have become slow",
+        ),
+        (
+            5,
+            |id, _| (100, 0, if id == 0 { 6_000 } else { 2_000 }),
+            "running: passed",
+        ),
+        (1, |_, _| (88, 12, 2_000), "running: passed"),
+        (
+            1,
+            |_, at| if at >= START { (0, 2, 0) } else { WELL },
+            "rolled_back: too many failed calls to web",
+        ),
+        (
+            1,
+            |_, at| (100, 0, if at >= START { 30_000 } else { 2_000 }),
+            "rolled_back: the instances have become slow",
+        ),
+        (
+            1,
+            |_, at| {
+                if (START + 60_000..START + 160_000).contains(&at) {
+                    (0, 100, 0)
+                } else {
+                    WELL
+                }
+            },
+            "running: passed",
+        ),
+        (
+            1,
+            |_, at| {
+                if at + 30_000 >= START {
+                    (0, 100, 0)
+                } else {
+                    WELL
+                }
+            },
+            "paused",
+        ),
+    ];
+    for (number, (size, calls, expected)) in cases.into_iter().enumerate() {
+        let event = Fleet {
+            calls,
+            ..Fleet::new(size, |_| {})
+        }
+        .next();
+        assert!(event.starts_with(expected), "case {number}: {event}");
+    }
+}
+
+#[test]
+fn a_step_chooses_its_share_and_keeps_the_earlier_ones() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for size in 2..40 {
+        let bucket = |_| random.u64(..20) << 32 | u64::from(random.u32(..u32::MAX));
+        let listeners = Vec::from_iter((0..size).map(bucket).map(|bucket| ConfigListenerState {
+            bucket,
+            ..Default::default()
+        }));
+        let mut release = ConfigRelease::default();
+        for percent in [1, 30, 99] {
+            let (before, rollout) = (
+                release.cut,
+                Rollout {
+                    percent: Some(percent),
+                    ..Default::default()
+                },
+            );
+            begin_release(&mut release, rollout, false, &listeners);
+            assert_eq!(
+                release.expected_canary,
+                ((size * percent + 50) / 100).clamp(1, size - 1)
+            );
+            assert!(release.cut >= before);
+        }
+    }
+}
