@@ -34,7 +34,10 @@ final class ConfigImport
     return at.hasPrefix(ConfigLocation.KEYS) || at.hasPrefix(ConfigLocation.DOCUMENT);
   }
 
-  /** Waits for the profiles, whose files may name other servers. */
+  /**
+   * Waits for the profiles, which select a document's sections, and whose files may name other
+   * servers.
+   */
   @Override
   public List<Prefix> resolve(ConfigDataLocationResolverContext context, ConfigDataLocation at) {
     return List.of();
@@ -45,9 +48,12 @@ final class ConfigImport
       ConfigDataLocationResolverContext context, ConfigDataLocation at, Profiles profiles) {
     var properties =
         context.getBinder().bindOrCreate(QuorateProperties.PREFIX, QuorateProperties.class);
-    boolean isDocument = at.hasPrefix(ConfigLocation.DOCUMENT);
-    String scheme = isDocument ? ConfigLocation.DOCUMENT : ConfigLocation.KEYS;
-    var location = new ConfigLocation(at.getNonPrefixedValue(scheme), isDocument);
+    ConfigLocation location =
+        at.hasPrefix(ConfigLocation.DOCUMENT)
+            ? ConfigLocation.document(
+                at.getNonPrefixedValue(ConfigLocation.DOCUMENT),
+                DocumentProfiles.of(profiles, context.getBinder()))
+            : ConfigLocation.keys(at.getNonPrefixedValue(ConfigLocation.KEYS));
     boolean watched = WatchedImports.contains(location.toString(), context.getBinder());
     return List.of(new Prefix(location, at.isOptional(), watched, properties));
   }

@@ -4,6 +4,7 @@ import static io.quorate.testing.TestServer.eventually;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.quorate.InstanceStatus;
 import io.quorate.Op;
@@ -14,6 +15,7 @@ import jakarta.validation.constraints.Max;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Supplier;
@@ -23,6 +25,7 @@ import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringBootVersion;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.context.config.ConfigDataEnvironmentPostProcessor;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBinding;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
@@ -34,6 +37,8 @@ import org.springframework.cloud.context.refresh.ContextRefresher;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.convert.converter.Converter;
+import org.springframework.core.env.MapPropertySource;
+import org.springframework.core.env.StandardEnvironment;
 import org.springframework.validation.annotation.Validated;
 
 /** Imported configuration, health, and a start during an outage. */
@@ -148,6 +153,94 @@ class ConfigTest {
       eventually(() -> server.cli("config", "status", document).contains("property pool.size"));
       assertEquals(8, pool.getSize());
     }
+  }
+
+  @Test
+  void readsTheSectionsOfItsProfilesAtTheStartAfterAChangeAndFromTheCache(@TempDir Path directory)
+      throws IOException {
+    String sections =
+        """
+        pool.size: 1
+        myQuota: {"[10.0.0.1]": 5, "[a.[b]]": 6}
+        ---
+        spring.config.activate: {on-profile: prod & eu & audit, on-cloud-platform: kubernetes}
+        pool.size: %s
+        ---
+        spring.config.activate.on-profile: default
+        pool.size: 2
+        """;
+    String location = "quorate-document:" + name + ".yaml";
+    Supplier<ConfigurableApplicationContext> start =
+        () ->
+            Applications.builder(Configured.class, WebApplicationType.NONE, name)
+                .run(
+                    "--spring.config.import=" + location,
+                    "--quorate.cache-dir=" + directory.resolve("cache"),
+                    "--spring.profiles.active=prod",
+                    "--spring.profiles.group.prod=eu",
+                    "--spring.profiles.include=audit",
+                    "--spring.main.cloud-platform=kubernetes");
+    publish(directory, sections.formatted("4"));
+    try (var application = start.get()) {
+      Pool pool = application.getBean(Pool.class);
+      var environment = application.getEnvironment();
+      assertEquals(4, pool.getSize());
+      assertEquals(
+          "5 5 6",
+          environment.resolvePlaceholders(
+              "${myQuota[10.0.0.1]} ${myQuota.[10.0.0.1]} ${myQuota[a.[b]]}"));
+      assertTrue(environment.getPropertySources().contains(location));
+
+      publish(directory, sections.formatted("8"));
+      eventually(() -> pool.getSize() == 8 && configuration(application).equals("live"));
+      publish(directory, sections.formatted("many"));
+      eventually(() -> configuration(application).equals("rejected"));
+      assertEquals(Set.of(), application.getBean(ContextRefresher.class).refresh());
+    }
+    try (var application = start.get()) {
+      assertEquals(8, application.getBean(Pool.class).getSize());
+    }
+  }
+
+  @Test
+  void choosesTheProfilesToName(@TempDir Path directory) throws IOException {
+    publish(
+        directory,
+        """
+        section: none
+        ---
+        {spring.config.activate.on-profile: default, section: default}
+        ---
+        {spring.config.activate.on-profile: a & b, section: both}
+        """);
+    String location = "quorate-document:" + name + ".yaml";
+    assertEquals("default", section(location));
+    assertEquals("both", section(location, "spring.profiles.default=a,b"));
+    assertEquals("none", section(location, "spring.profiles.default="));
+    assertEquals("both", section(location + "?profiles=a,b", "spring.profiles.active=c"));
+    String lenient = "spring.profiles.validate=false";
+    assertEquals("both", section(location, lenient, "spring.profiles.active=a,x (y),\u00e9?,b"));
+  }
+
+  /** Loads an import without starting an application. */
+  private static String section(String location, String... settings) {
+    Map<String, Object> properties = new HashMap<>();
+    properties.put("quorate.endpoints", TestServer.shared().address());
+    properties.put("quorate.request-timeout", "60s");
+    properties.put("spring.config.import[0]", location);
+    for (String setting : settings) {
+      String[] parts = setting.split("=", 2);
+      properties.put(parts[0], parts[1]);
+    }
+    var environment = new StandardEnvironment();
+    environment.getPropertySources().addFirst(new MapPropertySource("test", properties));
+    ConfigDataEnvironmentPostProcessor.applyTo(environment);
+    return environment.getProperty("section");
+  }
+
+  private void publish(Path directory, String yaml) throws IOException {
+    Path file = Files.writeString(directory.resolve(name + ".yaml"), yaml);
+    TestServer.shared().cli("config", "publish", file.toString());
   }
 
   @Test
