@@ -72,7 +72,7 @@ registry-scale:
 	REGISTRY_SCALE='$(REGISTRY_SCALE)' TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} $(CARGO_TEST) --no-default-features -p quorate-registry --lib \
 		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
 
-PARTS ?= properties conformance console languages debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -93,6 +93,8 @@ part-conformance:
 part-console: test-console ;
 
 part-languages: test-languages ;
+
+part-spring: test-spring-loader ;
 
 part-debug-packages: test-packages-quick ;
 

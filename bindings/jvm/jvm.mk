@@ -1,6 +1,6 @@
 # Builds, tests and lints the JVM modules.
 
-.PHONY: jvm jvm-library test-jvm test-languages lint-jvm format-jvm
+.PHONY: jvm jvm-library test-jvm test-spring-loader test-languages lint-jvm format-jvm
 
 JVM := bindings/jvm
 # For a JVM that runs for seconds: the quick compiler only, few collections, and no verification of the tools' classes.
@@ -45,6 +45,11 @@ $(BOOT3_TESTS): $(wildcard $(JVM)/spring/src/test/java/io/quorate/spring/*.java)
 # `compile` compiles only those tests, and lets the modules find each other's classes.
 test-jvm: jvm $(BOOT3_TESTS)
 	$(JVM_MVN) -Pboot3 -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
+
+# Surefire runs this class only if it is named. SEED selects the documents, and SPRING_CASES sets their number.
+test-spring-loader: debug jvm
+	$(JVM_MVN) -pl sdk,spring,native -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip \
+		-Dtest=LoaderComparison -Dsurefire.failIfNoSpecifiedTests=false compile surefire:test
 
 test-languages: debug jvm c node python
 	$(VENV_PYTHON) -m pytest -q tests/languages

@@ -139,6 +139,12 @@
       <version>13.17</version>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <!-- For Spring's own loader, with which `make verify-spring` compares the starter. -->
+      <groupId>org.yaml</groupId>
+      <artifactId>snakeyaml</artifactId>
+      <scope>test</scope>
+    </dependency>
   </dependencies>
 
   <build>

@@ -137,13 +137,15 @@ public final class TestServer implements AutoCloseable {
 
   /** Runs the {@code quorate} command against this server, and returns its standard output. */
   public String cli(String... arguments) {
-    ProcessBuilder builder = command(arguments).redirectError(Redirect.INHERIT);
+    ProcessBuilder builder = command(arguments);
     builder.environment().put("QUORATE_ENDPOINTS", address);
     try {
-      Process command = builder.start();
+      Path errors = Files.createTempFile(directory, "cli", ".log");
+      Process command = builder.redirectError(errors.toFile()).start();
       String output = new String(command.getInputStream().readAllBytes(), UTF_8);
       if (command.onExit().join().exitValue() != 0) {
-        throw new AssertionError(builder.command() + " failed: " + output);
+        throw new AssertionError(
+            builder.command() + " failed: " + output + Files.readString(errors));
       }
       return output;
     } catch (IOException e) {
