@@ -64,23 +64,26 @@ def test_a_stored_version_keeps_its_values_until_it_is_published_again(servers):
 
 
 def test_no_document_takes_100_mib_to_check(servers):
-    def peak():
-        return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.process.pid}/status").read_text())[1]) >> 10
+    def mib(field):
+        return int(re.search(field + r":\s*(\d+)", (process / "status").read_text())[1]) >> 10
 
     codes = json.dumps({"items": {"oneOf": [{"const": f"C{n}"} for n in range(250)]}})
     patterns = json.dumps({"items": {"allOf": [{"pattern": f"^\\p{{L}}{{1,{n}}}$"} for n in range(20, 26)]}})
     nested = json.dumps([{"a": {"a": {"a": {"a": 1}}}}] * 9_900)
     server = servers.start("serve")
     publish(server, "base.json", '{"a": 1}')
-    before = peak()
+    process = Path(f"/proc/{server.process.pid}")
     for name, body, status in [
         ("a.json", {"content": json.dumps(["c"] * 9_000), "schema": codes}, 400),
         ("a.json", {"content": '["a"]', "schema": patterns}, 200),
         ("a.json", {"content": nested, "schema": '{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}'}, 200),
         ("a.json", {"content": json.dumps({"k" * 400_000: dict.fromkeys(range(9_000))}), "inherits": ["base.json"]}, 400),
         ("a.json", {"content": "[" + "1," * 500_000 + "1]"}, 400),
-        ("a.yaml", {"content": "[" + "1," * 500_000 + "1]"}, 400),
+        ("a.yaml", {"content": "[" + "a:," * 300_000 + "1]"}, 400),
         ("a.toml", {"content": "a = [" + "{a=1}," * 170_000 + "]"}, 400),
     ]:
+        # Resets the peak.
+        (process / "clear_refs").write_text("5")
+        before = mib("VmRSS")
         response = server.http(f"/v1/configs/{name}?dry_run=true", json.dumps(body), method="PUT")
-        assert (response[0], peak() - before < 100) == (status, True), (str(body)[:60], response[1][:300], peak())
+        assert (response[0], mib("VmHWM") - before < 100) == (status, True), (str(body)[:60], response[1][:300])

@@ -152,6 +152,13 @@ def test_a_request_for_other_steps_is_no_success_and_a_release_does_not_block_a_
         assert config(server, "get", free.name).stdout == "four"
         assert (push("--skip-busy").returncode, config(server, "get", free.name).stdout) == (8, "five")
 
+        config(server, "abort", busy.name)
+        config(server, "pull", tmp_path / "pulled")
+        for content in "n: 4", "n: 5":
+            (tmp_path / "pulled" / busy.name).write_text(content)
+            config(server, "push", tmp_path / "pulled", "--steps", 50, "--hold", "1h")
+            config(server, "abort", busy.name)
+
 
 def test_waiting_fails_if_a_version_ends_its_listeners(server, servers):
     publish(server, "fatal.yaml", "n: 1")

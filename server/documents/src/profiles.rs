@@ -80,11 +80,16 @@ impl Condition {
     /// Removes the condition's keys from a section.
     pub(crate) fn take(section: &mut Node) -> Self {
         let mut condition = Self::default();
-        condition.take_below(section, "");
+        let mut items = Vec::new();
+        condition.take_below(section, "", &mut items);
+        // Spring reads `on-profile[0]` only without `on-profile`.
+        if condition.expressions.is_empty() {
+            condition.expressions = items;
+        }
         condition
     }
 
-    fn take_below(&mut self, node: &mut Node, parent: &str) {
+    fn take_below(&mut self, node: &mut Node, parent: &str, items: &mut Vec<String>) {
         let Kind::Map(map) = &mut node.kind else {
             return;
         };
@@ -97,7 +102,7 @@ impl Condition {
                     .strip_prefix(key)
                     .is_some_and(|rest| rest.starts_with('.'))
                 {
-                    self.take_below(value, key);
+                    self.take_below(value, key, items);
                 }
                 return !value.is_blank();
             }
@@ -113,6 +118,7 @@ impl Condition {
                 let mut parts = parts.filter(|part| !part.is_empty());
                 match key {
                     ON_CLOUD => self.platform = parts.next().map(str::to_lowercase),
+                    _ if indexed.is_some() => items.extend(parts.map(str::to_owned)),
                     _ => self.expressions.extend(parts.map(str::to_owned)),
                 }
             }

@@ -125,6 +125,7 @@ fn an_heir_replaces_the_keys_that_it_sets_and_no_others() {
             "page[500]=b\nl=2,3",
             "l=2,3 page[404]=a page[500]=b",
         ),
+        (Yaml, "p: {80: a, b: b}", "p: {'[80]': c}", "p.[80]=c p.b=b"),
         (Json, r#"{"a": {"b": 1}}"#, r#"{"a": null}"#, "a.b=1"),
     ] {
         let versions = [version(format, parent), version(format, heir)];

@@ -7,7 +7,7 @@ const TONES = { passed: 'ok', pending: 'warn', failed: 'bad' } as const;
 const words = (name: string) => capitalized(name.replaceAll('_', ' '));
 
 export function Checks({ rollout }: { rollout: Rollout }) {
-  const { checks } = rollout.evidence;
+  const { checks = [] } = rollout.evidence;
   if (checks.length === 0) return null;
   return (
     <Card flush title="Checks" description={isActive(rollout) ? 'Of this step' : 'Of the last step that was judged'}>

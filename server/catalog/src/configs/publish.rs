@@ -10,7 +10,7 @@ use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ConfigBody, ConfigChange, ConfigChanges, ConfigDocument, ConfigDrift, ConfigFormat,
-    ConfigPublication, ConfigVersion, PublishConfigRequest,
+    ConfigPublication, ConfigVersion, ConfigVersionState, PublishConfigRequest,
 };
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -198,8 +198,17 @@ fn add(
     if let Some(old) = edited.filter(|old| is_same(old) || must_stay(old)) {
         return Ok(unchanged(change, old.number));
     }
+    // The file of a release that was rolled back has missed nobody's change.
+    let is_correction = |expected: u64| {
+        given.is_directory
+            && state_of(&document, expected) == ConfigVersionState::Withdrawn
+            && store::version(&editor.after, key, expected)
+                .is_ok_and(|old| old.base == number(edited))
+    };
     if let Some(expected) = publication.if_version.filter(|expected| {
-        *expected != number(edited) && !edited.is_some_and(|old| is_identical(old, &version))
+        *expected != number(edited)
+            && !edited.is_some_and(|old| is_identical(old, &version))
+            && !is_correction(*expected)
     }) {
         let why = format!(
             "{key} is at version {}, not {expected}; read it again, and repeat your edit",

@@ -73,7 +73,7 @@ impl Merged {
                 index(&key[*at..]).is_some()
                     && (old.lists.contains(start) || new.lists.contains(start))
             });
-            key[..list.unwrap_or(key.len())].to_owned()
+            without_brackets(&key[..list.unwrap_or(key.len())])
         };
         let replaced = HashSet::<String>::from_iter(new.all.iter().map(|key| identity(key)));
         let stays = |key: &str, value: &Node| {
@@ -212,6 +212,16 @@ fn retain(
 /// `quota: {"[a]": 1}` and `quota[a]` are one key.
 fn canonical(key: &str) -> String {
     key.replace(".[", "[")
+}
+
+/// So are `ports[80]` and `ports.80`. Only a name with dots needs its brackets.
+fn without_brackets(key: &str) -> String {
+    let mut parts = key.split('[');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |whole, part| match part.split_once(']') {
+        Some((name, rest)) if !name.contains('.') => whole + "." + name + rest,
+        _ => whole + "[" + part,
+    })
 }
 
 /// A key as Spring compares it.

@@ -4,7 +4,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 use toml_parser::lexer::TokenKind;
 
-use super::{MAX_NODES, Source, check_depth, json_real, too_many_nodes};
+use super::{Source, check_depth, json_real, too_many_nodes};
 use crate::tree::{Kind, Node, Problem};
 
 pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
@@ -24,18 +24,18 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
     )
 }
 
-/// The parser builds its whole tree first, with about 1 KiB for each table.
+/// The parser keeps all tokens, and builds its whole tree first. That may take about so many bytes.
+const MAX_PARSER_BYTES: usize = 72 << 20;
+
 fn check_tokens(source: &Source<'_>) -> Result<(), Problem> {
-    let (mut tables, mut values) = (0, 0);
+    let mut bytes = 0;
     for token in toml_parser::Source::new(source.text).lex() {
-        match token.kind() {
-            TokenKind::Dot | TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => {
-                tables += 1
-            }
-            TokenKind::Comma | TokenKind::Equals => values += 1,
-            _ => {}
-        }
-        if tables.max(values) > MAX_NODES {
+        bytes += match token.kind() {
+            TokenKind::Dot | TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => 1_280,
+            TokenKind::Comma | TokenKind::Equals => 256,
+            _ => 64,
+        };
+        if bytes > MAX_PARSER_BYTES {
             return Err(too_many_nodes(source.at(token.span().start())));
         }
     }

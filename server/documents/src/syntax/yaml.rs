@@ -15,9 +15,9 @@ use crate::tree::{Kind, Map, Node, Place, Problem, Quotes};
 /// Of all that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
 const MAX_COPIED_BYTES: usize = 16 << 20;
 const BYTES_PER_COPY: usize = 72;
-/// The parser keeps every token of a collection in brackets until it knows whether that is a key. It may read ahead over
-/// so many separators.
-const MAX_LOOKAHEAD: usize = 200_000;
+/// The parser keeps every token of a collection in brackets until it knows whether that is a key. They may take about so
+/// many bytes.
+const MAX_LOOKAHEAD: usize = 70 << 20;
 
 struct Reader<'a> {
     source: &'a Source<'a>,
@@ -32,7 +32,7 @@ struct Reader<'a> {
 /// The text. It ends early when the parser has read too far ahead.
 struct Letters<'a> {
     letters: Chars<'a>,
-    /// The separators from the first bracket after the latest event on.
+    /// The bytes of the tokens from the first bracket after the latest event on.
     lookahead: &'a Cell<usize>,
     is_limited: bool,
 }
@@ -43,9 +43,17 @@ impl Iterator for Letters<'_> {
     fn next(&mut self) -> Option<char> {
         let count = self.lookahead.get();
         let letter = self.letters.next().filter(|_| count <= MAX_LOOKAHEAD)?;
-        let separators = if count > 0 { "[]{},:?&*!\"'" } else { "[{" };
-        if self.is_limited && separators.contains(letter) {
-            self.lookahead.set(count + 1);
+        if self.is_limited && (count > 0 || "[{".contains(letter)) {
+            // With the scalar that may come with it.
+            self.lookahead.set(
+                count
+                    + match letter {
+                        ':' | '?' => 1_024,
+                        ',' => 512,
+                        '[' | ']' | '{' | '}' | '&' | '*' | '!' | '"' | '\'' => 256,
+                        _ => 0,
+                    },
+            );
         }
         Some(letter)
     }

@@ -108,11 +108,14 @@ impl History {
             }
             _ => checks.note(HEALTH, State::Passed, down),
         }
-        checks.note(
-            EXITS,
-            State::Passed,
-            "no instance of the canary keeps restarting",
-        );
+        // Only the leader's look has a history.
+        if !self.tracks.is_empty() {
+            checks.note(
+                EXITS,
+                State::Passed,
+                "no instance of the canary keeps restarting",
+            );
+        }
         // A short downtime counts when it repeats, and a restart when it is not the first, which may be a deployment.
         let downs: fn(&Track) -> u64 = |one| {
             if one.downs >= 3 {

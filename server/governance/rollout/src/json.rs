@@ -88,7 +88,8 @@ struct Evidence {
     outage_calls: u64,
     /// The plan's absolute bounds.
     bounds: Vec<Bound>,
-    /// What was checked, and what could not be.
+    /// What was checked, and what could not be. Absent until the step has been judged.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
 }
 

@@ -57,7 +57,8 @@ impl Service {
     ) -> Result<v1::ListConfigsResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
         let (member, catalog) = (admin.member.clone(), admin.member.catalog());
-        away(move || {
+        let is_review = request.compare_rules;
+        let list = move || {
             let namespace = Some(&*request.namespace)
                 .filter(|name| !name.is_empty())
                 .unwrap_or(DEFAULT_NAMESPACE);
@@ -87,8 +88,11 @@ impl Service {
                 documents,
                 filtered,
             })
-        })
-        .await
+        };
+        match is_review {
+            true => review(list).await,
+            false => away(list).await,
+        }
     }
 
     pub async fn list_config_versions(

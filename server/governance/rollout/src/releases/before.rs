@@ -3,16 +3,25 @@
 //! An outage that begins during the step then looks like the version's fault. So bad calls roll it back only if they were
 //! there from its first calls on, or if they last.
 
-use std::collections::BTreeMap;
+use quorate_proto::v1::RolloutCheckState as State;
 
 use super::WORSE;
+use super::calls::Totals;
+use super::listeners::Group;
+use super::sources::{
+    Periods, REPORT_DELAY_MS, Source, Subject, by_period, failures, latencies, since, sum,
+};
+use crate::checks::{Checks, LATENCY};
 use crate::evidence::FAILING_RATE;
 use crate::judge::{Comparison, Rate, Sides};
 use crate::outages::Outages;
 
-/// By their start.
-pub(super) type Periods = BTreeMap<u64, Rate>;
-
+/// Fewer calls before the release are no baseline. The first step then compares with [`ASSUMED`].
+const MIN_BASELINE_CALLS: u64 = 20;
+const ASSUMED: Rate = Rate {
+    calls: 1_000,
+    bad: 5,
+};
 /// Each part of a time must have so many times the usual rate of bad calls.
 const PART_FACTOR: f64 = 2.5;
 /// The first calls with a version.
@@ -21,12 +30,6 @@ const FIRST_CALLS: u64 = 5;
 const CALLS_PER_RATE: u64 = 50;
 /// No service usually fails more.
 const MAX_FAILING_RATE: f64 = 0.5;
-
-pub(super) fn sum<'a>(rates: impl IntoIterator<Item = &'a Rate>) -> Rate {
-    rates
-        .into_iter()
-        .fold(Rate::default(), |sum, one| sum.plus(*one))
-}
 
 /// The calls before a release.
 pub(super) struct Baseline {
@@ -66,7 +69,7 @@ pub(super) fn outside(periods: &Periods, outages: &Outages) -> Rate {
 }
 
 /// As the judge's. One more bad call is assumed before, or a short time without any would make every later one count.
-pub(super) fn score(now: Rate, before: Rate) -> f64 {
+fn score(now: Rate, before: Rate) -> f64 {
     let stable = before.plus(Rate { calls: 1, bad: 1 });
     Comparison::of(
         &[Sides {
@@ -83,7 +86,7 @@ fn is_worse(part: Rate, before: Rate) -> bool {
 }
 
 /// Whether these periods reach the `threshold`, and are worse than before in each third, and at both ends.
-pub(super) fn is_worse_throughout(periods: &[Rate], before: Rate, threshold: f64) -> bool {
+fn is_worse_throughout(periods: &[Rate], before: Rate, threshold: f64) -> bool {
     let (third, end) = (
         periods.len().div_ceil(3).max(1),
         periods.len().div_ceil(8).max(1),
@@ -101,7 +104,7 @@ pub(super) fn is_worse_throughout(periods: &[Rate], before: Rate, threshold: f64
 }
 
 /// Whether the very first calls were worse than before.
-pub(super) fn began_badly(periods: &Periods, before: Rate) -> bool {
+fn began_badly(periods: &Periods, before: Rate) -> bool {
     let mut first = Rate::default();
     for rate in periods.values() {
         if first.calls < FIRST_CALLS {
@@ -109,4 +112,136 @@ pub(super) fn began_badly(periods: &Periods, before: Rate) -> bool {
         }
     }
     is_worse(first, before) && score(first, before) > 0.0
+}
+
+impl Subject<'_> {
+    pub(super) fn against_before(
+        &self,
+        canary: &[&Source],
+        baseline: &Baseline,
+        (threshold, min_calls): (f64, u64),
+        totals: &mut Totals,
+        checks: &mut Checks,
+    ) {
+        let (step, name) = (self.step, &self.name);
+        let is_first = canary.iter().all(|one| one.group == Group::Fresh);
+        let is_known = baseline.usual.calls >= MIN_BASELINE_CALLS;
+        let usual = if is_known { baseline.usual } else { ASSUMED };
+        let latest = |periods: &Periods, ms: u64| {
+            Vec::from_iter(
+                periods
+                    .range(step.observation.now_ms.saturating_sub(ms)..)
+                    .map(|(_, rate)| *rate),
+            )
+        };
+        let has_failed = |periods: &Periods, usual: Rate| {
+            let is_at_once = is_first
+                && began_badly(periods, usual)
+                && is_worse_throughout(&latest(periods, u64::MAX), usual, threshold);
+            let is_long = periods
+                .keys()
+                .next()
+                .is_some_and(|first| first + step.lasting_ms <= step.observation.now_ms);
+            is_at_once
+                || (is_long
+                    && is_worse_throughout(&latest(periods, step.lasting_ms), usual, threshold))
+        };
+
+        let periods = failures(since(canary));
+        let (all, outages) = (
+            sum(periods.values()),
+            Outages::of(&periods, baseline.failing_rate),
+        );
+        let clean = outside(&periods, &outages);
+        let score = self::score(clean, usual);
+        // An outage that began before the version is not its fault, until it has ended once.
+        let is_failing = |rate: &Rate| {
+            rate.ratio() >= baseline.failing_rate && rate.is_clearly_above(usual.ratio().max(0.01))
+        };
+        let was_failing = baseline.outages.lasts
+            || failures(canary.iter().flat_map(|one| &one.prior))
+                .values()
+                .any(is_failing);
+        let may_blame = is_known && (!was_failing || clean.calls > clean.bad * 10);
+        let recent = latest(
+            &periods,
+            step.plan
+                .hold_ms
+                .max(2 * step.observation.interval_ms + REPORT_DELAY_MS),
+        );
+        let Rate { calls, bad } = baseline.usual;
+        let counts = |now: Rate| {
+            format!(
+                "{} of {}, against {bad} of {calls} before the release",
+                now.bad, now.calls
+            )
+        };
+        let doubt = if outages.lasts
+            || recent.iter().any(is_failing)
+            || clean.ratio() >= baseline.failing_rate
+        {
+            Some(format!("{name} are failing: {}", counts(all)))
+        } else if clean.calls < min_calls {
+            Some(format!(
+                "the canary has had {} of {min_calls} calls, in {name}",
+                clean.calls
+            ))
+        } else {
+            (score > 0.0 && (is_known || is_first))
+                .then(|| format!("failed {name} are inconclusive: {}", counts(clean)))
+        };
+        if may_blame && has_failed(&periods, usual) {
+            checks.note(
+                self.check,
+                State::Failed,
+                format!("too many failed {name}: {}", counts(all)),
+            );
+        } else if let Some(doubt) = doubt {
+            checks.note(self.check, State::Pending, doubt);
+        }
+
+        let earlier = || canary.iter().flat_map(|one| &one.before);
+        let mean = Some(sum(by_period(earlier(), latencies).values()))
+            .filter(|mean| mean.calls >= MIN_BASELINE_CALLS);
+        let periods = self.slow_periods(since(canary), |_| mean);
+        let slow = Sides {
+            canary: sum(periods.values()),
+            stable: sum(self.slow_periods(earlier(), |_| mean).values()),
+        };
+        let recent = sum(&latest(
+            &periods,
+            step.plan
+                .hold_ms
+                .max(2 * step.observation.interval_ms + REPORT_DELAY_MS),
+        ));
+        let counts = format!(
+            "slow periods: {} of {}, against {} of {} before the release, in {name}",
+            slow.canary.bad, slow.canary.calls, slow.stable.bad, slow.stable.calls
+        );
+        if has_failed(&periods, slow.stable) {
+            checks.note(
+                LATENCY,
+                State::Failed,
+                format!("the instances have become slow; {counts}"),
+            );
+        } else if recent.bad * 2 > recent.calls && self::score(recent, slow.stable) > 0.0 {
+            checks.note(LATENCY, State::Pending, counts);
+        }
+        let sides = Sides {
+            canary: all,
+            stable: baseline.usual,
+        };
+        let shown = |now, before: Rate| {
+            if before.calls > 0 {
+                self::score(now, before)
+            } else {
+                0.0
+            }
+        };
+        totals.add(
+            (sides, shown(all, baseline.usual)),
+            (slow, shown(slow.canary, slow.stable)),
+        );
+        totals.has_baseline = true;
+    }
 }

@@ -47,10 +47,15 @@ pub fn merge_censuses(parts: impl IntoIterator<Item = ConfigCensus>) -> ConfigCe
         )
     };
     let present = all.listeners.iter().filter(|one| !one.is_gone);
+    let ids = HashSet::<_>::from_iter(present.clone().map(|one| (&one.user, &one.id)));
     let mut known = HashSet::<_>::from_iter(present.map(process));
     all.departures
         .sort_by_key(|one| one.history.as_ref().map(|history| history.end_ago_ms));
-    all.departures.retain(|one| known.insert(process(one)));
+    // A rejection stands, also if its process goes on with other listeners.
+    let has_rejected =
+        |one: &ConfigListenerState| one.rejection.is_some() && !ids.contains(&(&one.user, &one.id));
+    all.departures
+        .retain(|one| known.insert(process(one)) || has_rejected(one));
     all
 }
 

@@ -2,7 +2,7 @@
 //! version, and the instances that their programs have registered.
 //!
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
-//! - `programs`: the verdict by health and exits; `calls`: by calls, with `before` where no sibling can be compared;
+//! - `programs`: the verdict by health and exits; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
 //! - `selection`: the listeners that a step chooses.
 
 mod before;
@@ -11,6 +11,8 @@ mod listeners;
 mod programs;
 mod record;
 mod selection;
+mod siblings;
+mod sources;
 #[cfg(test)]
 mod tests;
 
@@ -65,7 +67,7 @@ impl Observation {
     /// The services whose calls a look needs, and for how long.
     pub fn services(&self, release: &ConfigRelease) -> (Vec<ServiceKey>, Duration) {
         let step = Step::new(release, self);
-        let services = calls::services(&step).into_iter().take(MAX_SERVICES);
+        let services = sources::services(&step).into_iter().take(MAX_SERVICES);
         (
             services.collect(),
             Duration::from_millis(step.release_ms + BASELINE_MS),

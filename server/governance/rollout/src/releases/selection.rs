@@ -90,14 +90,15 @@ pub fn transition(
 /// Whether the judge may have one more listener chosen. An operator's target is never widened.
 pub(super) fn can_replace(step: &Step<'_>) -> bool {
     let (release, rollout) = (step.release, &step.rollout);
-    let others = step
-        .listeners
-        .iter()
-        .filter(|one| !one.is_canary() && is_fit(one.state));
+    let fit = step.listeners.iter().filter(|one| is_fit(one.state));
+    let (chosen, others): (Vec<_>, Vec<_>) = fit.partition(|one| one.is_canary());
+    // The last one is spared, unless it has itself replaced a chosen one.
+    let is_successor =
+        chosen.is_empty() && others.iter().any(|one| one.state.age_ms < step.release_ms);
     step.plan.judges_last_step
         && rollout.state() == RolloutState::Running
         && !(rollout.step == 0 && has_target(release))
-        && others.count() >= 2
+        && (others.len() >= 2 || is_successor)
 }
 
 /// So many of the fit listeners: at least one.

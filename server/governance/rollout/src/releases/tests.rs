@@ -299,6 +299,33 @@ fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
 }
 
 #[test]
+fn an_end_counts_once_for_a_process_that_is_gone_and_a_rejection_always() {
+    let state = |id, process: &str, is_gone: bool, verdict: Result<(), String>| {
+        let listener = ConfigListener {
+            process: process.to_owned(),
+            ..description(id, InstanceStatus::Up)
+        };
+        let mut record = Record::new(listener, None, 0);
+        record.set_verdict(verdict, 0, 0);
+        if is_gone {
+            record.end(0);
+        }
+        record.state(false, 0)
+    };
+    let gone = [(0, "moved"), (1, "moved"), (2, "ended"), (3, "ended")]
+        .map(|(id, process)| state(id, process, true, Ok(())));
+    let census = merge_censuses([ConfigCensus {
+        listeners: vec![state(0, "moved", false, Ok(()))],
+        departures: [&gone[..], &[state(4, "moved", true, Err(String::new()))]].concat(),
+        unreachable: Vec::new(),
+    }]);
+    assert_eq!(
+        Vec::from_iter(census.departures.iter().map(|one| &*one.id)),
+        ["2", "4"]
+    );
+}
+
+#[test]
 fn a_step_chooses_its_share_and_keeps_the_earlier_ones() {
     let mut random = fastrand::Rng::with_seed(1);
     for size in 2..40 {
