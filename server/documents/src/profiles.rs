@@ -136,14 +136,27 @@ impl Condition {
             && self.platform.as_ref().is_none_or(|one| profiles.is_on(one))
     }
 
-    /// The first expression that Spring would reject. It matches no reader.
-    pub(crate) fn mistake(&self) -> Option<Problem> {
-        let mut all = self.expressions.iter();
-        let wrong = all.find(|one| evaluate(one, &Profiles::default()).is_none())?;
-        Some(self.place.problem(
-            "",
-            format!("no reader gets the section for {wrong:.100}; write profiles like a, !a or a & (b | c)"),
-        ))
+    /// The first sign that its section is for other readers than the author meant. `rest` is what `take` has left.
+    pub(crate) fn mistake(&self, rest: &Node, content: &str) -> Option<Problem> {
+        let is_wrong = |one: &&String| {
+            one.contains(['"', '\'']) || evaluate(one, &Profiles::default()).is_none()
+        };
+        if let Some(wrong) = self.expressions.iter().find(is_wrong) {
+            let why = format!(
+                "no reader gets the section for {wrong:.100}; write profiles like a, !a or a & (b | c)"
+            );
+            return Some(self.place.problem("", why));
+        }
+        if !self.is_given() {
+            return misspelled(rest, "").map(|(key, place)| {
+                place.problem(&key, "this is no condition, so every reader gets the section; write spring.config.activate.on-profile")
+            });
+        }
+        let first = rest.children().iter().map(|one| one.place.line).min()?;
+        let mut between = content.lines().zip(1..self.place.line).skip(first);
+        let (_, line) = between.find(|(text, _)| text.trim_end() == "#---")?;
+        let why = "this separates no sections, so the condition after it applies to the lines before it too; remove the comments beside it";
+        Some(Place { line, ..self.place }.problem("", why))
     }
 
     /// Readers for whom it is worth checking the document: one for each profile, and one for those of each expression.
@@ -165,6 +178,19 @@ impl Condition {
             Profiles(names.map(str::to_owned).chain(platform.clone()).collect())
         })
     }
+}
+
+/// A key under `spring` that ends like a condition.
+fn misspelled(node: &Node, key: &str) -> Option<(String, Place)> {
+    let Kind::Map(map) = &node.kind else {
+        return relaxed(key)
+            .ends_with(".onprofile")
+            .then(|| (key.to_owned(), node.place));
+    };
+    let mut own = map
+        .iter()
+        .filter(|(name, _)| !key.is_empty() || name.starts_with("spring"));
+    own.find_map(|(name, value)| misspelled(value, &field(key, name)))
 }
 
 fn tokens(expression: &str) -> impl Iterator<Item = &str> {

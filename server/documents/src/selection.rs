@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use quorate_proto::v1::{ConfigListener, ConfigTarget};
-use quorate_rollout::releases::WITHIN_HOST;
-use quorate_types::{Error, ErrorCode, Selector, ServiceKey, input};
+use quorate_rollout::releases::{WITHIN_ADDRESS, WITHIN_HOST};
+use quorate_types::{Error, ErrorCode, Selector, ServiceKey, input, worker};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const MAX_ADDRESSES: usize = 64;
@@ -93,7 +93,12 @@ pub fn bucket(document: &ServiceKey, listener: &ConfigListener) -> u64 {
         .first()
         .and_then(|one| one.instance.as_ref());
     let process = instance.map_or(&listener.id, |instance| &instance.id);
-    (hash(&listener.host) & !WITHIN_HOST) | (hash(process) % WITHIN_HOST)
+    let address = worker::endpoint_id(process);
+    let bucket = (hash(&listener.host) & !WITHIN_HOST) | (hash(&address) % WITHIN_HOST);
+    match address == **process {
+        true => bucket,
+        false => (bucket & !WITHIN_ADDRESS) | (hash(process) % WITHIN_ADDRESS),
+    }
 }
 
 /// Reads a listener's labels, such as `tier=gold,rack=7`.

@@ -89,7 +89,9 @@ impl<'a> Stack<'a> {
                 let condition = Condition::take(&mut section);
                 found.any |= condition.is_given();
                 if found.mistakes.is_empty() {
-                    found.mistakes.extend(condition.mistake());
+                    found
+                        .mistakes
+                        .extend(condition.mistake(&section, text.content));
                 }
                 for example in condition.examples().take(MAX_EXAMPLES) {
                     if found.examples.len() < MAX_EXAMPLES && !found.examples.contains(&example) {

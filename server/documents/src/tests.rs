@@ -284,6 +284,45 @@ fn digits_after_a_zero_stay_a_string() {
 }
 
 #[test]
+fn a_section_for_other_readers_than_it_seems_has_a_warning() {
+    let condition = "spring.config.activate.on-profile";
+    for (format, text, expected) in [
+        (
+            Properties,
+            format!("a=1\n#---\n{condition}=\"prod\"\na=2"),
+            "line 3: no reader gets",
+        ),
+        (
+            Properties,
+            format!("a=1\n#---\n# production\n{condition}=prod\nb=2"),
+            "line 2: this separates no sections",
+        ),
+        (
+            Yaml,
+            "a: 1\n---\nspring.config:\n  active:\n    on-profile: prod".to_owned(),
+            "line 5: spring.config.active.on-profile: this is no condition",
+        ),
+        (
+            Properties,
+            format!("a=1\n#---\n{condition}=prod\n# production\na=2"),
+            "",
+        ),
+        (Yaml, "a.b: 1\na: {b: 1}".to_owned(), ""),
+    ] {
+        let version = version(format, &text);
+        let warnings = Stack::unchecked([&version]).check(None).unwrap();
+        let first = warnings
+            .first()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        assert!(
+            first.starts_with(expected) && first.is_empty() == expected.is_empty(),
+            "{text}: {first}"
+        );
+    }
+}
+
+#[test]
 fn a_mistake_has_its_line() {
     let aliases = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1));
     let bomb = format!("a0: &a0 x\n{}", String::from_iter(aliases));

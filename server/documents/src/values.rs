@@ -111,8 +111,11 @@ impl Flat {
         if self.entries.len() >= MAX_KEYS || self.bytes > MAX_BYTES {
             return Err(too_large(place));
         }
-        match self.entries.get(&key).map(|(other, ..)| *other) {
-            Some(other) if other.layer == place.layer => Err(place.problem(
+        let earlier = self.entries.get(&key);
+        let differs = earlier
+            .is_some_and(|(_, other, was_secret)| is_secret || *was_secret || *other != value);
+        match earlier.map(|(other, ..)| *other) {
+            Some(other) if other.layer == place.layer && differs => Err(place.problem(
                 &key,
                 format!("line {} has the same key in another spelling", other.line),
             )),

@@ -24,6 +24,8 @@ const ASSUMED: Rate = Rate {
 };
 /// Each part of a time must have so many times the usual rate of bad calls.
 const PART_FACTOR: f64 = 2.5;
+/// An end of a time is long enough if it has so many bad calls on average.
+const BAD_PER_END: usize = 3;
 /// The first calls with a version.
 const FIRST_CALLS: u64 = 5;
 /// Periods are joined until they have so many calls, for a rate that means something.
@@ -87,9 +89,11 @@ fn is_worse(part: Rate, before: Rate) -> bool {
 
 /// Whether these periods reach the `threshold`, and are worse than before in each third, and at both ends.
 fn is_worse_throughout(periods: &[Rate], before: Rate, threshold: f64) -> bool {
+    let (count, bad) = (periods.len().max(1), sum(periods).bad.max(1) as usize);
+    // An end is as short as the traffic allows, or an outage in the middle would reach into both.
     let (third, end) = (
-        periods.len().div_ceil(3).max(1),
-        periods.len().div_ceil(8).max(1),
+        count.div_ceil(3),
+        count.div_ceil(8).min((BAD_PER_END * count).div_ceil(bad)),
     );
     let ends = periods
         .chunks(end)

@@ -75,6 +75,8 @@ pub(super) struct Listener<'a> {
     pub(super) has_version: bool,
     /// Whether it rejected the version that the release started from.
     pub(super) has_rejected_before: bool,
+    /// Whether it was running before it was sent what it has.
+    pub(super) is_older: bool,
     /// Whether its health has not changed since before it was sent what it has.
     pub(super) is_as_before: bool,
 }
@@ -145,6 +147,7 @@ impl<'a> Step<'a> {
                 has_rejected_before: base
                     .is_some_and(|base| base > 0 && base == history.rejected_version),
                 is_as_before: is_older && history.health_ago_ms > history.sent_ago_ms,
+                is_older,
                 has_version,
                 history,
                 state,
@@ -167,11 +170,29 @@ impl<'a> Step<'a> {
             grace_ms,
         }
     }
+
+    /// The times of incidents on hosts. The processes of a host fail together, which counts once.
+    pub(super) fn separate<'b>(
+        &self,
+        incidents: impl IntoIterator<Item = (&'b String, u64)>,
+    ) -> Vec<u64> {
+        let mut all = Vec::from_iter(incidents);
+        all.sort_unstable();
+        all.dedup_by(|next, first| {
+            next.0 == first.0 && next.1 - first.1 < self.observation.interval_ms
+        });
+        all.into_iter().map(|(_, ago)| ago).collect()
+    }
 }
 
 impl<'a> Listener<'a> {
     pub(super) fn is_present(&self) -> bool {
         self.history.end() == ConfigEnd::None
+    }
+
+    /// For how long it has run.
+    pub(super) fn life_ms(&self) -> u64 {
+        self.state.age_ms.saturating_sub(self.history.end_ago_ms)
     }
 
     pub(super) fn is_canary(&self) -> bool {

@@ -2,7 +2,7 @@
 //! version, and the instances that their programs have registered.
 //!
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
-//! - `programs`: the verdict by health and exits; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
+//! - `programs`: the verdict by health and exits, and by `starts`; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
 //! - `selection`: the listeners that a step chooses.
 
 mod before;
@@ -13,6 +13,7 @@ mod record;
 mod selection;
 mod siblings;
 mod sources;
+mod starts;
 #[cfg(test)]
 mod tests;
 
@@ -28,9 +29,9 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use self::listeners::Step;
 pub use self::listeners::merge_censuses;
 pub use self::record::Record;
-pub use self::selection::{WITHIN_HOST, begin_release, transition};
+pub use self::selection::{WITHIN_ADDRESS, WITHIN_HOST, begin_release, transition};
 use crate::actions::{DEFAULT_MAX_WAIT, begin};
-use crate::checks::{ACCEPTANCE, Checks};
+use crate::checks::{ACCEPTANCE, Checks, SERVED_CALLS};
 use crate::steps::{Findings, Outcome, decide, enter};
 use crate::stopwatch::Elapsed;
 use crate::targets::Side;
@@ -82,6 +83,8 @@ pub struct Judge {
     pub looking_ms: u64,
     /// Since which `looking_ms` too few of the chosen listeners have been fit to judge by.
     lacking_since: Option<u64>,
+    /// The latest `looking_ms` at which the chosen listeners' instances had served calls.
+    served_at: Option<u64>,
 }
 
 /// A release at its first step. `first` is the percentage of the listeners that the plan's target has, if it has one.
@@ -150,6 +153,19 @@ impl Judge {
         let reach = acceptance(&step, &mut checks);
         let is_lacking = programs::judge(&step, &mut checks);
         let (evidence, calls) = calls::judge(&step, &mut checks);
+        // As when the leader's clock steps past all statistics.
+        if evidence.canary.as_ref().is_some_and(|side| side.calls > 0) {
+            self.served_at = Some(self.looking_ms);
+        } else if self
+            .served_at
+            .is_some_and(|at| self.looking_ms - at < step.plan.hold_ms)
+        {
+            checks.note(
+                SERVED_CALLS,
+                State::Pending,
+                "waiting for new calls to the chosen listeners' instances",
+            );
+        }
         let findings = Findings {
             proof: format!("{reach}; {calls}{}", checks.omissions()),
             stable: Side::Up,

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use quorate_proto::v1::{ConfigEnd, ConfigHealth, RolloutCheckState as State};
 
-use super::BASELINE_MS;
 use super::listeners::{Group, Listener, Step, program};
+use super::{BASELINE_MS, starts};
 use crate::checks::{Checks, EXITS, HEALTH};
 use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
 use crate::steps::time;
@@ -93,6 +93,7 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> bool {
     );
     let mut is_lacking = false;
     for (name, listeners) in &judged {
+        starts::judge(step, name, listeners, checks);
         is_lacking |= Program::new(step, name, listeners).judge(judged.len(), checks);
     }
     let has_left = |name: &&String| {
@@ -131,14 +132,6 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> bool {
 
 fn build<'a>(listener: &Listener<'a>) -> Option<&'a str> {
     Some(&listener.state.instances.first()?.instance.as_ref()?.version)
-}
-
-/// For how long it has run.
-fn life_ms(listener: &Listener<'_>) -> u64 {
-    listener
-        .state
-        .age_ms
-        .saturating_sub(listener.history.end_ago_ms)
 }
 
 fn on_version_ms(listener: &Listener<'_>) -> u64 {
@@ -188,7 +181,7 @@ impl<'a> Program<'a> {
             return Vec::new();
         }
         let mut slot = self.by_slot[&one.slot()].iter();
-        let is_short = |one: &Listener<'_>| life_ms(one) < step.plan.hold_ms.max(step.grace_ms);
+        let is_short = |one: &Listener<'_>| one.life_ms() < step.plan.hold_ms.max(step.grace_ms);
         // A deployment ends the old build's processes, and not always in good order.
         let is_replaced = self.new_builds.iter().any(|new| Some(*new) != build(one))
             && build(one).is_some_and(|own| !self.new_builds.contains(own));
@@ -246,13 +239,9 @@ impl<'a> Program<'a> {
                 times.extend(own.map(|ago| (&one.state.host, ago)));
             }
         }
-        // The processes of a host fail together.
-        times.sort_unstable();
-        times.dedup_by(|next, first| {
-            next.0 == first.0 && next.1 - first.1 < self.step.observation.interval_ms
-        });
+        let times = self.step.separate(times);
         (sum.count, sum.processes) = (times.len() as u64, slots.len() as u64);
-        (sum, times.iter().map(|(_, ago)| *ago).max().unwrap_or(0))
+        (sum, times.into_iter().max().unwrap_or(0))
     }
 
     /// How long a witness must have run: the hold, unless the program's processes never ran that long.
@@ -266,7 +255,7 @@ impl<'a> Program<'a> {
         let earlier = self.listeners.iter().filter(|one| {
             one.history.end() == ConfigEnd::Stop && one.history.end_ago_ms > release_ms
         });
-        let mut lives = Vec::from_iter(earlier.map(|one| life_ms(one)));
+        let mut lives = Vec::from_iter(earlier.map(|one| one.life_ms()));
         lives.sort_unstable();
         let recent = self
             .listeners
@@ -360,11 +349,13 @@ impl<'a> Program<'a> {
                 && early.count * 2 > own.processes
                 && own.is_one_sided(theirs)
                 && usual.count < MIN_STOPS;
-            let counts = format!(
-                "chosen listeners of {name} have {verb} {}, and the others {}",
-                times(own.count),
-                times(theirs.count)
+            let mut counts = format!(
+                "chosen listeners of {name} have {verb} {}",
+                times(own.count)
             );
+            if !siblings.is_empty() {
+                counts += &format!(", and the others {}", times(theirs.count));
+            }
             if chance < ROLLBACK_CHANCE / programs as f64 {
                 checks.note(check, State::Failed, counts);
             } else if is_lasting {

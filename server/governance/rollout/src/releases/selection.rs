@@ -12,6 +12,8 @@ use crate::steps::is_active;
 
 /// The bits of a bucket that order the listeners of one host.
 pub const WITHIN_HOST: u64 = u32::MAX as u64;
+/// Those that order the workers at one address.
+pub const WITHIN_ADDRESS: u64 = u16::MAX as u64;
 /// Of a release. Its record is rewritten with each of them.
 const MAX_EVENTS: usize = 20;
 const MAX_PROGRAMS: usize = 64;
@@ -123,10 +125,12 @@ fn choose(release: &mut ConfigRelease, wanted: Option<usize>, listeners: &[Confi
             let splits_host = buckets
                 .get(more)
                 .is_some_and(|next| next ^ last <= WITHIN_HOST);
-            release.cut = release.cut.max(if splits_host {
-                last + 1
-            } else {
-                last | WITHIN_HOST
+            // Workers share their calls and change their ids, so they stay together unless no other listener is left.
+            let spares_one = buckets.last() > Some(&(last | WITHIN_ADDRESS));
+            release.cut = release.cut.max(match (splits_host, spares_one) {
+                (false, _) => last | WITHIN_HOST,
+                (true, true) => (last | WITHIN_ADDRESS).max(last + 1),
+                (true, false) => last + 1,
             });
         }
     }

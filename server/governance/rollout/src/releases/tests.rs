@@ -352,3 +352,59 @@ fn a_step_chooses_its_share_and_keeps_the_earlier_ones() {
         }
     }
 }
+
+#[test]
+fn restarts_that_fail_with_the_version_are_never_a_success() {
+    let restart = |fleet: &mut Fleet, id: usize, is_registered: bool| {
+        fleet.records[id].0.expect_end();
+        fleet.records[id].0.end(fleet.now);
+        let mut listener = description(id, InstanceStatus::Up);
+        listener.instances.truncate(is_registered.into());
+        let mut record = Record::new(listener, None, fleet.now + 100);
+        record.set_sent(Some(2), fleet.now + 100);
+        record.expect_end();
+        record.end(fleet.now + 200);
+        fleet.records.push((record, 2));
+    };
+    for is_registered in [true, false] {
+        let mut fleet = Fleet::new(8, |_| {});
+        fleet.expect("running: passed at 10%");
+        restart(&mut fleet, 0, is_registered);
+        let end = std::iter::repeat_with(|| fleet.next())
+            .find(|event| !event.starts_with("running: chose"));
+        assert!(
+            end.as_ref()
+                .is_some_and(|end| end.contains("ended soon, once")),
+            "{end:?}"
+        );
+
+        let mut fleet = Fleet::new(8, |_| {});
+        fleet.expect("running: passed at 10%");
+        restart(&mut fleet, 0, is_registered);
+        restart(&mut fleet, 1, is_registered);
+        fleet.expect("rolled_back");
+    }
+}
+
+#[test]
+fn the_workers_at_an_address_are_chosen_together_unless_there_are_no_others() {
+    let chosen = |addresses: u64| {
+        let buckets =
+            (0..addresses).flat_map(|address| (0..4).map(move |worker| address << 16 | worker));
+        let listeners = Vec::from_iter(buckets.map(|bucket| ConfigListenerState {
+            bucket,
+            ..Default::default()
+        }));
+        let rollout = start(
+            &service(),
+            2,
+            (&ConfigPlan::default(), None),
+            true,
+            &Signature::default(),
+        );
+        let mut release = ConfigRelease::default();
+        begin_release(&mut release, rollout.unwrap(), false, &listeners);
+        release.expected_canary
+    };
+    assert_eq!([chosen(1), chosen(2)], [1, 4]);
+}

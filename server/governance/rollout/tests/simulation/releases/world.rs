@@ -8,7 +8,7 @@ use quorate_proto::v1::{
     ConfigRelease, Instance, InstanceStatus, InstanceTraffic, Rollout, RolloutState,
     ServiceTraffic, Signature, TrafficCounts,
 };
-use quorate_rollout::releases::{self, Judge, Observation, Record, WITHIN_HOST};
+use quorate_rollout::releases::{self, Judge, Observation, Record, WITHIN_ADDRESS};
 use quorate_rollout::{Outcome, Stopwatches};
 use quorate_traffic::traffic_name;
 use quorate_types::ServiceKey;
@@ -334,8 +334,8 @@ impl World<'_> {
         self.processes.push(Process {
             slot,
             id: self.ids,
-            bucket: (hash((0, slot.host as u64)) & !WITHIN_HOST)
-                | (hash((1, self.ids)) % WITHIN_HOST),
+            bucket: (hash((0, slot.host as u64)) & !WITHIN_ADDRESS)
+                | (hash((1, self.ids)) % WITHIN_ADDRESS),
             member: self.random.usize(..MEMBERS),
             record: Record::new(
                 self.describe(slot, self.ids, InstanceStatus::Starting),
