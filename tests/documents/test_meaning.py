@@ -76,8 +76,16 @@ def test_no_document_takes_100_mib_to_check(servers):
     for name, body, status in [
         ("a.json", {"content": json.dumps(["c"] * 9_000), "schema": codes}, 400),
         ("a.json", {"content": '["a"]', "schema": patterns}, 200),
-        ("a.json", {"content": nested, "schema": '{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}'}, 200),
-        ("a.json", {"content": json.dumps({"k" * 400_000: dict.fromkeys(range(9_000))}), "inherits": ["base.json"]}, 400),
+        (
+            "a.json",
+            {"content": nested, "schema": '{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}'},
+            200,
+        ),
+        (
+            "a.json",
+            {"content": json.dumps({"k" * 400_000: dict.fromkeys(range(9_000))}), "inherits": ["base.json"]},
+            400,
+        ),
         ("a.json", {"content": "[" + "1," * 500_000 + "1]"}, 400),
         ("a.yaml", {"content": "[" + "a:," * 300_000 + "1]"}, 400),
         ("a.toml", {"content": "a = [" + "{a=1}," * 170_000 + "]"}, 400),

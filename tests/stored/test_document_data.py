@@ -48,7 +48,9 @@ def write_documents():
                 observe.QUORATE, "config", "publish", "-", "--name", name, "--endpoints", address, *flags, stdin=content
             )
 
-        publish("base.yaml", "shared: true\n---\nspring.profiles: prod\nshared: false", "--by", "ann", "--why", "for all")
+        publish(
+            "base.yaml", "shared: true\n---\nspring.profiles: prod\nshared: false", "--by", "ann", "--why", "for all"
+        )
         publish("app.yaml", "n: 1\np: ${secret:p}", "--inherit", "base.yaml", "--secret", "p=schema", "--by", "ann")
         read(address, "listener=a")
         publish("app.yaml", "n: 2\np: ${secret:p}", "--schema", "schema", "--address", "a", "--paused", "--by", "ann")

@@ -17,7 +17,10 @@ export function Checks({ rollout }: { rollout: Rollout }) {
         rowKey={({ name }) => name}
         columns={[
           { header: 'Evidence', cell: ({ name }) => words(name) },
-          { header: 'Result', cell: ({ state }) => <Badge tone={TONES[state as keyof typeof TONES]}>{words(state)}</Badge> },
+          {
+            header: 'Result',
+            cell: ({ state }) => <Badge tone={TONES[state as keyof typeof TONES]}>{words(state)}</Badge>,
+          },
           { header: 'Detail', cell: ({ detail }) => <Text>{detail}</Text> },
         ]}
       />

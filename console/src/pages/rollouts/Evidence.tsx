@@ -81,8 +81,8 @@ export function Evidence({ rollout, isRelease }: { rollout: Rollout; isRelease?:
         ))}
         <p className="muted small">
           A score grows with the evidence that the canary is {plan.worse} times as bad as{' '}
-          {isRelease ? "the other listeners' instances, or as it was before the release" : "the route's other targets"}. A step passes only while no
-          score is above 0.
+          {isRelease ? "the other listeners' instances, or as it was before the release" : "the route's other targets"}.
+          A step passes only while no score is above 0.
         </p>
       </div>
     </Card>

@@ -1,5 +1,7 @@
 //! Judges a version by the calls that each service's instances serve, and by those that each program makes.
 
+use std::collections::HashSet;
+
 use quorate_proto::v1::{RolloutCalls, RolloutCheckState as State, RolloutEvidence};
 
 use super::WORSE;
@@ -129,7 +131,7 @@ impl Subject<'_> {
         let earlier = |sources: &[&Source]| failures(sources.iter().flat_map(|one| &one.before));
         let outages = Baseline::of(&earlier(&all)).outages;
         // Trouble that began earlier is not the version's, and must not hide the version's either.
-        let (sound, sick) = without_outliers(&all, |one| {
+        let (mut sound, mut sick) = without_outliers(&all, |one| {
             let periods = failures(&one.before);
             let recent = Vec::from_iter(periods.values().rev().take(6));
             let (whole, recent) = (before::outside(&periods, &outages), sum(recent));
@@ -139,6 +141,9 @@ impl Subject<'_> {
                 whole
             }
         });
+        // A process that has replaced one on such a host has too few calls of its own to show it.
+        let hosts = HashSet::<_>::from_iter(sick.iter().map(|one| &one.id));
+        sick.extend(sound.extract_if(.., |one| hosts.contains(&one.id)));
         let of = |sources: &[&'_ Source], is_canary: bool| {
             sources
                 .iter()
