@@ -15,9 +15,11 @@ use crate::tree::{Kind, Map, Node, Place, Problem, Quotes};
 /// Of all that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
 const MAX_COPIED_BYTES: usize = 16 << 20;
 const BYTES_PER_COPY: usize = 72;
-/// The parser keeps every token of a collection in brackets until it knows whether that is a key. They may take about so
-/// many bytes.
-const MAX_LOOKAHEAD: usize = 70 << 20;
+/// The parser keeps every token of a collection in brackets until it knows whether that is a key. They take about half so
+/// many bytes. Brackets in a string count too, so a lower limit would refuse a large JSON text that is one value.
+const MAX_LOOKAHEAD: usize = 125 << 20;
+/// Before an event, the parser may already have read so many letters of the next collection.
+const BUFFERED_LETTERS: usize = 32;
 
 struct Reader<'a> {
     source: &'a Source<'a>,
@@ -34,6 +36,7 @@ struct Letters<'a> {
     letters: Chars<'a>,
     /// The bytes of the tokens from the first bracket after the latest event on.
     lookahead: &'a Cell<usize>,
+    since_bracket: usize,
     is_limited: bool,
 }
 
@@ -43,7 +46,12 @@ impl Iterator for Letters<'_> {
     fn next(&mut self) -> Option<char> {
         let count = self.lookahead.get();
         let letter = self.letters.next().filter(|_| count <= MAX_LOOKAHEAD)?;
-        if self.is_limited && (count > 0 || "[{".contains(letter)) {
+        self.since_bracket = if "[{".contains(letter) {
+            0
+        } else {
+            self.since_bracket + 1
+        };
+        if self.is_limited && (count > 0 || self.since_bracket < BUFFERED_LETTERS) {
             // With the scalar that may come with it.
             self.lookahead.set(
                 count
@@ -51,7 +59,7 @@ impl Iterator for Letters<'_> {
                         ':' | '?' => 1_024,
                         ',' => 512,
                         '[' | ']' | '{' | '}' | '&' | '*' | '!' | '"' | '\'' => 256,
-                        _ => 0,
+                        _ => 1,
                     },
             );
         }
@@ -65,6 +73,7 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
         source,
         parser: Parser::new(Letters {
             letters: source.text.chars(),
+            since_bracket: BUFFERED_LETTERS,
             is_limited: source.given.is_limited,
             lookahead,
         }),
