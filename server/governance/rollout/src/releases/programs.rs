@@ -252,21 +252,25 @@ impl<'a> Program<'a> {
                 .age_ms
                 .saturating_sub(one.history.end_ago_ms.max(release_ms))
         };
-        let earlier = self.listeners.iter().filter(|one| {
-            one.history.end() == ConfigEnd::Stop && one.history.end_ago_ms > release_ms
-        });
-        let mut lives = Vec::from_iter(earlier.map(|one| one.life_ms()));
-        lives.sort_unstable();
+        let median_life = |is_counted: &dyn Fn(&Listener<'_>) -> bool| {
+            let stopped = self
+                .listeners
+                .iter()
+                .filter(|one| one.history.end() == ConfigEnd::Stop && is_counted(one));
+            let mut lives = Vec::from_iter(stopped.map(|one| one.life_ms()));
+            lives.sort_unstable();
+            (lives.len() as u64 >= MIN_STOPS).then(|| lives[lives.len() / 2])
+        };
         let recent = self
             .listeners
             .iter()
             .filter(|one| one.history.end_ago_ms < release_ms + BASELINE_MS / 2);
-        match lives.len() as u64 >= MIN_STOPS
-            && recent.map(until_release).all(|life| life < 2 * hold_ms)
-        {
-            true => (lives[lives.len() / 2] / 4).min(hold_ms),
-            false => hold_ms,
-        }
+        let is_recycled = recent.map(until_release).all(|life| life < 2 * hold_ms);
+        // A version that ends them much sooner than that is not excused.
+        let with_version = median_life(&|one| one.has_version);
+        median_life(&|one| one.history.end_ago_ms > release_ms)
+            .filter(|usual| is_recycled && with_version.is_none_or(|life| 3 * life >= 2 * usual))
+            .map_or(hold_ms, |usual| (usual / 4).min(hold_ms))
     }
 
     /// `programs` are judged in all. Returns whether another listener's verdict would help.

@@ -61,3 +61,9 @@ fn releases_reach_the_right_verdict() {
     let bad = Vec::from_iter(results.iter().filter(|one| one.1 != Truth::Good));
     assert!(is_single || bad.iter().filter(|one| one.2 == RolledBack).count() * 4 >= bad.len() * 3);
 }
+
+/// Autoscaling has kept this program's processes short-lived, and the version ends them sooner still, in good order.
+#[test]
+fn short_lives_before_a_release_do_not_excuse_shorter_ones() {
+    assert_ne!(world::run(&Scenario::new(16_469)).state(), Succeeded);
+}
