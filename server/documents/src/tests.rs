@@ -323,6 +323,23 @@ fn a_section_for_other_readers_than_it_seems_has_a_warning() {
 }
 
 #[test]
+fn brackets_in_a_block_scalar_count_against_no_limit() {
+    let json = r#"{"x":1,"y":2},"#.repeat(35_000);
+    let yaml = version(
+        Yaml,
+        &format!("a: |-\n  {json}\nb:\n- >-\n  {json}\nc: [1]"),
+    );
+    let stack = Stack::unchecked([&yaml]);
+    assert!(stack.check(None).unwrap().is_empty());
+    let expected = [
+        format!("a={json}"),
+        format!("b[0]={json}"),
+        "c[0]=1".to_owned(),
+    ];
+    assert!(read(&stack, "", false) == expected);
+}
+
+#[test]
 fn a_mistake_has_its_line() {
     let aliases = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1));
     let bomb = format!("a0: &a0 x\n{}", String::from_iter(aliases));

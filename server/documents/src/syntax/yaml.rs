@@ -16,7 +16,7 @@ use crate::tree::{Kind, Map, Node, Place, Problem, Quotes};
 const MAX_COPIED_BYTES: usize = 16 << 20;
 const BYTES_PER_COPY: usize = 72;
 /// The parser keeps every token of a collection in brackets until it knows whether that is a key. They take about half so
-/// many bytes. Brackets in a string count too, so a lower limit would refuse a large JSON text that is one value.
+/// many bytes. Brackets in a quoted string count too, so a lower limit would refuse a large JSON text in one.
 const MAX_LOOKAHEAD: usize = 125 << 20;
 /// Before an event, the parser may already have read so many letters of the next collection.
 const BUFFERED_LETTERS: usize = 32;
@@ -25,6 +25,10 @@ struct Reader<'a> {
     source: &'a Source<'a>,
     parser: Parser<Letters<'a>>,
     lookahead: &'a Cell<usize>,
+    is_limited: &'a Cell<bool>,
+    /// The number of events so far, and the numbers of those that are known to be large block scalars.
+    events: usize,
+    blocks: &'a mut Vec<usize>,
     /// Of the latest event.
     column: usize,
     anchors: HashMap<usize, Node>,
@@ -37,7 +41,7 @@ struct Letters<'a> {
     /// The bytes of the tokens from the first bracket after the latest event on.
     lookahead: &'a Cell<usize>,
     since_bracket: usize,
-    is_limited: bool,
+    is_limited: &'a Cell<bool>,
 }
 
 impl Iterator for Letters<'_> {
@@ -51,7 +55,7 @@ impl Iterator for Letters<'_> {
         } else {
             self.since_bracket + 1
         };
-        if self.is_limited && (count > 0 || self.since_bracket < BUFFERED_LETTERS) {
+        if self.is_limited.get() && (count > 0 || self.since_bracket < BUFFERED_LETTERS) {
             // With the scalar that may come with it.
             self.lookahead.set(
                 count
@@ -68,16 +72,32 @@ impl Iterator for Letters<'_> {
 }
 
 pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
-    let lookahead = &Cell::new(0);
+    // A block scalar that reaches the limit holds no tokens, so the next attempt reads it without one.
+    let mut blocks = Vec::new();
+    loop {
+        let known = blocks.len();
+        let result = sections(source, &mut blocks);
+        if blocks.len() == known {
+            return result;
+        }
+        source.nodes.set(0);
+    }
+}
+
+fn sections(source: &Source<'_>, blocks: &mut Vec<usize>) -> Result<Vec<Node>, Problem> {
+    let (lookahead, is_limited) = (&Cell::new(0), &Cell::new(true));
     let mut reader = Reader {
         source,
         parser: Parser::new(Letters {
             letters: source.text.chars(),
             since_bracket: BUFFERED_LETTERS,
-            is_limited: source.given.is_limited,
+            is_limited,
             lookahead,
         }),
         lookahead,
+        is_limited,
+        events: 0,
+        blocks,
         column: 0,
         anchors: HashMap::new(),
         copied: 0,
@@ -105,8 +125,16 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
 
 impl Reader<'_> {
     fn next(&mut self) -> Result<(Event, Place), Problem> {
+        self.events += 1;
+        self.is_limited
+            .set(self.source.given.is_limited && !self.blocks.contains(&self.events));
         let next = self.parser.next_token();
         if self.lookahead.replace(0) > MAX_LOOKAHEAD {
+            if let Ok((Event::Scalar(_, TScalarStyle::Literal | TScalarStyle::Folded, ..), _)) =
+                next
+            {
+                self.blocks.push(self.events);
+            }
             return Err(too_many_nodes(self.source.line(0)));
         }
         match next {
