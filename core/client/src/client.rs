@@ -70,6 +70,8 @@ pub(crate) struct Inner {
     rng: Mutex<fastrand::Rng>,
     next_lease_id: AtomicI64,
     pub(crate) session: SessionDriver,
+    /// This host's address according to a server on loopback.
+    pub(crate) host: tokio::sync::OnceCell<Option<std::net::IpAddr>>,
     /// Cancelled first when closing: new calls are refused, waiting ones end.
     pub(crate) closing: CancellationToken,
     /// Background tasks; they hold no reference to this, and end by `closing`.
@@ -151,6 +153,7 @@ impl Client {
                 finish,
                 abandon,
                 session,
+                host: tokio::sync::OnceCell::new(),
             }),
         })
     }

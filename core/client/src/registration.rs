@@ -20,7 +20,11 @@ use crate::holding::Hold;
 
 mod address;
 mod handover;
+mod host;
 mod leader;
+
+/// A warning must not hold up a registration for long.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What to register: a service, an address, and what callers should know.
 ///
@@ -198,28 +202,32 @@ impl Client {
         let (service, mut instance) = registration.check(&self.inner.options.namespace)?;
         let wildcard = Wildcard::parse(&instance.address);
         if let Some(wildcard) = wildcard {
-            let local = self.route().await?.local.ip();
+            let local = Box::pin(self.outward_route()).await?.local.ip();
             address::replace(&mut instance, wildcard.at(local));
         }
         let address = instance.address.clone();
         let is_up = instance.status == InstanceStatus::Up;
         let (standing, _) = self.inner.session.register(service, instance, hold).await?;
-        let route = self.inner.calls.sites().route();
-        let problem = route.and_then(|route| address::problem(&address, wildcard, route));
-        let service = &standing.name.0;
-        let warning =
-            problem.map(|problem| format!("{service} is registered at {address}, but {problem}"));
-        if let Some(warning) = warning.as_deref().filter(|_| !quiet) {
-            address::log(warning);
-        }
-        let registered = Registered {
+        let mut registered = Registered {
             standing,
             client: Arc::clone(&self.inner),
             address,
-            warning,
+            warning: None,
             armed: true,
             has_handed_over: AtomicBool::new(false),
         };
+        let (service, address) = (&registered.standing.name.0, &registered.address);
+        let mut route = self.inner.calls.sites().route();
+        if wildcard.is_some() || address::has_loopback_host(address) {
+            let outward = tokio::time::timeout(WARNING_TIMEOUT, Box::pin(self.outward_route()));
+            route = outward.await.ok().and_then(Result::ok).or(route);
+        }
+        let problem = route.and_then(|route| address::problem(address, wildcard, route));
+        registered.warning =
+            problem.map(|problem| format!("{service} is registered at {address}, but {problem}"));
+        if let Some(warning) = registered.warning().filter(|_| !quiet) {
+            address::log(warning);
+        }
         if is_up {
             registered.remove_placeholder().await;
         }
@@ -259,7 +267,7 @@ impl Registered {
     }
 
     /// Why consumers may be unable to call the address, and the fix: it has port 0, or is a
-    /// loopback address while the server is not. Unless the registration was
+    /// loopback address while the cluster spans hosts. Unless the registration was
     /// [quiet](Registration::quiet), this was logged, or written to standard error if the program
     /// has no `tracing` subscriber.
     #[must_use]

@@ -56,6 +56,10 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
             "forwarded" | "x-forwarded-for" => caller.source = None,
             FORWARDED_BY_EDGE => {
                 caller.credentials.forget_certificate();
+                caller.edge = Scope::forwarded().and_then(|_| {
+                    // The first one is verified.
+                    headers.get(name)?.to_str().ok()?.parse().ok()
+                });
                 caller.is_source_reported =
                     Scope::forwarded().is_some_and(|client| client.is_remote);
             }

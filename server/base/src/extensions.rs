@@ -33,6 +33,9 @@ pub trait Monitor: Send {
     /// The probes to run, each with its `host:port`.
     fn probes(&self) -> Vec<(String, v1::CheckProbe)>;
 
+    /// The request for one of those probes, if an edge node runs it.
+    fn agent_probe(&self, probe: usize) -> Option<v1::AgentProbe>;
+
     /// Counts a result of one of those probes. Returns whether to [`review`](Self::review) at once.
     fn record(&mut self, probe: usize, outcome: Outcome) -> bool;
 

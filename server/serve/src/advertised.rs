@@ -1,10 +1,11 @@
 //! The addresses that a member publishes. A wildcard host or port 0 is replaced where the right value is known, and
 //! whatever remains unreachable gets a warning.
 
-use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, ToSocketAddrs};
 
 use quorate_server_base::address;
 use quorate_server_config::{Config, ListenAddress, PeerUrl};
+use quorate_server_node::host::route_to;
 
 use crate::listener::Addresses;
 
@@ -53,19 +54,10 @@ pub(super) fn derive_peer_urls(config: &mut Config, addresses: &Addresses) {
     }
 }
 
-/// The local addresses from which a member is reached. Connecting a UDP socket sends nothing.
+/// The local addresses from which a member is reached.
 fn routes_to(member: &PeerUrl) -> impl Iterator<Item = SocketAddr> {
     let targets = member.address().to_socket_addrs();
-    targets.into_iter().flatten().filter_map(|target| {
-        let socket = UdpSocket::bind(if target.is_ipv4() {
-            "0.0.0.0:0"
-        } else {
-            "[::]:0"
-        })
-        .ok()?;
-        socket.connect(target).ok()?;
-        socket.local_addr().ok()
-    })
+    targets.into_iter().flatten().filter_map(route_to)
 }
 
 /// Where clients reach this member. A wildcard host becomes the host at which the other members reach it.

@@ -71,6 +71,10 @@ impl Service {
                     let site = site.clone();
                     move || site.has_leader()
                 },
+                {
+                    let site = site.clone();
+                    move || site.network()
+                },
             ),
             maintenance: Maintenance::default(),
             compaction_requests: watch::Sender::default(),

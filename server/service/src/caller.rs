@@ -31,6 +31,8 @@ pub struct Caller {
     pub source: Option<IpAddr>,
     /// Whether only an edge node on another host has seen `source`.
     pub is_source_reported: bool,
+    /// The id of the edge node that has forwarded the request.
+    pub edge: Option<u64>,
     /// Whether a read-only edge node has forwarded the request.
     pub is_read_only: bool,
     /// The namespace, in a protocol whose every request names one.

@@ -19,9 +19,9 @@ use quorate_proto::{convert, v1};
 use quorate_registry::{
     Consumer, Feed, Holder, PolicyGaps, Requester, ServicePolicy, ServiceWatch,
 };
-use quorate_server_base::address;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, to_error};
+use quorate_server_base::{address, version};
 use quorate_server_catalog::holder::Owner;
 use quorate_server_catalog::{catalog, gateways};
 use quorate_server_node::auth::{Auth, Identity};
@@ -387,6 +387,27 @@ impl Permitted {
             return None;
         };
         Some(edge.status.borrow().consul_datacenter.clone()).filter(|name| !name.is_empty())
+    }
+
+    /// The edge node that has forwarded a request, if it is its host's agent.
+    pub fn agent_of(&self, caller: &Caller) -> Result<Option<v1::HostAgent>, Error> {
+        let Some(edge) = caller
+            .edge
+            .filter(|_| self.cluster_version() >= version::INSTALLATION)
+        else {
+            return Ok(None);
+        };
+        let agent = self
+            .site
+            .traffic()
+            .edges()
+            .and_then(|edges| edges.agent(edge));
+        agent.ok_or_else(|| {
+            Error::new(
+                ErrorCode::Unavailable,
+                "the edge node has left this member; try again",
+            )
+        })
     }
 
     pub fn is_on_one_host(&self) -> bool {

@@ -23,7 +23,7 @@ impl RegistryService {
     ) -> Result<v1::RegisterResponse, Error> {
         let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Register)?;
         if let Some(instance) = &mut request.instance {
-            reachable::correct(instance, caller.source);
+            self.correct_address(instance, caller.source).await;
         }
         registry.register_as(&sender, request).await
     }

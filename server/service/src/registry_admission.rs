@@ -11,6 +11,7 @@ use quorate_registry::{Registry, Requester, Rights};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_node::auth::{Auth, Identity};
+use quorate_server_node::host::Network;
 use quorate_server_node::member::traffic::Traffic;
 use quorate_types::service::MAX_NAME;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
@@ -29,6 +30,7 @@ pub struct RegistryService {
     auth: Auth,
     /// Without a leader, this member may lack a newer user or grant.
     has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub(super) network: Arc<dyn Fn() -> Network + Send + Sync>,
     /// The template of links to traces; empty: none.
     pub(super) trace_url: Arc<str>,
     pub(super) throttle: Throttle,
@@ -42,12 +44,14 @@ impl RegistryService {
         trace_url: &str,
         throttle: Throttle,
         has_leader: impl Fn() -> bool + Send + Sync + 'static,
+        network: impl Fn() -> Network + Send + Sync + 'static,
     ) -> Self {
         Self {
             registry: Opaque::new(registry),
             traffic: Opaque::new(traffic),
             auth,
             has_leader: Arc::new(has_leader),
+            network: Arc::new(network),
             trace_url: trace_url.into(),
             throttle,
         }
@@ -63,6 +67,7 @@ impl RegistryService {
             "",
             Throttle::default(),
             || true,
+            Network::default,
         )
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_registry::Registry;
 use quorate_server_node::edge::Edge;
+use quorate_server_node::host::Network;
 use quorate_server_node::member::Member;
 use quorate_server_node::member::traffic::Traffic;
 use quorate_server_node::peers::PeerLinks;
@@ -67,6 +68,13 @@ impl Site {
         match self {
             Self::Member(admin, _) => admin.member.quotas(),
             Self::Edge(edge, _) => &edge.quotas,
+        }
+    }
+
+    pub(crate) fn network(&self) -> Network {
+        match self {
+            Self::Member(admin, _) => Network::of_member(&admin.member),
+            Self::Edge(edge, _) => edge.agent.network(&edge.status.borrow()),
         }
     }
 

@@ -32,6 +32,12 @@ pub(crate) struct Route {
     pub(crate) peer: SocketAddr,
 }
 
+impl Route {
+    pub(crate) fn is_loopback(self) -> bool {
+        self.local.ip().to_canonical().is_loopback()
+    }
+}
+
 /// Clones share their position among the endpoint's addresses.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
@@ -77,7 +83,7 @@ impl Handshaker {
 
 impl Connector {
     /// `timeout` is divided among the addresses, and applies again to the handshake. `route` is set by each connection
-    /// that opens.
+    /// that opens, but loopback replaces no other address.
     pub(super) fn new(
         timeout: Option<Duration>,
         tls: Option<quorate_tls::Connector>,
@@ -121,7 +127,12 @@ impl Service<Uri> for Connector {
             let socket = connecting.await?.into_inner();
             let (local, peer) = (socket.local_addr()?, socket.peer_addr()?);
             *previous.lock() = Some(peer.ip());
-            *route.lock() = Some(Route { local, peer });
+            {
+                let (mut known, new) = (route.lock(), Route { local, peer });
+                if !new.is_loopback() || known.is_none_or(Route::is_loopback) {
+                    *known = Some(new);
+                }
+            }
             Ok(TokioIo::new(match tls {
                 Some(tls) => {
                     tls.handshake(uri.host().unwrap_or_default(), socket)

@@ -89,6 +89,12 @@ fn ip(host: &str) -> Option<IpAddr> {
     Some(ip.to_canonical())
 }
 
+pub(super) fn has_loopback_host(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, _)| is_loopback(host))
+}
+
 fn is_loopback(host: &str) -> bool {
     let last_label = host.trim_end_matches('.').rsplit('.').next();
     last_label.is_some_and(|label| label.eq_ignore_ascii_case("localhost"))

@@ -297,6 +297,13 @@ impl Door for TestDoor {
         answer.map(Response::new).map_err(status)
     }
 
+    async fn locate(
+        &self,
+        _: Request<v1::LocateRequest>,
+    ) -> Result<Response<v1::LocateResponse>, Status> {
+        Err(Status::unimplemented("as in an earlier release"))
+    }
+
     async fn explain(
         &self,
         _: Request<v1::ExplainRequest>,

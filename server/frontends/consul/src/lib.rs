@@ -1,11 +1,12 @@
 //! Consul's catalog, health and agent API, on the addresses of `--listen-consul`.
 //!
-//! - `api`: the routes and their documents; `service`: the operations;
+//! - `api`: the routes and their documents; `service`: the operations; `sender`: a request's host;
 //! - `record`, `status`: a registration, and the states of its checks, in an instance's metadata.
 
 mod api;
 mod methods;
 mod record;
+mod sender;
 mod service;
 mod settings;
 mod status;

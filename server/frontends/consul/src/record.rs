@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quorate_proto::v1::HostAgent;
 use quorate_server_base::address;
+use quorate_server_service::is_same_host;
 use quorate_types::input;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,59 @@ pub(crate) struct Record {
     pub(crate) former_hosts: Vec<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) given: Given,
+
+    /// The edge node on whose host it was registered. Needs cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) agent: Option<Agent>,
+}
+
+/// A [`HostAgent`] on disk.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Agent {
+    name: String,
+    pub(crate) address: String,
+    pub(crate) source: String,
+}
+
+impl From<HostAgent> for Agent {
+    fn from(
+        HostAgent {
+            name,
+            address,
+            source,
+        }: HostAgent,
+    ) -> Self {
+        Self {
+            name,
+            address,
+            source,
+        }
+    }
+}
+
+impl From<&Agent> for HostAgent {
+    fn from(agent: &Agent) -> Self {
+        let Agent {
+            name,
+            address,
+            source,
+        } = agent.clone();
+        Self {
+            name,
+            address,
+            source,
+        }
+    }
+}
+
+impl Agent {
+    /// Whether a registration is of this agent's host. `address` is the instance's.
+    pub(crate) fn has(&self, record: &Record, address: &str) -> bool {
+        match &record.agent {
+            Some(other) => is_same_host(&self.into(), &other.into()),
+            None => record.is_from(address, &self.source) || record.is_from(address, &self.address),
+        }
+    }
 }
 
 /// The fields of a registration that are only returned. On disk.
@@ -114,6 +169,10 @@ pub(crate) struct CheckDetails {
     /// Whether it was added by itself, and so outlasts the next registration of its instance.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_separate: bool,
+    /// The `host:port` that the registration's agent probes. The check's `target` is then the members' substitute.
+    /// Needs cluster version 6.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) agent_target: Option<String>,
     /// These three are as they were given.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) notes: String,

@@ -366,6 +366,9 @@ impl PeerDoor {
                 let answer = self.edges.relay(from, detour).await;
                 peer_answer::Body::Registry(answer.unwrap_or_default())
             }
+            Some(Body::AgentProbe(probe)) => peer_answer::Body::AgentProbe(
+                Box::pin(crate::agent::relay(&self.member, *probe)).await,
+            ),
             Some(Body::Edges(_)) => peer_answer::Body::Edges(self.edges.list()),
             Some(Body::Detour(detour)) => self.pass_on(detour).await,
             Some(body) => match self.member.rejects_join(from, &body) {

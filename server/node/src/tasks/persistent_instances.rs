@@ -3,6 +3,7 @@
 //!
 //! So what there is needs a quorum to change, and how it is does not.
 
+mod delegated;
 mod monitored;
 
 use std::collections::{BTreeMap, HashMap};
@@ -47,6 +48,8 @@ struct Shared {
     registry: Registry,
     catalog: watch::Receiver<Catalog>,
     probes: Pool,
+    /// `None` without a member.
+    agents: Option<delegated::Agents>,
     connector: quorate_tls::Connector,
     extensions: Extensions,
     started: Instant,
@@ -120,6 +123,7 @@ async fn follow_definitions(member: Member, registry: Registry) {
         registry,
         catalog: member.store().catalog(),
         probes: Pool::new(member.options().limits.probes),
+        agents: Some(delegated::Agents::new(member.clone())),
         connector: member.options().tls.to_probes.clone(),
         extensions: member.options().extensions.clone(),
         started: Instant::now(),
@@ -302,6 +306,7 @@ mod tests {
             registry: Registry::new(RegistryOptions::new(1, 1, 1), Arc::new(SystemClock::new())),
             catalog: watch::channel(Catalog::default()).1,
             probes: Pool::new(128),
+            agents: None,
             connector: quorate_tls::Connector::default(),
             extensions: Extensions::default(),
             started: Instant::now(),

@@ -1,4 +1,4 @@
-//! Corrects, or warns about, the address of an instance that is registered without an SDK.
+//! Corrects, or warns about, an instance's address that other hosts cannot call.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
@@ -6,24 +6,74 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_proto::v1;
 use quorate_server_base::address;
+use quorate_server_base::printable::printable;
+use quorate_types::Error;
 
+use crate::{Caller, RegistryService};
+
+/// In the log. The instance has not been validated yet.
+const MAX_TEXT: usize = 512;
 /// Providers may register again with each heartbeat.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Replaces a wildcard host with `source`, the address that the request came from.
-pub(super) fn correct(instance: &mut v1::Instance, source: Option<IpAddr>) {
-    if let Some(address) = source.and_then(|source| with_source(&instance.address, source)) {
-        let given = std::mem::replace(&mut instance.address, address);
-        // The provider may send its heartbeats for the address that it gave.
-        if instance.id.is_empty() {
-            instance.id = given;
+impl RegistryService {
+    pub async fn locate(&self, caller: &Caller) -> Result<v1::LocateResponse, Error> {
+        caller.exempt();
+        self.user(caller)?;
+        let host = self.shared_host(caller.source).await;
+        Ok(v1::LocateResponse {
+            host: host.map(|host| host.to_string()).unwrap_or_default(),
+        })
+    }
+
+    /// For a client on this server's loopback, the address at which other hosts reach both.
+    pub async fn shared_host(&self, source: Option<IpAddr>) -> Option<IpAddr> {
+        source.filter(IpAddr::is_loopback)?;
+        Box::pin((self.network)().own_address()).await
+    }
+
+    /// Replaces a wildcard host with that of the client at `source`.
+    pub(super) async fn correct_address(
+        &self,
+        instance: &mut v1::Instance,
+        source: Option<IpAddr>,
+    ) {
+        if address::is_wildcard(&instance.address) {
+            let mut hosts = self.shared_host(source).await.into_iter().chain(source);
+            if let Some(address) = hosts.find_map(|host| with_source(&instance.address, host)) {
+                let given = std::mem::replace(&mut instance.address, address);
+                // The provider may send its heartbeats for the address that it gave.
+                if instance.id.is_empty() {
+                    instance.id = given;
+                }
+            }
+        }
+        self.review_address(&instance.id, &instance.address, source);
+    }
+
+    /// Earlier SDKs replace a wildcard with loopback at a server on loopback, and do not warn. That cannot be corrected
+    /// here, because a program that listens only on loopback sends the same.
+    pub(crate) fn review_addresses(&self, request: &v1::SessionRequest, source: Option<IpAddr>) {
+        for command in &request.commands {
+            if let Some(v1::session_command::Body::Register(register)) = &command.body
+                && let Some(instance) = &register.instance
+                && source.is_some_and(|source| source.is_loopback())
+            {
+                self.review_address(&instance.id, &instance.address, source);
+            }
         }
     }
-    let is_remote = source.is_some_and(|source| !source.is_loopback());
-    if let Some(warning) = address::instance_warning(&instance.address, is_remote)
-        && may_warn()
-    {
-        tracing::warn!(instance = instance.id, "{warning}");
+
+    /// Logs a warning if consumers cannot call an address.
+    pub fn review_address(&self, id: &str, given: &str, source: Option<IpAddr>) {
+        let spans_hosts = address::is_local(given)
+            && source.is_some_and(|source| !source.is_loopback() || (self.network)().spans_hosts());
+        if let Some(warning) = address::instance_warning(given, spans_hosts)
+            && may_warn()
+        {
+            let instance = printable(id, MAX_TEXT).to_string();
+            tracing::warn!(instance, "{}", printable(&warning, MAX_TEXT));
+        }
     }
 }
 

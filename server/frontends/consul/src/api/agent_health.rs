@@ -57,10 +57,10 @@ async fn respond(
             Box::pin(reader.read_from(query.origin.as_deref())).await?
         }
     };
-    let host = query.sender(api).host;
-    let all = registered(&views, query, host.as_deref());
+    let sender = query.sender(api)?;
+    let all = registered(&views, query, &sender);
     let mut found = Vec::from_iter(all.filter(|one| id.is_none_or(|id| one.entry.id() == id)));
-    let is_own = |one: &Listed<'_>| one.entry.is_from(host.as_deref());
+    let is_own = |one: &Listed<'_>| one.entry.is_from(&sender);
     if found.iter().any(is_own) {
         found.retain(is_own);
     }

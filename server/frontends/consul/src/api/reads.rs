@@ -1,6 +1,7 @@
 //! The handlers of Consul's queries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use axum::Json;
@@ -17,7 +18,8 @@ use super::error::{Rejection, invalid};
 use super::json::{self, Listed, listed};
 use super::request::{Listing, Query};
 use crate::record::CheckStatus;
-use crate::service::ServiceView;
+use crate::sender::Sender;
+use crate::service::{Entry, ServiceView};
 
 type Reply = Result<Response, Rejection>;
 
@@ -33,14 +35,21 @@ fn tagged<'a>(views: &'a [Arc<ServiceView>], query: &'a Query) -> impl Iterator<
     all.filter(move |one| query.all("tag").all(|tag| has(one, tag)))
 }
 
-/// Those of them that were registered through this API. A host's own come last, so they win among those with one ID.
+/// Those of them that the agent routes list. A host's own come last, so they win among those with one ID.
 pub(super) fn registered<'a>(
     views: &'a [Arc<ServiceView>],
     query: &'a Query,
-    host: Option<&str>,
+    sender: &Sender<'_>,
 ) -> std::vec::IntoIter<Listed<'a>> {
-    let mut all = Vec::from_iter(tagged(views, query).filter(|one| one.entry.record.is_some()));
-    all.sort_by_cached_key(|one| one.entry.is_from(host));
+    let mut all = Vec::from_iter(tagged(views, query).filter(|one| {
+        let Entry {
+            record, instance, ..
+        } = one.entry;
+        record
+            .as_ref()
+            .is_some_and(|record| sender.sees(record, &instance.address))
+    }));
+    all.sort_by_cached_key(|one| one.entry.is_from(sender));
     all.into_iter()
 }
 
@@ -132,10 +141,10 @@ pub(super) async fn nodes(State(api): State<Api>, Listing(query): Listing) -> Re
 }
 
 pub(super) async fn agent_services(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    let host = query.sender(&api).host;
+    let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
-        let found = registered(views, &query, host.as_deref())
-            .map(|one| (one.entry.id(), one.agent_service()));
+        let found =
+            registered(views, &query, &sender).map(|one| (one.entry.id(), one.agent_service()));
         encode(&BTreeMap::from_iter(found))
     })
     .await
@@ -146,9 +155,9 @@ pub(super) async fn agent_service(
     Listing(query): Listing,
     Path(id): Path<String>,
 ) -> Reply {
-    let host = query.sender(&api).host;
+    let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
-        let found = registered(views, &query, host.as_deref()).rfind(|one| one.entry.id() == id);
+        let found = registered(views, &query, &sender).rfind(|one| one.entry.id() == id);
         let unknown = || {
             Error::new(
                 ErrorCode::NotFound,
@@ -161,9 +170,9 @@ pub(super) async fn agent_service(
 }
 
 pub(super) async fn agent_checks(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    let host = query.sender(&api).host;
+    let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
-        let checks = registered(views, &query, host.as_deref()).flat_map(Listed::checks);
+        let checks = registered(views, &query, &sender).flat_map(Listed::checks);
         encode(&BTreeMap::from_iter(
             checks.map(|check| (check.check_id.clone(), check)),
         ))
@@ -173,9 +182,10 @@ pub(super) async fn agent_checks(State(api): State<Api>, Listing(query): Listing
 
 pub(super) async fn agent(State(api): State<Api>, _: Query) -> Json<Value> {
     let (datacenter, name) = (&*api.datacenter, &*api.node_name);
+    let address = api.consul.host_at(Ipv4Addr::LOCALHOST.into()).await;
     Json(json!({
-        "Config": {"Datacenter": datacenter, "NodeName": name, "Server": true},
-        "Member": {"Name": name, "Status": 1, "Tags": {"dc": datacenter}},
+        "Config": {"Datacenter": datacenter, "NodeName": name, "Server": !api.consul.is_edge()},
+        "Member": {"Name": name, "Addr": address, "Status": 1, "Tags": {"dc": datacenter}},
         "Meta": {},
     }))
 }

@@ -12,7 +12,8 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 
 use super::Api;
 use super::error::{Rejection, invalid};
-use crate::service::{Name, Sender, Subject};
+use crate::sender::Sender;
+use crate::service::{Name, Subject};
 
 /// Ignoring one of these would return instances that the client has excluded.
 const UNSUPPORTED: [&str; 4] = ["filter", "node-meta", "peer", "sameness-group"];
@@ -105,7 +106,7 @@ impl Query {
         Ok(query)
     }
 
-    pub(super) fn sender(&self, api: &Api) -> Sender<'_> {
+    pub(super) fn sender(&self, api: &Api) -> Result<Sender<'_>, Error> {
         api.consul.sender(&self.caller, &api.node_name)
     }
     fn check(&self) -> Result<(), Error> {

@@ -30,9 +30,13 @@ struct CheckUpdate {
 
 pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -> Reply {
     let definition: ServiceDefinition = read(body).await?;
-    let (new, checks) = definition.registration(&query.namespace, query.caller.source)?;
+    let sender = query.sender(&api)?;
+    let host = match sender.source() {
+        Some(source) => Some(api.consul.host_at(source).await),
+        None => None,
+    };
+    let (new, checks) = definition.registration(&query.namespace, host)?;
     let replaces_checks = query.flag("replace-existing-checks")?.unwrap_or_default();
-    let sender = query.sender(&api);
     Ok(Box::pin(api.consul.register(&sender, new, checks, replaces_checks)).await?)
 }
 
@@ -41,7 +45,7 @@ pub(super) async fn deregister(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    let (sender, id) = (query.sender(&api), query.name(&id));
+    let (sender, id) = (query.sender(&api)?, query.name(&id));
     Ok(api.consul.deregister(&sender, &id).await?)
 }
 
@@ -53,7 +57,7 @@ pub(super) async fn maintenance(
     let enable = query.flag("enable")?;
     let enable = enable.ok_or_else(|| invalid("pass enable=true or enable=false"))?;
     let reason = enable.then(|| query.get("reason").unwrap_or_default().to_owned());
-    let (sender, id) = (query.sender(&api), query.name(&id));
+    let (sender, id) = (query.sender(&api)?, query.name(&id));
     Ok(api.consul.set_maintenance(&sender, &id, reason).await?)
 }
 
@@ -61,7 +65,7 @@ pub(super) async fn add_check(State(api): State<Api>, query: Query, body: Body) 
     let (service, new) = read::<CheckDefinition>(body)
         .await?
         .separate(&query.namespace)?;
-    let sender = query.sender(&api);
+    let sender = query.sender(&api)?;
     Ok(Box::pin(api.consul.add_check(&sender, &service, new)).await?)
 }
 
@@ -70,7 +74,7 @@ pub(super) async fn remove_check(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    let (sender, id) = (query.sender(&api), query.name(&id));
+    let (sender, id) = (query.sender(&api)?, query.name(&id));
     Ok(api.consul.remove_check(&sender, &id).await?)
 }
 
@@ -91,7 +95,7 @@ pub(super) async fn heartbeat(
         }
         _ => return Err(unsupported()),
     };
-    let (sender, id) = (query.sender(&api), query.name(&id));
+    let (sender, id) = (query.sender(&api)?, query.name(&id));
     Ok(Box::pin(api.consul.heartbeat(&sender, &id, state)).await?)
 }
 

@@ -4,26 +4,20 @@ use std::sync::Arc;
 
 use quorate_auth::ServiceRight::Register;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
-use quorate_server_service::{Caller, Permitted};
-use quorate_types::{Error, ErrorCode};
+use quorate_server_base::{address, version};
+use quorate_server_service::Permitted;
+use quorate_types::{Error, ErrorCode, Instance};
 
 use super::commit::Change;
 use super::edit::Edit;
 use super::ownership::find;
 use super::{ConsulService, DefinedCheck, Name, Registration, probe_target};
 use crate::record::{CheckKind, CheckStatus};
+use crate::sender::Sender;
 use crate::status::{CheckState, States};
 
 /// How often a request chooses its registration, while other members change that.
 const ATTEMPTS: usize = 8;
-
-/// A caller, and the host that it stands for.
-pub(crate) struct Sender<'a> {
-    pub(crate) caller: &'a Caller,
-    /// `None` behind a proxy.
-    pub(crate) host: Option<String>,
-}
 
 /// A check with its first status.
 pub(crate) type NewCheck = (DefinedCheck, CheckStatus);
@@ -41,10 +35,20 @@ impl ConsulService {
         user.require(&new.service, Register)?;
         let first = first_states(&checks);
         let mut checks = Vec::from_iter(checks.into_iter().map(|(check, _)| check));
-        let right = probe_target::admit(&user, &new.service, &mut checks, sender.caller).await?;
+        new.record.agent = sender.local_agent().cloned();
+        let right = probe_target::admit(&user, &new, &mut checks, sender).await?;
         new.set_checks(checks)?;
         new.record.host.clone_from(&sender.host);
+        if let Some(agent) = &new.record.agent {
+            new.record.host = Some(agent.source.clone());
+        }
         new.clone().settled()?;
+        if address::is_local(&new.instance.address) {
+            let Instance { id, address, .. } = &new.instance;
+            self.service
+                .registry()
+                .review_address(id, address, sender.source());
+        }
         if user.has_leader() {
             // A new cluster gets its version a moment after its start.
             drop(require_version(&user, version::POLICIES).await);
@@ -126,7 +130,7 @@ impl ConsulService {
         until_current(move || async move {
             let one = self.service_of(user, sender, service).await?;
             let mut added = [new.0.clone()];
-            let right = probe_target::admit(user, &one.service, &mut added, sender.caller).await?;
+            let right = probe_target::admit(user, &one, &mut added, sender).await?;
             let [added] = added;
             let change = Change {
                 right,
@@ -178,13 +182,13 @@ impl ConsulService {
         id: &Name,
     ) -> Result<Arc<Registration>, Error> {
         let is_current = self.service.catch_up().await;
-        let (directory, host) = (self.state.directory(), sender.host.as_deref());
+        let directory = self.state.directory();
         match find(
             &directory,
             &directory.by_client_id,
             ("service", id),
             user,
-            host,
+            sender,
         ) {
             Err(error) if error.code() == ErrorCode::NotFound && !is_current => {
                 Err(super::commit::no_quorum())
@@ -200,13 +204,7 @@ impl ConsulService {
         id: &Name,
     ) -> Result<Arc<Registration>, Error> {
         let directory = self.state.directory();
-        find(
-            &directory,
-            &directory.by_check,
-            ("check", id),
-            user,
-            sender.host.as_deref(),
-        )
+        find(&directory, &directory.by_check, ("check", id), user, sender)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_server_base::printable::printable;
+use quorate_server_service::may_run_checks_of;
 use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 
@@ -120,6 +121,12 @@ fn inherit(new: &mut Registration, old: &Registration, replaces_checks: bool) ->
     } else if !replaces_checks && old.service == new.service {
         let mut kept = old.checks();
         kept.retain(|one| one.check.details.is_separate && !new.record.has_check(&one.check.id));
+        let agents = new.record.agent.as_ref().zip(old.record.agent.as_ref());
+        if !agents.is_some_and(|(new, old)| may_run_checks_of(&new.into(), &old.into())) {
+            // Their secrets were not meant for this agent.
+            kept.iter_mut()
+                .for_each(|one| one.check.details.agent_target = None);
+        }
         new.set_checks([new.checks(), kept].concat())?;
     }
     Ok(())

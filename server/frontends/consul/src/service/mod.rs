@@ -1,4 +1,4 @@
-//! The operations of Consul's catalog, health and agent API. The whole cluster acts as one Consul agent.
+//! The operations of Consul's catalog, health and agent API. The members act as one agent, and an edge node as its host's.
 //!
 //! A registration is a persistent instance, because Consul's clients never register again by themselves. The states of
 //! its checks are in the available plane, in its live instance.
@@ -41,7 +41,7 @@ use quorate_server_catalog::links;
 use quorate_server_service::{Caller, Service, Trusted};
 use quorate_types::Error;
 
-pub(crate) use self::agent::{NewCheck, Sender};
+pub(crate) use self::agent::NewCheck;
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
 use self::journal::Journal;
@@ -51,6 +51,7 @@ pub(crate) use self::reader::Subject;
 pub(crate) use self::registration::{DefinedCheck, Registration};
 pub(crate) use self::upkeep::PENDING;
 pub(crate) use self::view::{Entry, ServiceView};
+use crate::sender::Sender;
 
 /// Consul's operations; cheap to clone.
 #[derive(Clone)]
@@ -115,13 +116,31 @@ impl ConsulService {
     }
 
     /// The host that a caller stands for. Over loopback that is the host of this `member`.
-    pub(crate) fn sender<'a>(&self, caller: &'a Caller, member: &str) -> Sender<'a> {
+    pub(crate) fn sender<'a>(&self, caller: &'a Caller, member: &str) -> Result<Sender<'a>, Error> {
         let host = caller.source.map(|source| match source {
             _ if source.is_loopback() && !self.state.server.is_on_one_host() => member.to_owned(),
             IpAddr::V6(_) if source.is_loopback() => Ipv4Addr::LOCALHOST.to_string(),
             _ => source.to_string(),
         });
-        Sender { caller, host }
+        let agent = self.state.server.agent_of(caller)?.map(Into::into);
+        Ok(Sender {
+            caller,
+            host,
+            agent,
+        })
+    }
+
+    /// The address at which other hosts reach a client.
+    pub(crate) async fn host_at(&self, source: IpAddr) -> IpAddr {
+        self.service
+            .registry()
+            .shared_host(Some(source))
+            .await
+            .unwrap_or(source)
+    }
+
+    pub(crate) fn is_edge(&self) -> bool {
+        self.state.server.is_edge()
     }
 
     /// This cluster's region, and those that it imports.

@@ -123,6 +123,16 @@ impl Monitor for Checks {
         probes.collect()
     }
 
+    fn agent_probe(&self, probe: usize) -> Option<v1::AgentProbe> {
+        let DefinedCheck { check, probe } = &self.probes[probe].defined;
+        Some(v1::AgentProbe {
+            agent: Some(self.registration.record.agent.as_ref()?.into()),
+            edge_id: 0,
+            target: check.details.agent_target.clone()?,
+            check: probe.clone(),
+        })
+    }
+
     /// As in Consul, a warning counts as a success.
     fn record(&mut self, probe: usize, outcome: Outcome) -> bool {
         let one = &mut self.probes[probe];

@@ -19,6 +19,7 @@ use super::directory::{Directory, HeldChange, Users};
 use super::edit::{Version, unknown};
 use super::{Name, Registration, State};
 use crate::record::CheckStatus;
+use crate::sender::Sender;
 use crate::status::States;
 
 /// How long a new registration gets to pass a check before another host's may replace it.
@@ -31,18 +32,20 @@ pub(super) fn find(
     users: &Users,
     (kind, name): (&str, &Name),
     user: &Permitted,
-    host: Option<&str>,
+    sender: &Sender<'_>,
 ) -> Result<Arc<Registration>, Error> {
+    let host = sender.host.as_deref();
+    let candidates =
+        || (users.of(name)).filter(|one| sender.may_change(&one.record, &one.instance.address));
     let is_permitted = |one: &&Arc<Registration>| user.require(&one.service, Register).is_ok();
-    let own = users.of(name);
-    let own = own.filter(|one| host.is_some_and(|host| one.is_from(host)));
+    let own = candidates().filter(|one| sender.owns(&one.record, &one.instance.address));
     let own = own.filter(is_permitted);
     if let Some(own) = own.min_by_key(|one| Some(one.host()) != host) {
         return Ok(Arc::clone(own));
     }
-    let mut others = Vec::from_iter(users.of(name).filter(is_permitted));
+    let mut others = Vec::from_iter(candidates().filter(is_permitted));
     if others.is_empty() {
-        (users.of(name)).try_for_each(|one| user.require(&one.service, Register))?;
+        candidates().try_for_each(|one| user.require(&one.service, Register))?;
         return Err(unknown(kind, name));
     }
     let id = printable(&name.id, MAX_ID);
@@ -85,7 +88,7 @@ impl State {
             return Ok(Some(Arc::clone(own)));
         }
         for one in &all {
-            if one.service == new.service && !self.may_be_alive(one).await {
+            if one.may_have_moved(new) && !self.may_be_alive(one).await {
                 return Ok(Some(Arc::clone(one)));
             }
         }
@@ -129,12 +132,12 @@ impl State {
         is_known.then(|| States::of(live.as_ref()))
     }
 
-    /// Whether the live instance with a registration's ID is another host's, and has a check. Without a quorum, that is
+    /// Whether the live instance with a registration's ID is another host's, and must stay. Without a quorum, that is
     /// the only sign of a registration through another member.
     pub(super) async fn is_taken(&self, one: &Registration) -> bool {
         let live = self.server.instance(&one.service, &one.instance.id).await;
         let rival = live.and_then(|live| one.rival_in(&live));
-        rival.is_some_and(|rival| rival.record.check.is_some())
+        rival.is_some_and(|rival| rival.record.check.is_some() || !rival.may_have_moved(one))
     }
 }
 
@@ -171,7 +174,7 @@ impl Directory {
         let is_later = occupant.record.changed_at_ms > held.at_ms;
         let earlier = if is_later { subject } else { occupant };
         let is_replacement = earlier.record.check.is_none()
-            && occupant.service == subject.service
+            && occupant.may_have_moved(subject)
             && occupant.client_name() == subject.client_name();
         Some(if is_replacement {
             name.clone()

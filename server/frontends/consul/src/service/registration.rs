@@ -189,8 +189,19 @@ impl Registration {
 
     pub(super) fn shares_host(&self, other: &Self) -> bool {
         let address = &other.instance.address;
-        self.is_from(other.host())
-            || (!address::is_local(address) && self.is_from(host_of(address)))
+        match (&self.record.agent, &other.record.agent) {
+            (Some(agent), _) => agent.has(&other.record, address),
+            (_, Some(agent)) => agent.has(&self.record, &self.instance.address),
+            _ => {
+                self.is_from(other.host())
+                    || (!address::is_local(address) && self.is_from(host_of(address)))
+            }
+        }
+    }
+
+    /// Whether either may be the other's program at a new address. An agent's IDs are its own.
+    pub(super) fn may_have_moved(&self, other: &Self) -> bool {
+        self.service == other.service && self.record.agent.is_none() && other.record.agent.is_none()
     }
 
     /// Whether both are versions of one host's registration. Cluster version 4 records no hosts.
@@ -202,7 +213,14 @@ impl Registration {
 
     /// A name for its client's ID on its host, which stays when its instance gets another ID.
     pub(super) fn identity(&self) -> Name {
-        match &self.record.host {
+        let host = match &self.record.agent {
+            // Behind NAT.
+            Some(agent) if agent.address != agent.source => {
+                Some(format!("{}\0{}", agent.source, agent.address))
+            }
+            _ => self.record.host.clone(),
+        };
+        match host {
             Some(host) => Name::new(
                 self.service.namespace(),
                 &format!("{}\0{host}", self.client_name().id),

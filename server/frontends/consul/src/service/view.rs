@@ -12,6 +12,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 use super::State;
 use super::directory::Registrations;
 use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, tags};
+use crate::sender::Sender;
 use crate::status::States;
 
 pub(crate) struct ServiceView {
@@ -154,10 +155,9 @@ impl Entry {
         given.unwrap_or(&self.instance.id)
     }
 
-    /// Whether a host has registered it through Consul's API.
-    pub(crate) fn is_from(&self, host: Option<&str>) -> bool {
-        let both = self.record.as_ref().zip(host);
-        both.is_some_and(|(record, host)| record.is_from(&self.instance.address, host))
+    /// Whether a sender's host has registered it through Consul's API.
+    pub(crate) fn is_from(&self, sender: &Sender<'_>) -> bool {
+        (self.record.as_ref()).is_some_and(|record| sender.owns(record, &self.instance.address))
     }
 
     /// Changes with its definition. Where heartbeats are counted, the revision would change with each of them.

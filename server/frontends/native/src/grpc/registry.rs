@@ -68,6 +68,14 @@ impl Registry for RegistryApi {
         self.encode(self.service.heartbeat(&caller, request).await)
     }
 
+    async fn locate(
+        &self,
+        request: Request<v1::LocateRequest>,
+    ) -> Result<Response<v1::LocateResponse>, Status> {
+        let (caller, _) = caller::split(request);
+        self.encode(self.service.locate(&caller).await)
+    }
+
     async fn discover(
         &self,
         request: Request<v1::DiscoverRequest>,

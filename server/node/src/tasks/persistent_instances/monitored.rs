@@ -30,16 +30,31 @@ pub(super) async fn keep(
     let log = &Mutex::new((registry.probe_log(key, id), vec![false; probes.len()]));
     let mut probing = Vec::new();
     for (index, (target, check)) in probes.iter().enumerate() {
+        let agents = shared
+            .agents
+            .as_ref()
+            .zip(monitor.lock().agent_probe(index));
+        let mut delegated = agents.map(|(agents, probe)| agents.delegate(probe));
         probing.push(async move {
             let Some(settings) = &check.probe else { return };
             let mut lane = Lane::default();
             loop {
                 let is_auth_enabled = shared.catalog.borrow().auth().is_enabled();
                 let start = || checks::run(check, target, &shared.connector, is_auth_enabled);
-                let outcome = match shared.probes.run(holder, &mut lane, start).await {
-                    Ok(()) => Outcome::Passed,
-                    Err(error) if error.is::<Busy>() => Outcome::Busy(probe::output(&error)),
-                    Err(error) => Outcome::Failed(probe::output(&error)),
+                let own = async {
+                    match shared.probes.run(holder, &mut lane, start).await {
+                        Ok(()) => Outcome::Passed,
+                        Err(error) if error.is::<Busy>() => Outcome::Busy(probe::output(&error)),
+                        Err(error) => Outcome::Failed(probe::output(&error)),
+                    }
+                };
+                let outcome = match &mut delegated {
+                    Some(delegated) => Box::pin(delegated.run(holder, own)).await,
+                    None => Some(own.await),
+                };
+                let Some(outcome) = outcome else {
+                    pause(settings).await;
+                    continue;
                 };
                 {
                     let mut log = log.lock();

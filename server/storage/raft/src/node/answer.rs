@@ -90,6 +90,7 @@ impl Node {
                 | PeerRequest::TrafficFetch(_)
                 | PeerRequest::Registry(_)
                 | PeerRequest::Edges(_)
+                | PeerRequest::AgentProbe(_)
                 | PeerRequest::Detour(_) => {
                     Err(refusal(RefusalReason::Invalid, "not a Raft request"))
                 }

@@ -1,0 +1,49 @@
+//! The address of this host, for a client whose server is on loopback. That server knows how other hosts reach both.
+
+use std::net::{IpAddr, UdpSocket};
+use std::sync::Arc;
+
+use quorate_proto::v1::LocateRequest;
+use quorate_proto::v1::registry_client::RegistryClient;
+use quorate_types::{Error, ErrorCode};
+
+use crate::client::Client;
+use crate::driver::call::{Repeat, timed};
+use crate::driver::connection::Connection;
+use crate::driver::connector::Route;
+use crate::error::Operation;
+
+impl Client {
+    /// As [`route`](Self::route), with this host's address in the place of loopback if the cluster spans hosts.
+    pub(super) async fn outward_route(&self) -> Result<Route, Error> {
+        let route = self.route().await?;
+        if !route.is_loopback() {
+            return Ok(route);
+        }
+        let host = self.inner.host.get_or_try_init(|| Box::pin(self.locate()));
+        let host = *host.await?;
+        // The request may have gone to a server on another host.
+        let mut route = self.inner.calls.sites().route().unwrap_or(route);
+        if let Some(host) = host.filter(|_| route.is_loopback()) {
+            route.local.set_ip(host);
+            route.peer.set_ip(host);
+        }
+        Ok(route)
+    }
+
+    async fn locate(&self) -> Result<Option<IpAddr>, Error> {
+        let attempt = |connection: Arc<Connection>, time| {
+            let mut registry = RegistryClient::new(connection.channel());
+            async move { registry.locate(timed(LocateRequest {}, time)).await }
+        };
+        let operation = Operation::plain("register").without_quorum();
+        let response = self
+            .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
+        let host = match response.await {
+            Err(error) if error.code() == ErrorCode::Unimplemented => return Ok(None),
+            response => response?.host.parse::<IpAddr>().ok(),
+        };
+        // Through a tunnel, the server is on another host.
+        Ok(host.filter(|host| UdpSocket::bind((*host, 0)).is_ok()))
+    }
+}

@@ -1,0 +1,154 @@
+//! Has a check's probes run by the edge node on its host. The member's own probe stands in while that is away.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use quorate_proto::v1::{AgentProbe, agent_probe_result};
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_server_base::extensions::Outcome;
+use quorate_server_base::probe::{Lane, Pool};
+use quorate_server_base::{address, version};
+use quorate_server_catalog::holder::Holder;
+use tokio::time::{Instant, timeout};
+
+use crate::agent;
+use crate::member::Member;
+
+/// Of one slot leader.
+const MAX_IN_FLIGHT: usize = 1_024;
+/// How long a check on loopback keeps its status while its edge node restarts, or moves to another member.
+const GRACE: Duration = Duration::from_secs(10);
+/// For the member's repetition of a probe that has failed at the edge node. A firewall may drop it.
+const REPEAT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The way from this member to all agents.
+pub(super) struct Agents {
+    member: Member,
+    probes: Pool,
+}
+
+/// One check.
+pub(super) struct Delegated<'a> {
+    agents: &'a Agents,
+    probe: AgentProbe,
+    /// The ids of the upstream and of the edge node that gave the last result.
+    route: Mutex<Option<(u64, u64)>>,
+    lane: Lane,
+    has_passed: bool,
+    absent_since: Option<Instant>,
+}
+
+impl Agents {
+    pub(super) fn new(member: Member) -> Self {
+        Self {
+            member,
+            probes: Pool::new(MAX_IN_FLIGHT),
+        }
+    }
+
+    pub(super) fn delegate(&self, probe: AgentProbe) -> Box<Delegated<'_>> {
+        Box::new(Delegated {
+            agents: self,
+            probe,
+            route: Mutex::default(),
+            lane: Lane::default(),
+            has_passed: false,
+            absent_since: None,
+        })
+    }
+}
+
+impl Delegated<'_> {
+    /// Probes once. `own` is the member's probe of the host's address. `None` if there is no result that counts.
+    pub(super) async fn run(
+        &mut self,
+        holder: &Holder,
+        own: impl Future<Output = Outcome>,
+    ) -> Option<Outcome> {
+        let (started, mut lane) = (Instant::now(), self.lane);
+        let start = || async {
+            match self.request().await {
+                Some(Outcome::Passed) => Ok(()),
+                other => Err(other),
+            }
+        };
+        let result = self.agents.probes.run(holder, &mut lane, start).await;
+        self.lane = lane;
+        let Some(outcome) = result.err().unwrap_or(Some(Outcome::Passed)) else {
+            let since = *self.absent_since.get_or_insert(started);
+            let may_return = address::is_local(&self.probe.target) && since.elapsed() < GRACE;
+            return match own.await {
+                Outcome::Failed(_) if may_return => None,
+                Outcome::Failed(why) => Some(Outcome::Failed(format!(
+                    "the host's edge node did not run the check, and from a member: {why}"
+                ))),
+                other => Some(other),
+            };
+        };
+        self.absent_since = None;
+        self.has_passed |= !matches!(outcome, Outcome::Failed(_));
+        if self.has_passed {
+            return Some(outcome);
+        }
+        // The check may need the members' CAs or client certificate, or its program may not listen on loopback.
+        let repeated = timeout(REPEAT_TIMEOUT, own).await.ok();
+        Some(
+            repeated
+                .filter(|it| !matches!(it, Outcome::Failed(_)))
+                .unwrap_or(outcome),
+        )
+    }
+
+    /// Tries the last upstream, and then all other members.
+    async fn request(&self) -> Option<Outcome> {
+        let member = &self.agents.member;
+        if member.options().cluster_version.get() < version::INSTALLATION {
+            return None;
+        }
+        let last = self.route.lock().take();
+        if let Some((upstream, edge_id)) = last
+            && let Some(outcome) = self.request_through(upstream, edge_id).await
+        {
+            return Some(outcome);
+        }
+        let mut requests = FuturesUnordered::new();
+        for one in member.node().status().members {
+            if last.is_none_or(|(upstream, _)| upstream != one.id) {
+                requests.push(self.request_through(one.id, 0));
+            }
+        }
+        loop {
+            if let Some(outcome) = requests.next().await? {
+                return Some(outcome);
+            }
+        }
+    }
+
+    async fn request_through(&self, upstream: u64, edge_id: u64) -> Option<Outcome> {
+        let member = &self.agents.member;
+        let probe = AgentProbe {
+            edge_id,
+            ..self.probe.clone()
+        };
+        let result = if upstream == member.options().member_id {
+            agent::relay(member, probe).await
+        } else {
+            let call = member
+                .peers()
+                .call(upstream, PeerRequest::AgentProbe(probe.into()));
+            match timeout(agent::timeout(&self.probe), call).await {
+                Ok(Ok(PeerAnswer::AgentProbe(result))) => result,
+                _ => return None,
+            }
+        };
+        let outcome = match result.outcome? {
+            agent_probe_result::Outcome::Passed(_) => Outcome::Passed,
+            agent_probe_result::Outcome::Busy(output) => Outcome::Busy(output),
+            agent_probe_result::Outcome::Failed(output) => Outcome::Failed(output),
+        };
+        *self.route.lock() = Some((upstream, result.edge_id));
+        Some(outcome)
+    }
+}
