@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
+use quorate_proto::log::LogEntry;
 use quorate_proto::snapshot::{ArchiveFile, ReplayStart};
 use quorate_server_archive::{Name, Recipients, create_private};
 use quorate_server_base::clock::now_ms;
@@ -17,6 +18,8 @@ pub(crate) struct Saved {
     pub(crate) path: PathBuf,
     pub(crate) name: Name,
     fingerprint: u64,
+    /// Lets a restore find the backup in the log that another member has archived.
+    last_entry: Option<LogEntry>,
     start: ReplayStart,
 }
 
@@ -45,6 +48,7 @@ impl Saved {
                 revision: source.revision(),
             },
             fingerprint: crate::archiver::fingerprint(member, recipients, index).unwrap_or(0),
+            last_entry: member.node().history().newest_commands(index),
             start,
         };
         let mut write = || {
@@ -68,6 +72,7 @@ impl Saved {
         let encrypted = Self {
             path: directory.join(format!("encrypted-{:x}.partial", options.member_id)),
             start: saved.start.clone(),
+            last_entry: saved.last_entry.clone(),
             ..saved
         };
         let encrypt = || {
@@ -85,7 +90,7 @@ impl Saved {
             name: self.name.start(),
             fingerprint: self.fingerprint,
             revision: self.name.revision,
-            entries: Vec::new(),
+            entries: Vec::from_iter(self.last_entry.clone()),
             start: Some(self.start.clone()),
         }
     }

@@ -5,10 +5,12 @@
 //!
 //! - `destination`: a directory, or `s3`; `name`: the files' names; `format`: the content of the archive's files;
 //! - `encryption`: the age format around any file; `fault`: the kinds of errors;
-//! - `range`: the states that a set of files can restore; `plan`: the files for one of them. Both are pure.
+//! - `range`: the states that a set of files can restore; `plan`: the files for one of them. Both are pure;
+//! - `ancestry`: which histories have the same log.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
+mod ancestry;
 mod destination;
 mod encryption;
 mod fault;

@@ -7,6 +7,8 @@ use crate::{LogName, Name, Range};
 
 /// How many ranges an error lists.
 const MAX_LISTED: usize = 3;
+/// How long after a new leader's first backup the former leader's last file may be dated, as their clocks differ.
+const HANDOVER_MS: u64 = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -46,7 +48,36 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// The target is in no range, or in more than one history.
     pub fn new(ranges: &'a [Range], target: Target) -> Result<Self, Failure> {
-        let newest = &ranges[ranges.len() - 1];
+        let (plan, mut rivals) = Self::with_rivals(ranges, target)?;
+        let range = plan.range;
+        if !rivals.is_empty() {
+            rivals.push(range);
+            let message = format!(
+                "the target fits several histories of a cluster that was emptied or restored: {}; see 'quorate snapshot list \
+                 --backups', and give one backup instead of the location, with a target: without one, all changes after that backup are lost",
+                listed(rivals.into_iter())
+            );
+            return Err(Failure::new(Exit::Usage, message));
+        }
+        if target == Target::Latest && range.ends_at_gap {
+            let message = format!(
+                "the log archive lacks the entries after index {}, and has later ones; put the missing file back, or restore \
+                 {range} with --to-revision {}, which loses all later changes",
+                range.last_index(),
+                range.last_revision()
+            );
+            return Err(Failure::new(Exit::Storage, message));
+        }
+        Ok(plan)
+    }
+
+    /// The plan in the history that reaches furthest, and the ranges that by their names may give the target another meaning.
+    pub(crate) fn with_rivals(
+        ranges: &'a [Range],
+        target: Target,
+    ) -> Result<(Self, Vec<&'a Range>), Failure> {
+        let reach = |range: &&Range| (range.last_index(), *range.newest());
+        let newest = ranges.iter().max_by_key(reach).unwrap_or(&ranges[0]);
         let mut clusters = Vec::from_iter(
             ranges
                 .iter()
@@ -67,7 +98,7 @@ impl<'a> Plan<'a> {
                 vec![(0, Stop::Revision(revision))]
             }
             Target::Time(unix_ms) => range.stops_at(unix_ms),
-            Target::Latest if range == newest || rivals(range, newest) => {
+            Target::Latest if range == newest => {
                 vec![(0, Stop::Index(range.last_index()))]
             }
             Target::Revision(_) | Target::Latest => Vec::new(),
@@ -78,6 +109,12 @@ impl<'a> Plan<'a> {
                 .map(move |(width, stop)| (width, range, stop))
         });
         let found = Vec::from_iter(found);
+        let furthest = found.iter().map(|(_, range, _)| *range).max_by_key(reach);
+        let history = furthest.map(|range| range.first().history);
+        let (mut found, others): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .partition(|(_, range, _)| Some(range.first().history) == history);
+        found.sort_by_key(|(_, range, _)| *range.newest());
         // A clock that jumps past the time leaves a wider interval than one that runs past it. Of equals, the last wins.
         let Some(&(_, range, stop)) = found.iter().rev().min_by_key(|(width, ..)| *width) else {
             let target = match target {
@@ -97,32 +134,18 @@ impl<'a> Plan<'a> {
             );
             return Err(Failure::new(Exit::NotFound, message));
         };
-        let is_other = |other: &Range| other.first().history != range.first().history;
-        if found.iter().any(|(_, other, _)| is_other(other))
-            || (target == Target::Latest && found.len() > 1)
-        {
-            let message = format!(
-                "the target fits several histories of a cluster that was emptied or restored: {}; see 'quorate snapshot list \
-                 --backups', and give one backup instead of the location, with a target: without one, all changes after that backup are lost",
-                listed(found.iter().map(|(_, range, _)| *range))
-            );
-            return Err(Failure::new(Exit::Usage, message));
+        let mut rivals = Vec::from_iter(others.into_iter().map(|(_, other, _)| other));
+        if target == Target::Latest {
+            rivals.extend(ranges.iter().filter(|other| may_be_later(other, range)));
         }
-        if target == Target::Latest && range.ends_at_gap {
-            let message = format!(
-                "the log archive lacks the entries after index {}, and has later ones; put the missing file back, or restore \
-                 {range} with --to-revision {}, which loses all later changes",
-                range.last_index(),
-                range.last_revision()
-            );
-            return Err(Failure::new(Exit::Storage, message));
-        }
-        let has_clock_stepped = matches!(target, Target::Time(_)) && found.len() > 1;
-        Ok(Self {
+        rivals.dedup();
+        rivals.retain(|other| !precedes(other, range));
+        let plan = Self {
             range,
             stop,
-            has_clock_stepped,
-        })
+            has_clock_stepped: matches!(target, Target::Time(_)) && found.len() > 1,
+        };
+        Ok((plan, rivals))
     }
 
     /// The newest backup that is not beyond this index and revision, and the log files from there up to that index.
@@ -137,11 +160,20 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// Whether `range` is not just an earlier part of the cluster that has written `newest`.
-fn rivals(range: &Range, newest: &Range) -> bool {
-    let is_concurrent = range.first().history != newest.first().history
-        && range.until_ms() > newest.newest().unix_ms;
-    is_concurrent || range.last_index() > newest.last_index()
+/// Whether `range` may have been written after `furthest`, as by a cluster that was emptied.
+fn may_be_later(range: &Range, furthest: &Range) -> bool {
+    let is_other = range.first().history != furthest.first().history;
+    let is_concurrent = is_other && range.until_ms() > furthest.newest().unix_ms;
+    is_concurrent || ((is_other || !range.has_log()) && range.newest() > furthest.newest())
+}
+
+/// Whether `range` ends before `later` begins, by index, revision and time alike.
+fn precedes(range: &Range, later: &Range) -> bool {
+    let start = later.first();
+    range.last_index() < start.index
+        && range.last_revision() <= start.revision
+        && range.first().unix_ms < start.unix_ms
+        && range.until_ms() <= start.unix_ms + HANDOVER_MS
 }
 
 fn listed<'a>(ranges: impl ExactSizeIterator<Item = &'a Range>) -> String {

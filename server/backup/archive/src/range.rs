@@ -5,7 +5,7 @@ use std::fmt;
 use quorate_server_base::readable;
 
 use crate::format::CLOCK_TOLERANCE_MS;
-use crate::{LogName, Name, Stop};
+use crate::{LogName, NO_HISTORY, Name, Stop};
 
 /// Backups of one history, and the log from the first of them, without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ struct Span {
 }
 
 impl Range {
-    /// All ranges, by cluster and then by the number of their newest backup.
+    /// All ranges, by cluster and then by the time of their end. Each member's own directory numbers its backups from 1.
     pub fn all(backups: &[Name], logs: &[LogName]) -> Vec<Self> {
         let (mut backups, mut logs) = (backups.to_vec(), logs.to_vec());
         backups.sort_by_key(|one| (one.cluster_id, one.history, one.index, one.number));
@@ -58,8 +58,11 @@ impl Range {
                 });
             }
         }
-        // After a gap, the new history's log is written before its first backup is.
-        logs.retain(|log| backups.iter().all(|backup| backup.history != log.history));
+        // The log files beyond all that their history can restore: one before them is missing, or its first backup is.
+        logs.retain(|log| {
+            let mut own = ranges.iter().filter(|it| it.first().history == log.history);
+            own.all(|range| range.last_index() < log.last)
+        });
         for range in &mut ranges {
             let (cluster_id, last, until_ms) = (
                 range.first().cluster_id,
@@ -71,7 +74,7 @@ impl Range {
             };
             range.ends_at_gap |= logs.iter().any(is_later);
         }
-        ranges.sort_by_key(|range| *range.newest());
+        ranges.sort_by_cached_key(|it| (it.first().cluster_id, it.until_ms(), *it.newest()));
         ranges
     }
 
@@ -81,6 +84,11 @@ impl Range {
 
     pub fn newest(&self) -> &Name {
         &self.backups[self.backups.len() - 1]
+    }
+
+    /// Whether it was written with a log archive.
+    pub(crate) fn has_log(&self) -> bool {
+        self.first().history != NO_HISTORY
     }
 
     pub fn last_index(&self) -> u64 {

@@ -184,6 +184,27 @@ fn clusters_and_histories_are_never_chosen_by_guess() {
 }
 
 #[test]
+fn backups_from_several_directories_are_ordered_whatever_their_numbers() {
+    // The first leader's clock is ahead.
+    let logs = [log(1, (11, 20), (101, 125)), log(2, (23, 30), (123, 130))];
+    let backups = [backup(9, 1, 10, 100), backup(1, 2, 22, 122)];
+    assert_eq!(stop(&backups, &logs, Target::Latest), Ok(Stop::Index(30)));
+    let beyond_a_gap = [logs[0], logs[1], log(1, (35, 40), (135, 140))];
+    assert_eq!(
+        stop(&backups, &beyond_a_gap, Target::Latest),
+        Err(Exit::Storage)
+    );
+
+    let moved = [
+        backup(9, NO_HISTORY, 10, 100),
+        backup(1, NO_HISTORY, 22, 122),
+    ];
+    assert_eq!(stop(&moved, &[], Target::Latest), Ok(Stop::Index(22)));
+    let emptied = [moved[0], backup(10, NO_HISTORY, 3, 101)];
+    assert_eq!(stop(&emptied, &[], Target::Latest), Err(Exit::Usage));
+}
+
+#[test]
 fn a_time_is_where_the_clock_ran_past_it_and_not_where_it_jumped() {
     let right = log(1, (31, 40), (140, 150));
     let ahead = [

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quorate_proto::snapshot::ArchiveFile;
 use quorate_server_archive::{Destination, Identities, LogName, Name, Range};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::Value;
 
 use super::work;
@@ -49,6 +49,24 @@ pub(super) struct Location {
 /// Whether the path is more than a local file.
 pub(super) fn is_location(path: &Path) -> bool {
     path.is_dir() || (!path.exists() && path.to_string_lossy().contains("://"))
+}
+
+/// Warns if the path is a scheduled backup, and its location has later changes. It may be one that cannot be listed.
+pub(super) async fn warn_of_later_changes(path: &Path) {
+    let later = async {
+        let all = ClusterFlag { cluster_id: None };
+        let mut location = Location::new(path, all, Identities::default()).ok()?;
+        let backup = location.backup.take()?;
+        location.cluster_id = Some(backup.cluster_id);
+        let ranges = location.ranges(true).await.ok()?;
+        let later = ranges.iter().filter(|it| it.last_index() > backup.index);
+        Some((location.destination, later.map(Range::last_revision).max()?))
+    };
+    if let Some((location, revision)) = Box::pin(later).await {
+        warn(format_args!(
+            "this backup lacks later changes that are stored beside it, up to revision {revision}; to restore them too, give {location} instead of the file"
+        ));
+    }
 }
 
 impl Location {

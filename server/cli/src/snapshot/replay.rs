@@ -46,7 +46,16 @@ pub(super) async fn snapshot(
     let ranges = location
         .ranges(target.is_some() || location.backup.is_none())
         .await?;
-    let plan = Plan::new(&ranges, target.unwrap_or(Target::Latest))?;
+    let target = target.unwrap_or(Target::Latest);
+    let distinct = location
+        .destination
+        .without_duplicates(&ranges, target, &location.identities);
+    let ranges = Box::pin(distinct).await.map_err(|error| {
+        let advice =
+            format!("{INTACT_COPY}, or give one backup instead of the location, with a target");
+        unusable(&error, &advice)
+    })?;
+    let plan = Plan::new(&ranges, target)?;
     if plan.has_clock_stepped {
         warn(
             "the cluster's clock has stepped, and passed this time more than once; check the result, or use --to-revision",
