@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import signal
 from collections import Counter
 
 import dns.message
@@ -160,6 +161,32 @@ def test_xds_has_the_regions_as_priorities(regions, service):
         assert priorities(ads) == {0: {1, 2}, 1: {3}}
         link(us, "drain", "--over", "0")
         assert priorities(ads) == {0: {2}, 1: {3}, 2: {1}}
+
+
+def test_an_override_of_a_zone_is_for_one_region(regions, service):
+    us, *_ = regions
+    us.quorate("override", "out", "--service", service, "--zone", "a")
+    expect(us, service, NEAR, FAR)
+    assert not us.quorate("override", "out", "--service", service, "--zone", "a@region:eu").stderr
+    expect(us, service, FAR)
+    assert ["operator" in us.quorate("why", address).stdout for address in (NEAR, FAR)] == [True, False]
+
+
+def test_a_drained_region_takes_its_calls_back_while_the_target_is_lost(regions, service):
+    us, eu, _ = regions
+    policy(us, service, "regions: {then: [eu], others: false}")
+    link(us, "drain", "--over", "0")
+    with quorate.Client(us.client) as client:
+        await_shares(client, service, {NEAR: 1})
+        with contextlib.ExitStack() as stack:
+            stack.callback(eu.process.send_signal, signal.SIGCONT)
+            eu.pause()
+            expect(us, service, LOCAL)
+            await_shares(client, service, {LOCAL: 1})
+            assert resolved(us, service) == {"10.1.0.1"}
+            assert [one["Service"]["Port"] for one in us.consul.get(f"health/service/{service}?passing")] == [1]
+            assert priorities(Ads(stack, us, node("test"), EDS, [f"default/{service}"])) == {0: {1}, 1: {2}}
+        await_shares(client, service, {NEAR: 1})
 
 
 def test_a_remote_leader_does_not_hide_the_local_one(regions):

@@ -38,11 +38,14 @@ def test_only_exported_instances_cross_after_overrides_and_no_copy_crosses_again
     expect(us, "shop", B, origin="region:eu")
     until("the weight has arrived", lambda: listed(us, "shop", "region:eu")[B]["weight"] == 7)
 
-    # A dry run counts the local instances, or the copies of a service that has none.
-    override = {"target": {"namespace": "default", "host": A.split(":")[0]}, "effect": "out_of_service"}
-    effect = json.loads(us.http("/v1/overrides?dry_run=true", json.dumps(override), method="POST")[1])["effect"]
-    counts = {one["name"]: (one["instances"], one["matching"], one["serving_after"]) for one in effect["services"]}
-    assert counts == {"shop": (1, 1, 0), "shop-admin": (1, 1, 0)}
+    def dry_run(host):
+        override = {"target": {"namespace": "default", "host": host}, "effect": "out_of_service"}
+        effect = json.loads(us.http("/v1/overrides?dry_run=true", json.dumps(override), method="POST")[1])["effect"]
+        return {one["name"]: (one["instances"], one["matching"], one["serving_after"]) for one in effect["services"]}
+
+    assert dry_run("10.0.0.1") == {"shop": (1, 1, 0)}
+    assert dry_run("10.0.0.1@region:eu") == {"shop-admin": (1, 1, 0)}
+    assert dry_run("10.0.0.2@region:eu") == {"shop": (2, 1, 1)}
 
     status, text = deregister(us, "shop", f"{B}@region:eu")
     assert status != 200 and "copy from another region" in text

@@ -73,10 +73,10 @@ struct Target {
     /// Match instances with this ID or address
     #[arg(long, value_name = "INSTANCE", value_parser = NonEmptyStringValueParser::new())]
     instance: Option<String>,
-    /// Match instances whose address has this host
+    /// Match this region's instances whose address has this host, or with HOST@region:NAME another region's
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     host: Option<String>,
-    /// Match instances in this zone
+    /// Match this region's instances in this zone, or with ZONE@region:NAME another region's
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     zone: Option<String>,
 }

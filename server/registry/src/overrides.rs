@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{Override, OverrideTarget, RegistryPreview};
-use quorate_types::{SLOTS, ServiceKey, input};
+use quorate_types::{SLOTS, ServiceKey, input, origin};
 
 use crate::plane::{Plane, publish};
 use crate::record::Record;
@@ -40,6 +40,30 @@ fn fits(wanted: &str, found: &[u8]) -> bool {
     wanted.is_empty() || wanted.as_bytes() == found
 }
 
+/// Splits `NAME@region:REGION`.
+fn split_region(text: &str) -> (&str, Option<&[u8]>) {
+    match (text.rsplit_once('@'), origin::region_in_id(text.as_bytes())) {
+        (Some((name, _)), Some(region)) if !name.is_empty() => (name, Some(region)),
+        _ => (text, None),
+    }
+}
+
+/// Whether an instance has a target's host and zone. Those repeat between regions, so they are this region's unless
+/// the target names another.
+fn is_at(target: &OverrideTarget, record: &Record) -> bool {
+    let (host, zone) = record.place();
+    let Some(region) = record.region() else {
+        return fits(&target.host, host) && fits(&target.zone, zone);
+    };
+    let parts = [&target.id, &target.host, &target.zone].map(|text| split_region(text));
+    let [_, (wanted_host, _), (wanted_zone, _)] = parts;
+    let mut named = parts.iter().filter_map(|(_, region)| *region).peekable();
+    (named.peek().is_some() || (wanted_host.is_empty() && wanted_zone.is_empty()))
+        && named.all(|name| name.eq_ignore_ascii_case(region))
+        && fits(wanted_host, host)
+        && fits(wanted_zone, zone)
+}
+
 impl Overrides {
     pub(crate) fn new(all: Vec<Override>) -> Self {
         let mut by_service: HashMap<String, Matches> = HashMap::new();
@@ -50,9 +74,21 @@ impl Overrides {
                 matches.budgets.push(index);
             } else {
                 let mut names = [&target.id, &target.host, &target.zone].into_iter();
-                let name = names.find(|name| !name.is_empty()).cloned();
-                let name = name.unwrap_or_default().into_bytes();
-                matches.by_instance.entry(name).or_default().push(index);
+                let name = names
+                    .find(|name| !name.is_empty())
+                    .map_or("", String::as_str);
+                matches
+                    .by_instance
+                    .entry(name.into())
+                    .or_default()
+                    .push(index);
+                if let (place, Some(_)) = split_region(name) {
+                    matches
+                        .by_instance
+                        .entry(place.into())
+                        .or_default()
+                        .push(index);
+                }
                 let address = input::address(&target.id);
                 if address != target.id {
                     let indexes = matches.by_instance.entry(address.into()).or_default();
@@ -126,8 +162,7 @@ impl<'a> Rules<'a> {
         let (id, address, (host, zone)) = (record.id(), record.address(), record.place());
         let applies = |target: &OverrideTarget| {
             (fits(&target.id, id) || input::address(&target.id).as_bytes() == address)
-                && fits(&target.host, host)
-                && fits(&target.zone, zone)
+                && is_at(target, record)
         };
         let mut found: Vec<usize> = Vec::new();
         for matches in self.matches() {
@@ -243,6 +278,40 @@ mod tests {
                 signature: None,
             },
         )
+    }
+
+    #[test]
+    fn a_host_or_zone_is_this_regions_unless_the_target_names_another() {
+        let key = ServiceKey::new("a", "b").unwrap();
+        let local = Instance {
+            zone: "z".to_owned(),
+            ..Instance::new("h:1")
+        };
+        let [eu, ap] = ["region:eu", "region:ap"].map(|it| local.clone().into_copy(it).unwrap());
+        let records = [local, eu, ap].map(|it| Draft::new(it).into_record(1));
+        for (names, expected) in [
+            (["", "", "z"], [1, 0, 0]),
+            (["", "h", ""], [1, 0, 0]),
+            (["", "", "z@region:EU"], [0, 1, 0]),
+            (["", "h@region:ap", "z"], [0, 0, 1]),
+            (["", "h@region:ap", "z@region:eu"], [0, 0, 0]),
+            (["", "", "@region:eu"], [0, 0, 0]),
+            (["h:1@region:eu", "", "z"], [0, 1, 0]),
+            (["h:1", "", ""], [1, 1, 1]),
+            (["h:1", "h", ""], [1, 0, 0]),
+        ] {
+            let [id, host, zone] = names.map(str::to_owned);
+            let all = Overrides::of_target(OverrideTarget {
+                id,
+                host,
+                zone,
+                ..Default::default()
+            });
+            let found = records
+                .each_ref()
+                .map(|it| Rules::of(&all, &key).about(it).count());
+            assert_eq!(found, expected, "{names:?}");
+        }
     }
 
     proptest! {

@@ -89,8 +89,12 @@ impl Plane {
         let after = before.changed(change);
         let changed = Overrides::new([&change.add[..], &change.remove[..]].concat());
         let effect_on = |service: &Service| {
-            let (key, is_counted) = (&**service.key(), counted_in(service));
+            let key = &**service.key();
             let rules = Rules::of(&changed, key);
+            // A change of copies alone is counted among the instances of all regions.
+            let is_local =
+                LazyCell::new(|| service.touched_by(&rules).any(|one| one.region().is_none()));
+            let is_counted = |record: &Record| record.region().is_none() || !*is_local;
             let matching = service
                 .touched_by(&rules)
                 .filter(|one| is_counted(one))
@@ -98,8 +102,11 @@ impl Plane {
                 .collect::<HashSet<_>>()
                 .len() as u32;
             let under = |overrides| {
-                self.routing(key)
-                    .capacity(&Rules::of(overrides, key), records(service))
+                let all = service.entries().map(|(record, _)| &**record);
+                self.routing(key).capacity(
+                    &Rules::of(overrides, key),
+                    all.filter(|one| is_counted(one)),
+                )
             };
             (matching > 0).then(|| effect(key, matching, &under(&before), &under(&after)))
         };
@@ -114,18 +121,11 @@ impl Plane {
     }
 }
 
-/// The counts are of the local instances, or of the copies from other regions if a service has only those.
-fn counted_in(service: &Service) -> impl Fn(&Record) -> bool {
-    let has_local = LazyCell::new(|| service.entries().any(|(one, _)| one.region().is_none()));
-    move |record| record.region().is_none() || !*has_local
-}
-
+/// The local instances, or the copies from other regions if a service has only those.
 fn records(service: &Service) -> impl Iterator<Item = &Record> {
-    let (all, is_counted) = (
-        service.entries().map(|(record, _)| &**record),
-        counted_in(service),
-    );
-    all.filter(move |record| is_counted(record))
+    let has_local = service.entries().any(|(one, _)| one.region().is_none());
+    let all = service.entries().map(|(record, _)| &**record);
+    all.filter(move |record| record.region().is_none() || !has_local)
 }
 
 fn effect(key: &ServiceKey, matching: u32, before: &Capacity, after: &Capacity) -> RegistryEffect {

@@ -6,9 +6,10 @@ use quorate_proto::v1::decision::What;
 use quorate_proto::{convert, v1};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version::INSTALLATION;
 use quorate_server_catalog::catalog;
 use quorate_store::Catalog;
-use quorate_types::Error;
+use quorate_types::{Error, origin};
 use tokio::runtime::Handle;
 
 use super::admin::{Admin, scope_of_change, scope_of_target};
@@ -52,7 +53,16 @@ impl RegistryChange {
 
     fn check_version(&self, admin: &Admin) -> Result<(), ServiceError> {
         let version = admin.member.options().cluster_version.get();
+        let is_remote =
+            |target: &v1::OverrideTarget| origin::region_in_id(target.host.as_bytes()).is_some();
         match self {
+            Self::Decision(What::SetOverride(new))
+                if version < INSTALLATION && new.target.as_ref().is_some_and(is_remote) =>
+            {
+                Err(ServiceError::failed_precondition(
+                    "an override of another region's host needs cluster version 6; upgrade all members, and see 'quorate cluster-version'",
+                ))
+            }
             Self::Decision(what) => quorate_server_base::probe::check_version(what, version),
             Self::ClearOverride(_) => Ok(()),
         }

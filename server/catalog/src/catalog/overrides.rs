@@ -5,7 +5,7 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_proto::v1::r#override::Effect;
 use quorate_store::Catalog;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Error, ErrorCode, origin};
 
 use super::{all, audited, check_texts, decode, document, next_name, next_number, unchanged};
 use crate::holder::Holder;
@@ -203,6 +203,10 @@ fn check_override(target: &v1::OverrideTarget, effect: Option<Effect>) -> Result
     let names_instances = [&target.id, &target.host, &target.zone]
         .iter()
         .any(|text| !text.is_empty());
+    let host = match origin::region_in_id(target.host.as_bytes()) {
+        Some(_) => target.host.rsplit_once('@').map_or("", |(host, _)| host),
+        None => &target.host,
+    };
     let why = match effect {
         None | Some(Effect::OutOfService(false)) => "the override has no effect",
         Some(Effect::Weight(65_536..)) => "the weight must be at most 65535",
@@ -211,7 +215,7 @@ fn check_override(target: &v1::OverrideTarget, effect: Option<Effect>) -> Result
             "an eviction budget applies to whole services, not to an instance, host or zone"
         }
         Some(Effect::EvictionPercent(_)) => return Ok(()),
-        _ if target.host.contains(':') && !target.host.ends_with(']') => {
+        _ if host.contains(':') && !host.ends_with(']') => {
             "give the host without a port, and an IPv6 address in brackets"
         }
         _ if !names_instances => "the override needs an instance, a host or a zone",

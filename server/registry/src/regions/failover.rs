@@ -79,12 +79,20 @@ impl Failover {
         } else {
             0
         };
-        let remote = (missing * 100).div_ceil(needed).max(self.drained.into());
+        let shortage = (missing * 100).div_ceil(needed);
+        // A region whose copies are stale may be lost, so a drain moves no calls there from instances that work.
+        let has_target = counts.keys().any(|it| !it.is_stale && !it.is_drained);
+        let remote = match has_target || local == 0 {
+            true => shortage.max(self.drained.into()),
+            false => shortage,
+        };
+        let avoids_stale = has_target && remote > shortage;
         // A drained region takes calls only if nothing else can.
         let is_last_resort = is_complete && local == 0;
         let (mut active, mut found) = (0, 0);
         for (rank, count) in &counts {
-            let is_usable = !rank.is_drained || (is_last_resort && found == 0);
+            let is_usable = !(rank.is_drained || (rank.is_stale && avoids_stale))
+                || (is_last_resort && found == 0);
             if remote > 0 && found < missing.max(1) && is_usable {
                 (active, found) = (active + 1, found + count);
             }

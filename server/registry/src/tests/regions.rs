@@ -412,6 +412,34 @@ proptest! {
 }
 
 #[test]
+fn a_drain_moves_no_calls_to_stale_copies_but_a_shortage_does() {
+    let mut stale = record(1, 100, Some("eu")).to_instance();
+    stale.metadata.insert("quorate.stale".into(), "true".into());
+    let stale = Arc::new(Draft::new(stale).into_record(1));
+    let all = [record(0, 100, None), stale, record(2, 100, Some("ap"))];
+    for (present, min_local, expected) in [
+        (0..2, 1, "h0:80"),
+        (0..2, 2, "h0:80 h1:80"),
+        (1..2, 1, "h1:80"),
+        (0..3, 4, "h2:80"),
+    ] {
+        let mut records = all[present].to_vec();
+        let policy = Policy {
+            regions: Regions {
+                min_local,
+                ..Regions::default()
+            },
+            ..Policy::default()
+        };
+        let shares = Failover::new(100, Some(policy.into())).decide(&records, true);
+        shares.apply(&mut records, true);
+        let up = records.iter().filter(|it| it.takes_calls());
+        let up = Vec::from_iter(up.map(|it| it.to_instance().address));
+        assert_eq!(up.join(" "), expected);
+    }
+}
+
+#[test]
 fn copies_use_up_no_limit_of_the_local_instances() {
     let world = World::with(|options| options.limits.instances_per_service = 2);
     let home = World::new();

@@ -88,8 +88,9 @@ struct OverrideTarget {
     service: Option<String>,
     /// Instance ID or address.
     instance: Option<String>,
-    /// The host of the address, an IPv6 one in brackets.
+    /// The host of the address, an IPv6 one in brackets. It is in this region, unless `@region:NAME` follows.
     host: Option<String>,
+    /// It is in this region, unless `@region:NAME` follows.
     zone: Option<String>,
 }
 
