@@ -9,7 +9,7 @@ $(error make cannot build in "$(CURDIR)"; move the checkout to a path without sp
 endif
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-bridge bench-console bench-load,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-availability bench-bridge bench-console bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
@@ -164,7 +164,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-programs foreign-programs test-rust test-rustdoc test-python test-node test-c test-tools test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-recipes test-documents test-regions test-frontends test-edge test-console chromium
+.PHONY: test-stored test-etcd test-governance test-recipes test-documents test-regions test-frontends test-edge test-installation test-console chromium
 
 # Benchmarks are compiled for Clippy's sake.
 BUILD_TESTS = MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_TEST) $(WITH_BINDINGS) --no-run --tests $(if $(CLIPPY),--bench '*')
@@ -273,6 +273,9 @@ test-frontends: debug python target/interop/nacos-python/installed
 test-edge: debug python $(VENV)/etcdctl
 	$(PYTEST) tests/edge
 
+test-installation: debug python
+	$(PYTEST) tests/installation
+
 # More arguments for pytest. `make test-more` passes --quick.
 CONSOLE_TESTS ?=
 test-console: chromium debug python $(CONSOLE_MODULES)
@@ -298,7 +301,7 @@ fuzzer:
 
 # Optimized builds and benchmarks
 
-.PHONY: bench bench-console bench-load release dist
+.PHONY: bench bench-availability bench-console bench-load release dist
 
 # More arguments for the benchmark, such as --only picks,locks,memory.
 BENCH ?=
@@ -323,6 +326,9 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call 
 LOAD ?=
 bench-load: $(filter target/etcd-%,$(ETCD)) $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
 	$(ETCD_DIR)/go-load -quorate $(QUORATE) -etcd $(ETCD) $(LOAD)
+
+bench-availability: server python
+	QUORATE_BINARY=$(abspath $(QUORATE)) $(INSTALLATION)/availability.py
 
 bench-console: chromium server $(VENV)/created
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd $(VENV_PYTHON) tests/console/page_load.py

@@ -5,7 +5,7 @@
 # The server, stored data and four SDKs, with no program that `make demo` does not need.
 SUITES := python node stored rust-clusters rust-others rust-units c rustdoc
 # All other checks that are not slow enough for `make verify`.
-MORE_SUITES := frontends etcd governance edge demo regions documents recipes tools foreign conformance docs jvm console go parity x509
+MORE_SUITES := frontends etcd governance edge installation demo regions documents recipes tools foreign conformance docs jvm console go parity x509
 
 STEPS := $(PYTHON) tests/steps.py
 # The programs that all steps use.

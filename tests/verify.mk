@@ -1,6 +1,6 @@
 # The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
 
-.PHONY: verify upgrade-test chaos simulation governance-simulation registry-scale released-server released-sdk
+.PHONY: verify upgrade-test chaos installation-check simulation governance-simulation registry-scale released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
 RELEASES := b4f6019b b491792 6ea089f
@@ -53,12 +53,19 @@ chaos: debug $(if $(filter false,$(CHAOS_SECURE)),released-server)
 	$(if $(filter false,$(CHAOS_SECURE)),CHAOS_SECURE=false QUORATE_RELEASED=$(RELEASED_SERVER) $(CHAOS))
 	$(if $(filter true,$(CHAOS_SECURE)),CHAOS_SECURE=true QUORATE_RELEASED= $(CHAOS))
 
+# PLANS has seeds, ranges of seeds or files of plans, and options such as --shrink.
+PLANS ?= 0..10
+INSTALLATION := PYTHONPATH=$(CURDIR)/tests/harness:$(CURDIR)/tests/frontends $(CURDIR)/$(VENV_PYTHON) tests/installation
+installation-check: debug python released-server
+	$(call need,unshare --user --map-root-user --net --mount true,allow unprivileged user namespaces)
+	QUORATE_RELEASED=$(RELEASED_SERVER) $(INSTALLATION)/check.py $(PLANS)
+
 # A range of seeds, or one seed, whose trace is then printed. One test runs all of them, so its limit is long.
 SIMULATION_SEEDS ?= 0..50
 SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
 simulation:
 	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
-	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges
+	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges tests::regions::
 
 # As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.
 GOVERNANCE_SEEDS ?= 0..10000
@@ -72,7 +79,7 @@ registry-scale:
 	REGISTRY_SCALE='$(REGISTRY_SCALE)' TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} $(CARGO_TEST) --no-default-features -p quorate-registry --lib \
 		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
 
-PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured installation $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -102,7 +109,14 @@ part-valgrind: debug c
 	$(call need,valgrind --version,install Valgrind)
 	$(C_TESTS) -- --ignored valgrind | $(SOME_PASSED)
 
-part-simulation: simulation ;
+# $(call fresh,VARIABLE,COUNT) sets the variable to so many seeds from SEED on, unless the user has set it.
+fresh = $(if $(filter file undefined,$(origin $(1))),$(1)=$(SEED)..$$(($(SEED) + $(2))))
+
+part-installation:
+	$(MAKE) installation-check $(call fresh,PLANS,20)
+
+part-simulation:
+	$(MAKE) simulation $(call fresh,SIMULATION_SEEDS,50) $(call fresh,QUORATE_REGION_SEEDS,20)
 
 part-governance: governance-simulation ;
 

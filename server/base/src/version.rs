@@ -63,6 +63,8 @@ pub const CONFIGS: u32 = 5;
 pub const LINKS: u32 = 5;
 /// The first version with sections in documents, and with releases that are judged up to their end.
 pub const SECTIONS: u32 = 6;
+/// The first version that records the clusters of its installation, and the addresses that links have learned.
+pub const INSTALLATION: u32 = 6;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 6;
 

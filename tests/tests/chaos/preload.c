@@ -58,3 +58,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
   if (!failed && step && clock == CLOCK_REALTIME) time->tv_sec += *step;
   return failed;
 }
+
+/* OpenSSL checks certificates by this one. */
+time_t time(time_t *seconds) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  if (seconds) *seconds = now.tv_sec;
+  return now.tv_sec;
+}

@@ -1,0 +1,54 @@
+"""One short plan on real hosts, and the check's own rules."""
+
+import check
+import hosts
+import plan
+import pytest
+from model import HOME, Instance, Model, Register, Violation
+
+
+def test_a_secure_installation_survives_a_cut_and_a_restore(tmp_path):
+    if not hosts.are_possible():
+        pytest.skip("needs unprivileged user namespaces")
+    at_edge = {"do": "register", "host": 1, "zone": "a", "port_only": True}
+    steps = [
+        at_edge | {"service": "shop", "port": 8001, "api": "sdk"},
+        at_edge | {"service": "cart", "port": 8002, "api": "consul"},
+        {"do": "fail_member", "how": "cut_peers", "target": "upstream", "during": [{"do": "document"}]},
+        {"do": "restore_backups"},
+        {"do": "toggle_override", "by": "zone", "which": 0},
+    ]
+    topology = plan.SMALLEST | {"secure": True, "region": True}
+    result = check.run({"seed": 0, "topology": topology, "steps": steps}, tmp_path)
+    assert not result["rule"], (tmp_path / "steps.log").read_text()
+    assert result["samples"].keys() == {"sample_view", "sample_key", "watch"}
+
+
+def test_a_plan_shrinks_to_what_makes_it_fail():
+    def fails(candidate):
+        return candidate["topology"]["secure"] and {"do": "rotate_ca"} in candidate["steps"]
+
+    failing = next(filter(fails, (plan.draw(seed, True) for seed in range(100))))
+    *_, smallest = plan.shrink(failing, fails)
+    assert (smallest["steps"], smallest["topology"]) == ([{"do": "rotate_ca"}], plan.SMALLEST | {"secure": True})
+
+
+def test_a_view_may_lag_until_the_installation_has_settled():
+    model, (old, new) = Model(), (Instance(HOME, "shop", "host", port, "a", "sdk") for port in (1, 2))
+    model.instances = {old}
+    model.settled()
+    model.instances = {new}
+    model.changing()
+    model.check_view(HOME, "shop", {old.address}, "a node")
+    model.settled()
+    for seen in set(), {old.address, new.address}:
+        with pytest.raises(Violation):
+            model.check_view(HOME, "shop", seen, "a node")
+
+
+def test_a_failed_write_takes_effect_at_most_once():
+    key = Register(pending={"failed", "first", "second"})
+    for value in "first", "failed", "failed", "second":
+        key.observe(value, "a node")
+    with pytest.raises(Violation):
+        key.observe("failed", "a node")
