@@ -3,10 +3,11 @@
 use std::io::Write as _;
 
 use clap::Args;
+use quorate_server_base::authority;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::{
-    Finding, Note, Severity, check_documents, check_services, diagnose,
+    Finding, Note, Severity, check_documents, check_own_certificate, check_services, diagnose,
 };
 use serde_json::{Value, json};
 
@@ -22,7 +23,8 @@ Examples:
       For a script: list the findings as JSON, and fail on warnings too
 
 It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
-disk space, alarms, compaction, versions, certificate expiry, ports without TLS or authentication, the services \
+disk space, alarms, compaction, versions, the expiry of certificates and join tokens, obstacles to a restart, \
+the registry's warm-up, ports without TLS or authentication, the services \
 that you may discover, and the documents that you may read. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
 
 It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise. Notes, such as on a cluster \
@@ -59,6 +61,12 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         return Err(reach::no_server(last.unwrap_or("no member list in time")));
     }
     let mut findings = diagnose(&survey.clusters, &failed);
+    if let Some(path) = connection.security.tls().cert.filter(|path| path.is_file())
+        && let Ok([leaf, ..]) = quorate_tls::read_certificates(&path).as_deref()
+    {
+        let now = authority::now().as_secs().cast_signed();
+        findings.extend(check_own_certificate(&path, leaf, now));
+    }
     match listed {
         Ok(Ok(listed)) => findings.extend(check_services(&listed.services, &failing)),
         Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),

@@ -184,6 +184,7 @@ fn health(cluster: &ClusterView, member: &MemberView) -> String {
         problems.push(member.down_reason());
     }
     problems.extend(member.disk_problem());
+    problems.extend(member.registry_waits());
     problems.extend(member.alarms.iter().map(|alarm| format!("alarm {alarm}")));
     if problems.is_empty() {
         return "ok".to_owned();
@@ -290,7 +291,8 @@ fn warnings(clusters: &[ClusterView]) -> Vec<String> {
         let findings = cluster
             .backup_findings()
             .into_iter()
-            .chain(cluster.link_findings());
+            .chain(cluster.link_findings())
+            .chain(cluster.outlook_findings().into_iter().take(1));
         warnings.extend(findings.map(|finding| finding.problem + "; run 'quorate doctor'"));
         if cluster.standby_lag().is_some() {
             warnings.push(format!(

@@ -105,11 +105,13 @@ pub fn diagnose(clusters: &[ClusterView], failed_endpoints: &[(&str, &str)]) -> 
         findings.extend(issuers::disagreements(cluster));
         findings.extend(cluster.backup_findings());
         findings.extend(cluster.link_findings());
+        findings.extend(cluster.outlook_findings());
         for member in &cluster.members {
             let mut own = addresses(cluster, member);
             own.extend(down(cluster, member));
             own.extend(lag(cluster, member));
             own.extend(alarms(member));
+            own.extend(super::warm_up::findings(member));
             own.extend(security::certificates(member));
             own.extend(security::auth_lag(cluster, member));
             own.extend(issuers::failures(member));

@@ -1,6 +1,7 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
-//! - `view`: merges the members' reports; `checks`, `backups`, `documents`, `issuers`, `links`, `secrets`, `security`, `services`: the findings of `quorate doctor`;
+//! - `view`: merges the members' reports; `checks`, `backups`, `documents`, `issuers`, `links`, `outlook`, `secrets`, `security`,
+//!   `services`, `warm_up`: the findings of `quorate doctor`;
 //! - `notes`: what it mentions without failing;
 //! - `report`, `slots`, `edges`: the documents of `GET /v1/cluster` and the routes below it.
 
@@ -13,6 +14,7 @@ mod edges;
 mod issuers;
 mod links;
 mod notes;
+mod outlook;
 mod report;
 mod secrets;
 mod security;
@@ -21,11 +23,13 @@ mod slots;
 #[cfg(test)]
 mod tests;
 mod view;
+mod warm_up;
 
 pub use self::checks::{Finding, Severity, diagnose};
 pub use self::documents::check_documents;
 pub use self::edges::ListedEdgeNode;
 pub use self::notes::Note;
+pub use self::outlook::check_own_certificate;
 pub use self::report::ClusterReport;
 pub use self::services::{check_services, problems_of};
 pub use self::slots::{SlotNode, SlotReport};

@@ -8,11 +8,6 @@ use quorate_server_base::readable::duration;
 use super::checks::{Finding, error, warning};
 use super::view::{ClusterView, MemberView};
 
-const DAY: i64 = 24 * 3600;
-const CERTIFICATE_NOTICE: i64 = 30 * DAY;
-/// Replacing a CA involves every client.
-const CA_NOTICE: i64 = 180 * DAY;
-
 /// The ports that other machines can reach without protection; one finding of each kind for the whole cluster.
 pub(super) fn exposure(cluster: &ClusterView) -> Vec<Finding> {
     let exposed = |is_open: fn(&MemberReport, &ListenerStatus) -> bool| {
@@ -67,52 +62,18 @@ pub(super) fn certificates(member: &MemberView) -> Vec<Finding> {
     // One file may serve several ports.
     all.sort_by_key(|one| (&one.path, one.not_after));
     all.dedup_by_key(|one| (one.path.clone(), one.not_after));
-    let check = |one| [expiry(one, report.unix_ms / 1_000), reload(one)];
-    all.into_iter().flat_map(check).flatten().collect()
+    let check = |one| not_yet_valid(one, report.unix_ms / 1_000);
+    all.into_iter().filter_map(check).collect()
 }
 
-fn expiry(certificate: &CertificateStatus, now: i64) -> Option<Finding> {
+fn not_yet_valid(certificate: &CertificateStatus, now: i64) -> Option<Finding> {
     let CertificateStatus { name, path, .. } = certificate;
-    if certificate.not_before > now {
-        let shown = duration(Duration::from_secs(certificate.not_before.abs_diff(now)));
-        return Some(error(
-            "certificate_not_yet_valid",
-            format!("has a {name} certificate that becomes valid only in {shown} ({path})"),
-            "check the clocks of this member and of the issuer; wait, or issue the certificate again",
-        ));
-    }
-    let (notice, advice) = if name.ends_with("-ca") {
-        (
-            CA_NOTICE,
-            "add a new CA to the file and issue all certificates again; under --secure, start with 'quorate cert ca add'",
-        )
-    } else {
-        (
-            CERTIFICATE_NOTICE,
-            "replace the file, which needs no restart; under --secure the member renews it itself, so read its log",
-        )
-    };
-    let left = certificate.not_after.saturating_sub(now);
-    let shown = duration(Duration::from_secs(left.unsigned_abs()));
-    if left < 0 {
-        let problem = format!("has a {name} certificate that expired {shown} ago ({path})");
-        return Some(error("certificate_expired", problem, advice));
-    }
-    // Short-lived certificates are usually renewed when a third is left.
-    let lifetime = certificate.not_after.saturating_sub(certificate.not_before);
-    let problem = format!("has a {name} certificate that expires in {shown} ({path})");
-    (left < notice.min(lifetime / 5)).then(|| warning("certificate_expiring", problem, advice))
-}
-
-fn reload(certificate: &CertificateStatus) -> Option<Finding> {
-    let (name, why) = (&certificate.name, &certificate.reload_error);
-    (!why.is_empty()).then(|| {
-        warning(
-            "certificate_not_reloaded",
-            format!("still uses its previous {name} certificate: {why}"),
-            "correct the file; until then, the member cannot restart",
-        )
-    })
+    let shown = duration(Duration::from_secs(certificate.not_before.abs_diff(now)));
+    (certificate.not_before > now).then(|| error(
+        "certificate_not_yet_valid",
+        format!("has a {name} certificate that becomes valid only in {shown} ({path})"),
+        "check the clocks of this member and of the issuer; wait, or issue the certificate again",
+    ))
 }
 
 pub(super) fn auth_lag(cluster: &ClusterView, member: &MemberView) -> Option<Finding> {

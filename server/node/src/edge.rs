@@ -28,6 +28,7 @@ pub struct Edge {
     pub traffic: Traffic,
     pub quotas: Quotas,
     pub documents: Arc<documents::Copies>,
+    pub agent: Arc<crate::agent::Agent>,
     pub stopping: CancellationToken,
 }
 
@@ -42,7 +43,7 @@ pub trait EdgeRelay: Send + Sync {
 }
 
 /// The edge nodes that are connected to a member, as its governance needs them. No method waits for an edge node.
-pub trait ConnectedEdges: Send + Sync {
+pub trait ConnectedEdges: crate::agent::ConnectedAgents + Send + Sync {
     fn count(&self) -> usize;
 
     /// Their clients' subscriptions, as last reported.

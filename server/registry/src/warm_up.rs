@@ -1,22 +1,33 @@
 //! In a slot that this node has just begun to keep, absence means nothing until it has heard what there is: from another
 //! one that knows, or, if there is none, from the clients, once they have had their time and no more are coming.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
+use quorate_proto::v1::{RegistryWait, RegistryWaitReason as Reason, SlotTable};
+use quorate_types::Ttl;
+
+use crate::Registry;
+use crate::lease_clock::WAY_BACK;
 use crate::plane::{Plane, publish};
 use crate::service::What;
 use crate::slots::Holding;
 
 /// The warm-up of slots that come to a node which needed none at its start, in milliseconds.
 const USUAL: u64 = 15_000;
-/// While clients still come back, or a replica that may know more is not reached, it lasts up to so many times as long.
+/// While clients still come back, or this node may be cut off, it lasts up to so many times as long.
 const PROLONGED: u64 = 20;
+/// After this silence of a node, a replica that had kept running would evict its instances of the default TTL.
+const EVICTED_AFTER: u64 = Ttl::DEFAULT.as_millis() as u64 + WAY_BACK;
 
 pub(crate) struct WarmUp {
     /// This node has never run before, nor heard of one that has.
     is_new: AtomicBool,
     /// Until when more clients are expected back, on the lease clock.
     refills_until: AtomicU64,
+    /// The members that are known not to run.
+    stopped: Mutex<BTreeSet<u64>>,
 }
 
 impl WarmUp {
@@ -24,6 +35,7 @@ impl WarmUp {
         Self {
             is_new: is_new.into(),
             refills_until: AtomicU64::new(0),
+            stopped: Mutex::default(),
         }
     }
 
@@ -105,9 +117,24 @@ impl Plane {
 
     /// Ends the warm-up of the slots that have waited long enough.
     pub(crate) fn sweep_warm_up(&self, now: u64) {
+        let mut ended = self.waits(now);
+        ended.retain(|(_, _, end)| end.is_some_and(|end| end <= now));
+        for (slot, ..) in &ended {
+            self.make_whole(*slot, false);
+        }
+        if !ended.is_empty() {
+            tracing::info!(
+                slots = ended.len(),
+                "registry warm-up finished; views are now complete"
+            );
+        }
+    }
+
+    /// The slots that no responding node has completely, each with the reason and the end of its wait.
+    fn waits(&self, now: u64) -> Vec<(u16, Reason, Option<u64>)> {
         let filling = self.slots.filling();
         if filling.is_empty() {
-            return;
+            return Vec::new();
         }
         let others = self
             .nodes
@@ -118,27 +145,72 @@ impl Plane {
             || others
                 .filter_map(|other| other.said)
                 .any(|node| node.is_refilling);
-        let (routes, mut slots) = (self.nodes.routes(), 0);
-        for number in filling {
-            let route = routes.of(number);
-            let time = self.warm_up_time()
-                * if are_coming || route.misses_holder {
-                    PROLONGED
-                } else {
-                    1
-                };
-            let holding = self.slots.lock_number(number).holding();
-            // Who stands in may be the one that is cut off, and never knows.
-            if matches!(holding, Holding::Filling { since } if since + time <= now)
-                && !route.is_whole_elsewhere
-                && !route.has_stand_in
-            {
-                self.make_whole(number, false);
-                slots += 1;
-            }
+        let (routes, time) = (self.nodes.routes(), self.warm_up_time());
+        let awaited = self.awaited(&routes.table, now);
+        let wait = |number| {
+            let route = Some(routes.of(number)).filter(|route| !route.is_whole_elsewhere)?;
+            let Holding::Filling { since } = self.slots.lock_number(number).holding() else {
+                return None;
+            };
+            let (earliest, latest) = (since + time, since + time * PROLONGED);
+            let holders = routes.table.slots[usize::from(number)].holders.iter();
+            let (reason, end) = match holders.filter_map(|id| awaited.get(id).copied()).max() {
+                // A fallback replica may be the one that is cut off, and never knows.
+                _ if route.has_stand_in => (Reason::NoReplica, None),
+                Some(end) if end > earliest.max(now) => {
+                    (Reason::ReplicaUnreachable, Some(end.min(latest)))
+                }
+                _ if are_coming && earliest <= now => (Reason::ClientsReturning, Some(latest)),
+                _ => (Reason::GracePeriod, Some(earliest)),
+            };
+            Some((number, reason, end))
+        };
+        filling.into_iter().filter_map(wait).collect()
+    }
+
+    /// The data nodes that are down and not replaced, each with the time until which its clients are missed.
+    ///
+    /// If more data nodes respond than can be running elsewhere, this side knows as much after [`EVICTED_AFTER`] as if it
+    /// had never stopped. Otherwise most clients may be on the other side, and silence proves nothing.
+    fn awaited(&self, table: &SlotTable, now: u64) -> BTreeMap<u64, u64> {
+        let (others, mut members) = (self.nodes.others(), self.sightings());
+        members.retain(|one| {
+            table
+                .nodes
+                .iter()
+                .any(|node| node.id == one.id && !node.away)
+        });
+        let (down, up): (Vec<_>, Vec<_>) = members
+            .iter()
+            .partition(|one| others.get(&one.id).is_some_and(|other| other.is_down));
+        let stopped = self.warm_up.stopped.lock();
+        let may_run = down.iter().filter(|one| !stopped.contains(&one.id)).count();
+        let patience = if may_run < up.len() {
+            EVICTED_AFTER
+        } else {
+            u64::MAX
+        };
+        let end = |down_ms| now.saturating_sub(down_ms).saturating_add(patience);
+        down.iter().map(|one| (one.id, end(one.down_ms))).collect()
+    }
+}
+
+impl Registry {
+    /// Replaces the set of members that are known not to run, as opposed to being unreachable.
+    pub fn set_stopped(&self, members: BTreeSet<u64>) {
+        *self.plane.warm_up.stopped.lock() = members;
+    }
+
+    /// Why this node has incomplete views of its own slots: one entry for each reason.
+    #[must_use]
+    pub fn waits(&self) -> Vec<RegistryWait> {
+        let (now, mut all) = (self.plane.lease.now(), BTreeMap::<_, RegistryWait>::new());
+        for (_, reason, end) in self.plane.waits(now) {
+            let wait = all.entry(reason).or_default();
+            wait.set_reason(reason);
+            wait.slots += 1;
+            wait.left_ms = wait.left_ms.max(end.map(|end| end.saturating_sub(now)));
         }
-        if slots > 0 {
-            tracing::info!(slots, "registry warm-up finished; views are now complete");
-        }
+        all.into_values().collect()
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! - `rules`: the conditions; `problems`: why a service cannot take calls; `tracker`: when an alert fires or resolves;
 //! - `servers`: the conditions on the servers' own resources; `backups`: those on scheduled backups;
+//! - `outlook`: those on credentials that expire, and on restarts;
 //! - `silence`: which alerts a silence covers, and when it ends; `stopwatch`: durations on a monotonic clock;
 //! - `delivery`: which receiver is owed which alert; `payload`: the JSON of webhooks, Alertmanager and the HTTP API.
 
 mod backups;
 mod delivery;
+pub mod outlook;
 mod payload;
 mod problems;
 mod rules;

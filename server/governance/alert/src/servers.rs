@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_proto::v1::{DiskReport, DiskState, MemberReport, MemberStatus, ResourceReport};
 
+use crate::outlook;
 use crate::rules::{Condition, Finding};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -128,7 +129,20 @@ impl Servers {
                 labels: BTreeMap::new(),
             })
         };
-        RULES.into_iter().filter_map(check).collect()
+        // The last report of a member that is down would name credentials that have been renewed since.
+        let running = self.0.iter().filter(|(_, one)| !one.samples.is_empty());
+        let risks = outlook::risks(running.map(|(id, one)| (*id, one.name.as_str(), &one.report)));
+        let ahead = outlook::NAMES.into_iter().filter_map(|name| {
+            let holds = outlook::summary(name, &risks).map(Condition::Holds);
+            Some(Finding {
+                name,
+                service: None,
+                condition: holds.or((!is_known).then_some(Condition::Unknown))?,
+                pending: None,
+                labels: BTreeMap::new(),
+            })
+        });
+        RULES.into_iter().filter_map(check).chain(ahead).collect()
     }
 }
 

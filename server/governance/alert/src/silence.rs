@@ -7,7 +7,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use crate::rules::{EVICTION_BUDGET, NAMES};
 use crate::stopwatch::{Now, Stopwatch};
-use crate::{backups, servers};
+use crate::{backups, outlook, servers};
 
 /// As a target's namespace.
 pub const ALL_NAMESPACES: &str = "*";
@@ -41,6 +41,7 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
             &NAMES[..],
             &servers::RULES.map(|(name, ..)| name),
             &backups::NAMES,
+            &outlook::NAMES,
         ]
         .concat();
         let known = names.iter().find(|name| name.eq_ignore_ascii_case(&given));
@@ -56,8 +57,10 @@ pub fn target(given: Option<AlertTarget>) -> Result<AlertTarget, Error> {
 /// `InvalidArgument`.
 pub fn check(target: &AlertTarget, duration_ms: u64) -> Result<(), Error> {
     let alert = &target.alert;
-    let is_of_servers =
-        servers::RULES.iter().any(|(name, ..)| name == alert) || backups::NAMES.contains(&&**alert);
+    let is_of_servers = servers::RULES.iter().any(|(name, ..)| name == alert)
+        || [backups::NAMES.as_slice(), &outlook::NAMES]
+            .concat()
+            .contains(&&**alert);
     if (alert == EVICTION_BUDGET || is_of_servers) && target.namespace != ALL_NAMESPACES {
         return Err(invalid(format!(
             "{alert} concerns the whole cluster; silence '*/*', or over HTTP the namespace '*'"

@@ -14,6 +14,7 @@ mod leases;
 pub mod limits;
 
 mod observation;
+mod outlook;
 pub mod policy_census;
 mod propose_error;
 pub mod quota;
@@ -55,6 +56,7 @@ use quorate_store::{Catalog, EtcdError, Store};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use self::outlook::AttachedOutlook;
 use crate::executor;
 use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
@@ -156,6 +158,7 @@ struct Inner {
     catalog_writers: catalog_turn::Writers,
     quotas: Quotas,
     former_edges: former_edges::FormerEdges,
+    edge_outlooks: outlook::EdgeOutlooks,
     configs: configs::Configs,
     /// Set by the Consul front end, for edge nodes.
     consul_datacenter: std::sync::OnceLock<String>,
@@ -215,6 +218,7 @@ impl Member {
             catalog_writers: catalog_turn::Writers::default(),
             quotas: Quotas::default(),
             former_edges: former_edges::FormerEdges::default(),
+            edge_outlooks: outlook::EdgeOutlooks::default(),
             configs: configs::Configs::default(),
             consul_datacenter: std::sync::OnceLock::new(),
             backups: Arc::default(),

@@ -83,7 +83,6 @@ impl Member {
         MemberReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             commit: quorate_server_base::commit::get().map(str::to_owned),
-            certificates: self.options().tls.certificates(),
             legacy_certificate_forms: quorate_tls::legacy::accepted()
                 .into_iter()
                 .filter(|(_, count)| *count > 0)
@@ -110,6 +109,8 @@ impl Member {
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
+            registry_waits: self.registry().waits(),
+            ..self.outlook()
         }
     }
 

@@ -3,6 +3,8 @@
 //! One that does not answer is tried through a third. Otherwise a single broken link would keep new instances from all
 //! who read at that replica, for as long as it is broken.
 
+mod stopped;
+
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ const TRY_AGAIN: Duration = Duration::from_millis(250);
 pub fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()> {
     let mut told: HashMap<u64, AbortOnDropHandle<()>> = HashMap::new();
     let node = member.node().clone();
+    let probing = Box::pin(stopped::report(member.clone(), registry.clone()));
     let mut meet = move || {
         let status = member.node().status();
         let others = status.members.iter().map(|other| other.id);
@@ -44,6 +47,7 @@ pub fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()>
     };
     let mut since = meet();
     async move {
+        let _probing = AbortOnDropHandle::new(tokio::spawn(probing));
         loop {
             node.members_change(since).await;
             since = meet();

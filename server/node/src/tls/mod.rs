@@ -4,11 +4,12 @@
 //! - `acceptor`, `verifier`, `source`: a handshake, and who is admitted; `failures`: the log of those who are not;
 //! - `proof`, `challenge`, `transcript`: how an edge node shows a member that a client has a certificate;
 //! - `revocation`: CRLs; `protocol`: versions and cipher suites; `self_signed`: auto-TLS;
-//! - `certificate`: the fields of a certificate; `status`: expiry and reload errors, for metrics and `doctor`.
+//! - `certificate`: the fields of a certificate; `status`, `outlook`: expiry and reload errors, for metrics and `doctor`.
 
 mod acceptor;
 pub(crate) mod challenge;
 mod failures;
+mod outlook;
 mod proof;
 mod protocol;
 
@@ -31,6 +32,7 @@ use quorate_tls::Connector;
 use tokio::sync::watch;
 
 pub use self::acceptor::{Acceptor, Handshake};
+pub(crate) use self::status::deciding;
 
 /// How soon a changed file is noticed without a new connection.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,6 +48,7 @@ pub struct Tls {
     /// For the probes of persistent instances.
     pub(crate) to_probes: Connector,
     pub(crate) listeners: Vec<ListenerStatus>,
+    startup_files: Vec<(&'static str, std::path::PathBuf)>,
     unsaved: Vec<self_signed::Unsaved>,
 }
 

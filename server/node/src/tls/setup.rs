@@ -107,6 +107,7 @@ impl Tls {
             tls.listeners
                 .extend(describe("client", &port.addresses, bound, &tls.client));
         }
+        tls.startup_files = super::outlook::startup_files(config);
         Ok(tls)
     }
 

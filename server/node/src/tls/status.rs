@@ -55,11 +55,7 @@ impl FileStatus {
             .cast_signed();
         let starts = parsed.clone().map(|one| one.not_before);
         let pending = starts.filter(|start| *start > now).max();
-        let deciding = if self.any_will_do {
-            parsed.max_by_key(|one| one.not_after)
-        } else {
-            parsed.min_by_key(|one| one.not_after)
-        }?;
+        let deciding = deciding(parsed, self.any_will_do)?;
         Some(CertificateStatus {
             name: self.name.clone(),
             path: self.path.clone(),
@@ -67,6 +63,18 @@ impl FileStatus {
             not_after: deciding.not_after,
             reload_error: self.reload_error.clone().unwrap_or_default(),
         })
+    }
+}
+
+/// The certificate whose expiry counts: the last among CAs, where any will do, and the first in a chain.
+pub(crate) fn deciding(
+    all: impl Iterator<Item = Certificate>,
+    any_will_do: bool,
+) -> Option<Certificate> {
+    if any_will_do {
+        all.max_by_key(|one| one.not_after)
+    } else {
+        all.min_by_key(|one| one.not_after)
     }
 }
 
@@ -94,14 +102,6 @@ impl Tls {
         let to_probes = self.to_probes.identity();
         files.extend(to_probes.map(|file| FileStatus::of_identity("probe-client", file)));
         files
-    }
-
-    /// The certificates among the [`files`](Self::files).
-    pub(crate) fn certificates(&self) -> Vec<CertificateStatus> {
-        self.files()
-            .iter()
-            .filter_map(FileStatus::certificate)
-            .collect()
     }
 
     /// The number of rejected connections, by the name of each port that has TLS.

@@ -44,8 +44,6 @@ pub(crate) struct Route {
     pub(crate) is_kept: bool,
     pub(crate) is_joined: bool,
     pub(crate) has_stand_in: bool,
-    /// A holder is down, and is still expected back: it may be this node that is cut off.
-    pub(crate) misses_holder: bool,
     /// Where this node follows services while it does not know all of the slot.
     pub(crate) source: Option<u64>,
     /// Whether another node that is not down knows all of it.
@@ -74,7 +72,6 @@ impl Vantage<'_> {
     fn route(&self, table: &SlotTable, number: u16) -> Arc<Route> {
         let Self { me, others, .. } = *self;
         let is_up = |id: &u64| self.is_up(id);
-        let is_away = |id: &u64| table.nodes.iter().any(|node| node.id == *id && node.away);
         let slot = &table.slots[usize::from(number)];
         let mut replicas = [&slot.holders[..], &slot.joining].concat();
         let stand_in = (!replicas.iter().any(is_up)).then(|| {
@@ -99,7 +96,6 @@ impl Vantage<'_> {
             leader: replicas.iter().copied().find(is_up),
             is_kept,
             is_joined: slot.joining.contains(&me),
-            misses_holder: slot.holders.iter().any(|id| !is_up(id) && !is_away(id)),
             has_stand_in: stand_in.flatten().is_some(),
             source: sources
                 .clone()

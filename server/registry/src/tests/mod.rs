@@ -4,6 +4,7 @@ mod capacity;
 mod chaos;
 mod clients;
 mod cluster;
+mod cold_start;
 mod concurrency;
 mod divided;
 mod edges;

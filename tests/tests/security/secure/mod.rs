@@ -89,7 +89,9 @@ async fn until_voters(server: &Server, count: usize) -> Result<()> {
         let status = server.command("status").await?;
         let members = status[0]["cluster"]["members"].as_array().cloned();
         let members = members.unwrap_or_default().into_iter();
-        let voters = members.filter(|one| one["role"] != "learner" && one["health"] == "ok");
+        let works = |health: &str| health == "ok" || health.starts_with("registry incomplete");
+        let voters = members
+            .filter(|one| one["role"] != "learner" && one["health"].as_str().is_some_and(works));
         ensure!(voters.count() == count, "{status}");
         Ok(())
     })

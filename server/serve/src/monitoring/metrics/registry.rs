@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_proto::v1::RegistryWaitReason;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_service::User;
 
@@ -127,6 +128,24 @@ impl Node {
             "quorate_registry_slots_unsettled",
             "Number of slots not yet at their target placement, including those being moved",
             table.unsettled,
+        )?;
+        let waits = self.registry.waits();
+        let reasons = [
+            ("grace_period", RegistryWaitReason::GracePeriod),
+            ("clients_returning", RegistryWaitReason::ClientsReturning),
+            (
+                "replica_unreachable",
+                RegistryWaitReason::ReplicaUnreachable,
+            ),
+            ("no_replica", RegistryWaitReason::NoReplica),
+        ];
+        to.gauges(
+            "quorate_registry_slots_incomplete",
+            "Number of this member's slots of which no responding replica has a complete view, by the reason for the wait",
+            reasons.map(|(name, reason)| {
+                let wait = waits.iter().find(|wait| wait.reason() == reason);
+                ([("reason", name)], wait.map_or(0, |wait| u64::from(wait.slots)))
+            }),
         )?;
         to.counters(
             "quorate_registry_slot_events",

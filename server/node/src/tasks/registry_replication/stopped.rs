@@ -1,0 +1,61 @@
+//! Tells a registry that waits for other members which of them are not running, and so have no clients.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_registry::Registry;
+use quorate_server_base::address;
+use quorate_server_base::peer_client::CONNECT_WITHIN;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{sleep, timeout};
+
+use crate::member::Member;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until this future is dropped.
+pub(super) async fn report(member: Member, registry: Registry) {
+    // Persistent instances are registered after the same barrier, and no view is complete without them.
+    drop(member.read_barrier().await);
+    loop {
+        let mut stopped = Vec::new();
+        if !registry.waits().is_empty() {
+            let down = registry.members().into_iter().filter(|one| one.down_ms > 0);
+            stopped = join_all(down.map(|one| if_stopped(&member, one.id))).await;
+        }
+        registry.set_stopped(stopped.into_iter().flatten().collect());
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Returns the id if that member's peer ports refuse connections. A firewall between the members may do so too, so its
+/// client ports must not accept any either.
+async fn if_stopped(member: &Member, id: u64) -> Option<u64> {
+    let members = member.node().status().members;
+    let other = &members.iter().find(|one| one.id == id)?.member;
+    for url in &other.peer_urls {
+        (accepts(url).await == Some(false)).then_some(())?;
+    }
+    // A shared address is a load balancer's, or loopback.
+    let own = &member.options().client_urls;
+    for url in &other.client_urls {
+        (own.contains(url) || accepts(url).await != Some(true)).then_some(())?;
+    }
+    Some(id)
+}
+
+/// False if all addresses of the host refuse a connection, and `None` if one does not respond.
+async fn accepts(url: &str) -> Option<bool> {
+    let attempt = async {
+        for address in lookup_host(address::bare(url)).await.ok()? {
+            match TcpStream::connect(address).await {
+                Ok(_) => return Some(true),
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
+                Err(_) => return None,
+            }
+        }
+        Some(false)
+    };
+    timeout(CONNECT_WITHIN, attempt).await.ok()?
+}
