@@ -6,11 +6,14 @@ use http::Request;
 use http::header::{AUTHORIZATION, COOKIE};
 use quorate_server_api::request_body::RequestBody;
 use quorate_server_api::{IsLocal, Router, caller};
+use quorate_server_base::service_error::nothing_done;
 use quorate_server_node::auth::Auth;
 use tonic::service::Routes;
 
+use crate::forward::protocol::Protocol;
 use crate::forward::{Forwarder, documents};
 use crate::node::EdgeNode;
+use crate::node::link::cut_off;
 
 struct Gate {
     local: Router,
@@ -53,6 +56,13 @@ pub fn router(
         },
     );
     outer
+}
+
+/// The routes of a port while the edge node has not joined: requests that `local` lacks are unavailable.
+pub fn unjoined(local: axum::Router, port: Option<&'static str>) -> axum::Router {
+    local.fallback(move |head: http::request::Parts| {
+        std::future::ready(Protocol::of(&head, port).respond(nothing_done(cut_off())))
+    })
 }
 
 impl Gate {

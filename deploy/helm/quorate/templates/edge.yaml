@@ -17,6 +17,9 @@
 {{- end -}}
 {{- $volumes := $edge.extraVolumes | default list -}}
 {{- $mounts := $edge.extraVolumeMounts | default list -}}
+{{- $volumes = append $volumes (dict "name" "quorate-edge-state" "emptyDir" (dict "medium" "Memory")) -}}
+{{- $mounts = append $mounts (dict "name" "quorate-edge-state" "mountPath" "/var/lib/quorate-edge") -}}
+{{- $config = mergeOverwrite (dict "state-file" "/var/lib/quorate-edge/state.json") $config -}}
 {{- if .Values.secure.enabled -}}
   {{- $volumes = append $volumes (dict "name" "token" "secret" (dict "secretName" $edge.tokenSecret "defaultMode" 0440)) -}}
   {{- $mounts = append $mounts (dict "name" "token" "mountPath" "/run/quorate" "readOnly" true) -}}
@@ -113,7 +116,7 @@ spec:
               hostPort: {{ index . 1 }}
               {{- end }}
             {{- end }}
-          # An edge node responds once it has reached a member, and a restart does not help it to.
+          # An image of an earlier release responds only once it has reached a member, and a restart does not help it to.
           startupProbe:
             httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
             periodSeconds: 1
@@ -131,12 +134,8 @@ spec:
           resources: {{ toJson $edge.resources }}
           securityContext: {{ toJson .Values.securityContext }}
           terminationMessagePolicy: FallbackToLogsOnError
-          {{- with $mounts }}
-          volumeMounts: {{ toJson . }}
-          {{- end }}
-      {{- with $volumes }}
-      volumes: {{ toJson . }}
-      {{- end }}
+          volumeMounts: {{ toJson $mounts }}
+      volumes: {{ toJson $volumes }}
 ---
 apiVersion: v1
 kind: Service

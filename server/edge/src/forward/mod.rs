@@ -7,7 +7,7 @@
 mod body;
 pub(crate) mod documents;
 mod pool;
-mod protocol;
+pub(crate) mod protocol;
 mod read_only;
 mod renewals;
 mod sharing;
@@ -117,7 +117,10 @@ impl Forwarder {
     }
 
     fn admit(&self, head: &Parts) -> Result<(), ServiceError> {
-        if head.uri.path() == "/quorate.v1.Edges/Attach" {
+        if matches!(
+            head.uri.path(),
+            "/quorate.v1.Edges/Attach" | "/quorate.v1.Edges/DescribeCluster"
+        ) {
             let why = "this is an edge node; give --join the address of a member";
             return Err(from_code(ErrorCode::FailedPrecondition, why));
         }

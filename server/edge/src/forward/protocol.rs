@@ -20,7 +20,7 @@ const ETCD_NOT_SENT: &str = "there is no connection available";
 const V2_INTERNAL: u32 = 300;
 
 #[derive(Clone, Copy)]
-pub(super) enum Protocol {
+pub(crate) enum Protocol {
     Grpc,
     GrpcOfEtcdClient,
     Gateway,
@@ -30,7 +30,7 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    pub(super) fn of(head: &Parts, port: Option<&str>) -> Self {
+    pub(crate) fn of(head: &Parts, port: Option<&str>) -> Self {
         let agent = head.headers.get(USER_AGENT);
         let is_go =
             agent.is_some_and(|agent| agent.to_str().is_ok_and(|it| it.contains("grpc-go/")));
@@ -44,7 +44,7 @@ impl Protocol {
         }
     }
 
-    pub(super) fn respond(self, error: ServiceError) -> Response<Body> {
+    pub(crate) fn respond(self, error: ServiceError) -> Response<Body> {
         let status = match error.code() {
             ErrorCode::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::BAD_REQUEST,

@@ -1,15 +1,17 @@
 //! Sends the lease renewals of many clients on one stream. Each gets the member's own response, so none is acknowledged
-//! early.
+//! early. The stream moves with the upstream, and repeats the open renewals there.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Status, Streaming};
 
@@ -17,6 +19,8 @@ use super::sharing::{Channel, Hub, closed};
 
 /// Of one client stream.
 const MAX_IN_FLIGHT: usize = 256;
+/// Without a response for this long, the edge node looks for another upstream. An ordinary election is shorter.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Outcome = Result<LeaseKeepAliveResponse, Status>;
 
@@ -24,10 +28,10 @@ pub(super) struct Renewal(LeaseKeepAliveRequest, oneshot::Sender<Outcome>);
 
 pub(super) fn serve(
     channel: &Channel,
-    url: &str,
     requests: Streaming<LeaseKeepAliveRequest>,
 ) -> BoxStream<'static, Outcome> {
-    let Hub { commands, end } = channel.forwarder.renewals.join(url, channel, run);
+    // The hub belongs to no particular member.
+    let Hub { commands, end } = channel.forwarder.renewals.join("", channel, run);
     let ended = Arc::clone(&end);
     let renew = move |request: Result<LeaseKeepAliveRequest, Status>| {
         let ((sender, outcome), end) = (oneshot::channel(), Arc::clone(&end));
@@ -59,25 +63,54 @@ fn run(
     Box::pin(async move {
         // The member responds in order.
         let mut in_flight = VecDeque::<Renewal>::new();
-        loop {
+        let link = Arc::clone(&channel.forwarder.link);
+        let (mut upstream, mut has_clients) = (link.current.subscribe(), true);
+        'streams: loop {
+            upstream.mark_unchanged();
             let (requests, outgoing) = mpsc::unbounded_channel();
             in_flight.retain(|one| !one.1.is_closed() && requests.send(one.0).is_ok());
             let mut client = LeaseClient::new(channel.clone());
-            let opening = client.lease_keep_alive(UnboundedReceiverStream::new(outgoing));
-            let mut responses = opening.await?.into_inner();
+            let opening = client
+                .lease_keep_alive(UnboundedReceiverStream::new(outgoing))
+                .boxed();
+            let mut responses = opening
+                .map_ok(tonic::Response::into_inner)
+                .try_flatten_stream();
+            let mut progressed_at = Instant::now();
             let status = loop {
+                // A client may give up sooner than a stall is noticed.
+                if !has_clients && in_flight.is_empty() {
+                    return Ok(());
+                }
                 tokio::select! {
-                    renewal = renewals.recv() => {
-                        let Some(renewal) = renewal else { return Ok(()) };
+                    renewal = renewals.recv(), if has_clients => {
+                        has_clients = renewal.is_some();
+                        let Some(renewal) = renewal else { continue };
+                        if in_flight.is_empty() {
+                            progressed_at = Instant::now();
+                        }
                         // If the stream has ended, its responses show why.
                         let _ = requests.send(renewal.0);
                         in_flight.push_back(renewal);
                     }
-                    response = responses.message() => match response {
-                        Ok(Some(response)) => drop(in_flight.pop_front().map(|one| one.1.send(Ok(response)))),
-                        Ok(None) => break closed(),
-                        Err(status) => break status,
+                    response = responses.next() => match response {
+                        Some(Ok(response)) => {
+                            progressed_at = Instant::now();
+                            drop(in_flight.pop_front().map(|one| one.1.send(Ok(response))));
+                        }
+                        None => break closed(),
+                        Some(Err(status)) => break status,
                     },
+                    Ok(()) = upstream.changed() => if link.connection().is_some() {
+                        continue 'streams;
+                    },
+                    () = sleep_until(progressed_at + STALL_TIMEOUT), if !in_flight.is_empty() => {
+                        link.stalled.notify_waiters();
+                        progressed_at = Instant::now();
+                        if !has_clients {
+                            return Ok(());
+                        }
+                    }
                 }
             };
             // A lease with another user's keys ends the member's stream, and concerns only the client that has sent it.

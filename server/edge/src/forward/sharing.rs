@@ -163,7 +163,7 @@ impl Forwarder {
             false => {
                 let decoder = Protobuf::<(), _>::default().decoder();
                 let requests = Streaming::new_request(decoder, body, None, max_bytes);
-                into_http(respond(renewals::serve(&channel, &url, requests), None))
+                into_http(respond(renewals::serve(&channel, requests), None))
             }
         };
         let grpc = HeaderValue::from_static("application/grpc");

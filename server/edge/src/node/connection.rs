@@ -25,6 +25,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The edge node's own user.
+#[derive(Clone)]
 pub struct Login {
     pub user: String,
     pub password: SecretString,

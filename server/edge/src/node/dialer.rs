@@ -10,23 +10,25 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_proto::v1::{EdgeHello, EdgeNode, UpstreamStatus};
-use quorate_server_base::address;
+use quorate_server_node::agent::Agent;
 use tonic::Status;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::connection::{self, Login, Opened};
+use super::directory::{Directory, distinct};
 use super::link::Link;
+use super::succession::{Relation, identity};
 
 /// An address that has not responded after this long is tried beside the next.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// The members whose addresses one round tries.
+/// The members that a round tries first.
 const MAX_CANDIDATES: usize = 8;
 /// In a hello, which must stay below the largest message.
 const MAX_TICKET_BYTES: usize = 6 << 20;
 
 pub(super) struct Dialer {
     pub(super) link: Arc<Link>,
-    pub(super) seeds: Vec<String>,
+    pub(super) directory: Arc<Directory>,
     pub(super) login: Option<Login>,
     pub(super) secret: [u8; 16],
     pub(super) node: EdgeNode,
@@ -40,8 +42,8 @@ pub(super) struct Known {
 }
 
 impl Dialer {
-    /// The members' ids and URLs, in this edge node's order.
-    pub(super) fn members(&self, status: &UpstreamStatus) -> Vec<(u64, String)> {
+    /// The members' ids and URLs, in this edge node's order. `via` is the URL of the member that has sent the status.
+    fn members(&self, status: &UpstreamStatus, via: &str) -> Vec<(u64, Vec<String>)> {
         let mut members = Vec::from_iter(&status.members);
         // Those that were down come last.
         members.sort_by_key(|one| {
@@ -50,27 +52,39 @@ impl Dialer {
                 xxh3_64_with_seed(&one.id.to_le_bytes(), self.node.id),
             )
         });
-        // Credentials that were meant for TLS are never sent without it.
-        let needs_tls = self.seeds.iter().any(|seed| address::is_tls(seed));
-        let usable = members.into_iter().filter_map(|one| {
-            let mut urls = one.client_urls.iter();
-            let url = urls.rfind(|url| {
-                !address::is_unix(url)
-                    && !address::is_wildcard(url)
-                    && (address::is_tls(url) || !needs_tls)
-            })?;
-            Some((one.id, url.clone()))
-        });
-        usable.take(MAX_CANDIDATES).collect()
+        let all = members
+            .into_iter()
+            .map(|one| (one.id, self.directory.dialable(&one.client_urls, via)));
+        all.filter(|(_, urls)| !urls.is_empty())
+            .take(MAX_CANDIDATES)
+            .collect()
+    }
+
+    /// The URLs of the first member, unless that is the upstream.
+    pub(super) fn preferred(&self, status: &UpstreamStatus, via: &str) -> Vec<String> {
+        let first = self.members(status, via).into_iter().next();
+        first
+            .filter(|(id, _)| *id != status.member_id)
+            .unwrap_or_default()
+            .1
     }
 
     /// The addresses of a round.
-    pub(super) fn urls(&self, status: &UpstreamStatus) -> Vec<String> {
-        let mut seeds = self.seeds.clone();
-        fastrand::shuffle(&mut seeds);
-        let (members, mut seen) = (self.members(status).into_iter(), HashSet::new());
-        let all = members.map(|(_, url)| url).chain(seeds);
-        all.filter(|url| seen.insert(url.clone())).collect()
+    pub(super) fn urls(&self, status: &UpstreamStatus, via: &str) -> Vec<String> {
+        let members = self.members(status, via).into_iter();
+        distinct(
+            members
+                .flat_map(|(_, urls)| urls)
+                .chain(self.directory.urls()),
+        )
+    }
+
+    /// The same without those that the upstream advertises. A load balancer's address stays.
+    pub(super) fn alternatives(&self, status: &UpstreamStatus, via: &str) -> Vec<String> {
+        let upstream = status.members.iter().find(|one| one.id == status.member_id);
+        let mut urls = self.urls(status, via);
+        urls.retain(|url| upstream.is_none_or(|one| !one.client_urls.contains(url)));
+        urls
     }
 
     /// The first of these that accepts the edge node and is `suitable`, or else each one's error.
@@ -98,6 +112,7 @@ impl Dialer {
 
     async fn open(&self, url: &str, known: &Known) -> Result<Opened, Status> {
         let cluster_id = known.status.cluster_id;
+        let host = Some(Agent::reported_host(url).await);
         let (tickets, mut bytes) = (self.link.tickets(), 0);
         let fitting = tickets.iter().take_while(|ticket| {
             bytes += ticket.len();
@@ -115,13 +130,27 @@ impl Dialer {
                 .collect(),
             node: Some(self.node.clone()),
             cluster_id,
+            host,
         };
         let tls = self.link.tls.borrow().clone();
         let opened = connection::open(url, &tls, self.login.as_ref(), hello).await?;
-        if cluster_id != 0 && opened.0.status.cluster_id != cluster_id {
-            return Err(Status::aborted(
-                "it belongs to another cluster than the one that this edge node has joined",
-            ));
+        let cluster = identity(&opened.0.status);
+        let relation = self.directory.relation(cluster);
+        // Elsewhere it may run beside a working primary, which the scout finds out.
+        if relation == Relation::Successor
+            && self
+                .directory
+                .learned()
+                .members
+                .iter()
+                .any(|one| one == url)
+        {
+            self.directory.follow(cluster, url);
+        }
+        relation.require_same()?;
+        if cluster_id != 0 && cluster.cluster_id != cluster_id {
+            // The directory has moved on, and this node is about to be replaced.
+            Relation::Successor.require_same()?;
         }
         // The former upstream may have identified a client meanwhile, whose user this member would not know.
         let sent: HashSet<_> = tickets.iter().collect();

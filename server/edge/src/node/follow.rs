@@ -1,14 +1,15 @@
 //! An edge node's main loop: reads its upstream's stream, and moves to another member when that is needed or better.
 
 use std::convert::Infallible;
-use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_http::Backoff;
 use quorate_proto::v1::edge_message::Body;
-use quorate_proto::v1::{EdgeLoad, EdgeMessage, UpstreamStatus, edge_request, edge_response};
+use quorate_proto::v1::{
+    EdgeLoad, EdgeMessage, EdgeOutlook, UpstreamStatus, edge_request, edge_response,
+};
 use quorate_registry::Registry;
 use quorate_server_base::dial::readable;
 use quorate_server_base::failure::{Exit, Failure};
@@ -18,6 +19,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::connection::{Connection, Opened};
 use super::dialer::{Dialer, Known};
+use super::directory::Directory;
 use super::governance::Governance;
 use super::replica::Replica;
 
@@ -25,8 +27,11 @@ const MIN_RETRY: Duration = Duration::from_millis(100);
 const MAX_RETRY: Duration = Duration::from_secs(2);
 /// Between two warnings that no member is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
-/// An ordinary election is shorter. After it, the upstream may be the one that is cut off.
-const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
+/// A member that is cut off has taken three election timeouts to notice, so leases have little time left.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(250);
+/// Between two searches for a member with a leader.
+const MIN_SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(4);
 /// On average, between two tries to return to the preferred member.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(300);
 /// The upstream's requests about governance that are handled at a time. Further ones fail.
@@ -35,19 +40,21 @@ const LOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// An unchanged load is sent this often, as a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Tries until a member accepts the edge node. `rejected` is called when one rejects its credentials.
+/// Tries until a member accepts the edge node. `via` is the URL of the last upstream. `rejected` is called when a member
+/// rejects its credentials.
 ///
 /// # Errors
 /// At the first connection, every address rejects it for good. Later, only another cluster responds.
 pub(super) async fn connect(
     dialer: &Dialer,
     known: &Known,
+    via: &str,
     rejected: impl Fn(&Status),
 ) -> Result<Opened, Failure> {
     let (mut backoff, mut warn_at) = (Backoff::new(MIN_RETRY, MAX_RETRY), Instant::now());
     loop {
         let errors = match dialer
-            .first_of(dialer.urls(&known.status), known, |_| true)
+            .first_of(dialer.urls(&known.status, via), known, |_| true)
             .await
         {
             Ok(opened) => return Ok(opened),
@@ -58,11 +65,11 @@ pub(super) async fn connect(
             .map(|(url, status)| format!("{url}: {}", status.message()));
         let reasons = reasons.collect::<Vec<_>>().join("; ");
         let is_final = |(url, status): &(String, Status)| match status.code() {
-            Code::Aborted => true,
+            Code::Aborted => !dialer.directory.is_bound(),
             Code::Unauthenticated | Code::FailedPrecondition => known.status.cluster_id == 0,
-            _ => !dialer.seeds.contains(url),
+            _ => !dialer.directory.seed_urls().contains(url),
         };
-        if errors.iter().all(is_final) {
+        if errors.iter().all(is_final) && !dialer.directory.is_patient() {
             return Err(Failure::new(
                 Exit::Failed,
                 format!("cannot join: {reasons}"),
@@ -87,20 +94,23 @@ pub(super) async fn follow(
     dialer: Dialer,
     mut replica: Replica,
     governance: Governance,
+    outlook: watch::Receiver<EdgeOutlook>,
     mut opened: Opened,
 ) -> Result<Infallible, Failure> {
     loop {
         let (connection, messages) = opened;
         tracing::info!(url = connection.url, "connected to a member");
         replica.link.current.send_replace(Some(connection.clone()));
+        dialer.directory.learn(&connection.status, &connection.url);
         replica.connected(connection.status.clone());
         let (registry, status) = (replica.registry.clone(), replica.status.subscribe());
         let catalog_version = replica.catalog_version;
         let end = tokio::select! {
-            end = receive(&connection, messages, &mut replica, &governance) => Err(end),
+            end = receive(&connection, messages, &mut replica, &governance, &dialer.directory) => Err(end),
             never = governance.report(&connection) => match never {},
             never = report_load(&connection, &registry) => match never {},
-            better = find_better(&dialer, status, catalog_version) => Ok(better),
+            never = report_outlook(&connection, outlook.clone()) => match never {},
+            better = find_better(&dialer, &connection.url, status, catalog_version) => Ok(better),
         };
         connection.outbox.close();
         opened = match end {
@@ -123,7 +133,7 @@ pub(super) async fn follow(
                 }
                 // The member's other edge nodes move too, and a stream may fail again at once.
                 sleep(MIN_RETRY.mul_f64(fastrand::f64())).await;
-                connect(&dialer, &replica.known(), distrust).await?
+                connect(&dialer, &replica.known(), &connection.url, distrust).await?
             }
         };
     }
@@ -135,6 +145,7 @@ async fn receive(
     mut messages: Streaming<EdgeMessage>,
     replica: &mut Replica,
     governance: &Governance,
+    directory: &Directory,
 ) -> Status {
     let mut in_flight = FuturesUnordered::new();
     loop {
@@ -165,7 +176,10 @@ async fn receive(
             Some(Body::Ejections(list)) => governance.eject(list),
             Some(Body::Shares(shares)) => governance.share(shares),
             Some(Body::Response(response)) => connection.outbox.complete(*response),
-            Some(Body::Status(status)) => replica.update(status),
+            Some(Body::Status(status)) => {
+                directory.learn(&status, &connection.url);
+                replica.update(status);
+            }
             Some(Body::Catalog(page)) => {
                 if let Err(name) = replica.add_page(page) {
                     return Status::data_loss(format!(
@@ -194,34 +208,48 @@ async fn report_load(connection: &Connection, registry: &Registry) -> Infallible
     }
 }
 
-/// Opens a stream to a member with a leader if the upstream has none, and now and then to the preferred member.
+async fn report_outlook(
+    connection: &Connection,
+    mut changes: watch::Receiver<EdgeOutlook>,
+) -> Infallible {
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let outlook = changes.borrow_and_update().clone();
+        connection.outbox.send(Body::Outlook(outlook)).await;
+    }
+    std::future::pending().await
+}
+
+/// Opens a stream to another member with a leader if the upstream at `via` has none or renews no leases, and now and then
+/// to the preferred member.
 async fn find_better(
     dialer: &Dialer,
+    via: &str,
     mut changes: watch::Receiver<UpstreamStatus>,
     catalog_version: u64,
 ) -> Opened {
+    let mut backoff = Backoff::new(MIN_SEARCH_INTERVAL, MAX_SEARCH_INTERVAL);
     loop {
-        let wait = REBALANCE_INTERVAL.mul_f64(0.5 + fastrand::f64());
-        let is_leaderless = timeout(wait, pin!(until_leaderless(&mut changes)))
-            .await
-            .is_ok();
+        let is_failing = tokio::select! {
+            () = until_leaderless(&mut changes) => true,
+            () = dialer.link.stalled.notified() => true,
+            () = sleep(REBALANCE_INTERVAL.mul_f64(0.5 + fastrand::f64())) => false,
+        };
         let status = changes.borrow().clone();
-        let mut members = dialer.members(&status);
-        if !is_leaderless {
-            members.truncate(1);
-        }
-        members.retain(|(id, _)| *id != status.member_id);
-        let urls = members.into_iter().map(|(_, url)| url).collect();
+        let urls = match is_failing {
+            true => dialer.alternatives(&status, via),
+            false => dialer.preferred(&status, via),
+        };
         let known = Known {
             status,
             catalog_version,
         };
-        if let Ok(opened) = dialer
-            .first_of(urls, &known, |other| other.has_leader)
-            .await
-        {
+        let is_better =
+            |other: &UpstreamStatus| other.has_leader && other.member_id != known.status.member_id;
+        if let Ok(opened) = dialer.first_of(urls, &known, is_better).await {
             return opened;
         }
+        backoff.wait().await;
     }
 }
 

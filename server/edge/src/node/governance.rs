@@ -13,6 +13,7 @@ use quorate_proto::v1::{
     EdgeClientReport, EdgeShares, EdgeSubscribers, FleetEjections, edge_request, edge_response,
 };
 use quorate_registry::Registry;
+use quorate_server_node::agent::Agent;
 use quorate_server_node::member::policy_census;
 use quorate_server_node::quotas::{self, Quotas};
 use quorate_server_node::tasks::traffic::subscribers;
@@ -91,6 +92,7 @@ impl Reports {
 }
 
 pub(super) struct Governance {
+    pub(super) agent: Arc<Agent>,
     pub(super) registry: Registry,
     pub(super) quotas: Quotas,
     pub(super) reports: Arc<Reports>,
@@ -169,6 +171,9 @@ impl Governance {
     ) {
         let registry = self.registry.clone();
         let response = match request {
+            Some(edge_request::Body::Probe(probe)) => {
+                Some(edge_response::Body::Probe(self.agent.run(&probe).await))
+            }
             Some(edge_request::Body::Census(request)) => {
                 let counted = policy_census::count(registry, request).await;
                 counted.ok().map(edge_response::Body::Census)

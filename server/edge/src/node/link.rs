@@ -12,7 +12,7 @@ use quorate_server_base::dial::Outgoing;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_node::auth::Verifier;
 use quorate_types::ErrorCode;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::connection::Connection;
@@ -36,6 +36,8 @@ pub(crate) struct Link {
     /// When the last connection ended.
     pub(super) lost_at: Mutex<Instant>,
     pub(super) identifying: Semaphore,
+    /// Signals that the upstream does not respond to lease renewals.
+    pub(crate) stalled: Notify,
     /// By user, the oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
 }
@@ -117,7 +119,7 @@ impl Verifier for Link {
     }
 }
 
-fn cut_off() -> ServiceError {
+pub(crate) fn cut_off() -> ServiceError {
     from_code(
         ErrorCode::Unavailable,
         "this edge node cannot reach a member, or the members reject it; see its log, or use another server",

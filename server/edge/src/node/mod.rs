@@ -2,15 +2,19 @@
 //!
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
 //! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it;
+//! - `directory`: its cluster's identity and addresses; `scout` and `succession`: which cluster replaces that;
 //! - `governance`: its clients' reports, and the decisions for them.
 
 pub(crate) mod certificates;
 pub(crate) mod connection;
 mod dialer;
+mod directory;
 mod follow;
 mod governance;
 pub(crate) mod link;
 mod replica;
+pub mod scout;
+mod succession;
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -23,6 +27,7 @@ use quorate_registry::{Registry, RegistryOptions, SystemClock};
 use quorate_server_base::authority::random;
 use quorate_server_base::dial::Outgoing;
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_node::agent::Agent;
 use quorate_server_node::auth::Auth;
 use quorate_server_node::edge::Edge;
 use quorate_server_node::member::traffic::Traffic;
@@ -37,9 +42,11 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::connection::Login;
 use self::dialer::{Dialer, Known};
+pub use self::directory::{Directory, Learned, Seeds};
 use self::governance::{Governance, Reports};
 use self::link::Link;
 use self::replica::Replica;
+pub use self::succession::Relation;
 
 /// How long the start waits for the preferred member, when another has responded.
 const PREFERRED_TIMEOUT: Duration = Duration::from_millis(400);
@@ -48,10 +55,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const DATA_NODES_TIMEOUT: Duration = Duration::from_millis(500);
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
+#[derive(Clone)]
 pub struct Options {
-    /// The URLs of `--join`.
-    pub seeds: Vec<String>,
+    pub directory: Arc<Directory>,
+    pub outlook: watch::Receiver<v1::EdgeOutlook>,
     pub tls: watch::Receiver<Outgoing>,
+    pub probe_tls: quorate_tls::Connector,
     pub login: Option<Login>,
     /// Without its id.
     pub node: v1::EdgeNode,
@@ -86,11 +95,12 @@ impl EdgeNode {
             tls: options.tls,
             lost_at: Mutex::new(tokio::time::Instant::now()),
             identifying: tokio::sync::Semaphore::new(link::MAX_IDENTIFYING),
+            stalled: tokio::sync::Notify::new(),
             tickets: Mutex::default(),
         });
         let dialer = Dialer {
             link: Arc::clone(&link),
-            seeds: options.seeds,
+            directory: options.directory,
             login: options.login,
             secret,
             node: v1::EdgeNode { id, ..options.node },
@@ -121,12 +131,14 @@ impl EdgeNode {
             members: HashMap::new(),
         };
         let governance = Governance {
+            agent: Arc::new(Agent::new(dialer.directory.seed_urls(), options.probe_tls)),
             registry: registry.clone(),
             quotas: Quotas::default(),
             reports: Arc::<Reports>::default(),
         };
         let reports = Arc::clone(&governance.reports);
         let edge = Edge {
+            agent: Arc::clone(&governance.agent),
             catalog: replica.catalog.subscribe(),
             status: replica.status.subscribe(),
             traffic: Traffic::of_edge(id, interval, &registry, move |report| reports.push(report)),
@@ -136,7 +148,11 @@ impl EdgeNode {
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(Box::pin(follow::follow(
-            dialer, replica, governance, opened,
+            dialer,
+            replica,
+            governance,
+            options.outlook,
+            opened,
         )));
         let mut node = Self {
             certificates: certificates::ClientCertificates::new(auth.clone(), &secret),
@@ -221,6 +237,12 @@ impl EdgeNode {
         }
     }
 
+    /// Stops forwarding, and connects to no member again.
+    pub async fn detach(&mut self) {
+        self.link.current.send_replace(None);
+        self.tasks.shutdown().await;
+    }
+
     pub fn status(&self) -> UpstreamStatus {
         self.edge.status.borrow().clone()
     }
@@ -228,16 +250,14 @@ impl EdgeNode {
 
 /// A fleet that joins through one address still spreads over the members.
 async fn first_connection(dialer: &Dialer) -> Result<connection::Opened, Failure> {
-    let first = follow::connect(dialer, &Known::default(), |_| ()).await?;
+    let first = follow::connect(dialer, &Known::default(), "", |_| ()).await?;
     let known = Known {
         status: first.0.status.clone(),
         catalog_version: 0,
     };
-    let preferred = dialer.members(&known.status).into_iter().take(1);
-    let urls = preferred
-        .filter(|(id, _)| *id != known.status.member_id)
-        .map(|(_, url)| url);
-    let moving = dialer.first_of(urls.collect(), &known, |other| other.has_leader);
+    dialer.directory.learn(&known.status, &first.0.url);
+    let urls = dialer.preferred(&known.status, &first.0.url);
+    let moving = dialer.first_of(urls, &known, |other| other.has_leader);
     let moved = tokio::time::timeout(PREFERRED_TIMEOUT, moving).await;
     Ok(moved.ok().and_then(Result::ok).unwrap_or(first))
 }

@@ -3,8 +3,9 @@
 //! - `stream`: serves one edge node; `users`: the rights that it has through its clients;
 //! - `connections`: all streams; `shares`: their limits;
 //! - `relay`: the registry's requests from and to edge nodes; `status`: what all are told about the cluster;
-//! - `governance`: their clients' reports, and the decisions for them.
+//! - `governance`: their clients' reports, and the decisions for them; `agent`: their hosts' checks.
 
+mod agent;
 mod connections;
 mod forwarding;
 mod governance;
@@ -18,7 +19,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_proto::v1::edges_server::{Edges, EdgesServer};
-use quorate_proto::v1::{EdgeList, EdgeMessage, ListEdgesRequest, UpstreamStatus};
+use quorate_proto::v1::{
+    ClusterIdentity, DescribeClusterRequest, EdgeList, EdgeMessage, ListEdgesRequest,
+    UpstreamStatus,
+};
 use quorate_registry::Registry;
 use quorate_server_api::caller;
 use quorate_server_api::grpc_stream::{Placeholder, respond};
@@ -55,6 +59,7 @@ struct Inner {
     streams: Pool,
     buffered: Pool,
     subscribers: Pool,
+    probes: Pool,
     queues: Queues,
     replicators: Replicators,
     /// Kept current only while it has receivers.
@@ -73,6 +78,7 @@ impl Upstream {
             streams: Pool::new(max_streams),
             buffered: Pool::new(MAX_BUFFERED_BYTES),
             subscribers: Pool::new(MAX_SUBSCRIBER_BYTES),
+            probes: Pool::new(agent::MAX_PROBES),
             queues: Queues::default(),
             replicators: Replicators::default(),
             status: watch::Sender::default(),
@@ -118,6 +124,13 @@ impl Edges for Upstream {
             Box::pin(self.accept(caller, messages)).await?,
             None,
         ))
+    }
+
+    async fn describe_cluster(
+        &self,
+        _: Request<DescribeClusterRequest>,
+    ) -> Result<Response<ClusterIdentity>, Status> {
+        Ok(Response::new(self.identity()))
     }
 
     async fn list(&self, request: Request<ListEdgesRequest>) -> Result<Response<EdgeList>, Status> {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_proto::v1::{SessionNode, UpstreamMember, UpstreamStatus};
+use quorate_proto::v1::{ClusterIdentity, SessionNode, UpstreamMember, UpstreamStatus};
 use quorate_server_base::authority::records;
+use quorate_server_catalog::installation;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Inner, Upstream};
@@ -45,7 +46,11 @@ impl Upstream {
                 state: node.map_or(0, |node| xxh3_64_with_seed(&node.whole, 1)),
             }
         });
+        let identity = self.identity();
         let now = UpstreamStatus {
+            installation_id: identity.installation_id,
+            epoch: identity.epoch,
+            standbys: installation::standbys(&member.catalog()),
             cluster_id: options.cluster_id,
             member_id: options.member_id,
             cluster_version: options.cluster_version.get(),
@@ -66,6 +71,17 @@ impl Upstream {
         };
         if *status.borrow() != now {
             status.send_replace(now);
+        }
+    }
+
+    pub(super) fn identity(&self) -> ClusterIdentity {
+        let (catalog, cluster_id) = (self.0.member.catalog(), self.0.member.options().cluster_id);
+        let record = installation::of(&catalog).unwrap_or_default();
+        let is_primary = !catalog.is_standby() && !installation::is_outdated(&catalog);
+        ClusterIdentity {
+            cluster_id,
+            installation_id: record.id,
+            epoch: if is_primary { record.epoch } else { 0 },
         }
     }
 

@@ -14,8 +14,8 @@ use prost::Message as _;
 use quorate_auth::{AuthError, EDGE_ROLE};
 use quorate_proto::v1::edge_message::Body;
 use quorate_proto::v1::{
-    EdgeHello, EdgeLoad, EdgeMessage, EdgeNode, EdgeRequest, UpstreamStatus, client_credentials,
-    edge_request, edge_response,
+    EdgeHello, EdgeLoad, EdgeMessage, EdgeNode, EdgeRequest, HostAgent, UpstreamStatus,
+    client_credentials, edge_request, edge_response,
 };
 use quorate_registry::EdgeRights as _;
 use quorate_scheduler::{Lane, poll_turn};
@@ -23,7 +23,9 @@ use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{denied, server_stopped};
 use quorate_server_base::{address, version};
 use quorate_server_catalog::edge::pages;
+use quorate_server_node::agent;
 use quorate_server_node::auth::random_text;
+use quorate_server_node::member::AttachedOutlook;
 use quorate_server_service::Caller;
 use quorate_types::ErrorCode;
 use tokio_stream::wrappers::ReceiverStream;
@@ -51,6 +53,7 @@ const MAX_TEXT: usize = 300;
 /// A connected edge node.
 pub(super) struct Connection {
     pub(super) node: EdgeNode,
+    pub(super) agent: Option<HostAgent>,
     pub(super) load: Mutex<EdgeLoad>,
     pub(super) users: Users,
     pub(super) outbox: Outbox,
@@ -59,6 +62,7 @@ pub(super) struct Connection {
     pub(super) credential: Credential,
     /// Of its first request to the registry.
     pub(super) epoch: OnceLock<u64>,
+    outlook: AttachedOutlook,
     buffered: Pool,
     /// One for each queued response that has a body.
     unsent: Arc<Mutex<VecDeque<[Held; 2]>>>,
@@ -158,8 +162,18 @@ impl Upstream {
         }
         quorate_scheduler::prioritize();
         let (outbox, outgoing) = Outbox::new();
+        let node = description(&hello);
+        let agent = agent::identify(
+            member,
+            &node.name,
+            hello.host.as_deref(),
+            caller.login_source.address,
+        )
+        .await;
         let edge = Arc::new(Connection {
-            node: description(&hello),
+            agent,
+            outlook: member.edge_outlooks().attach(&node.name, &credential),
+            node,
             load: Mutex::default(),
             users,
             outbox,
@@ -311,6 +325,7 @@ impl Listed {
                 }
                 Some(Body::Response(response)) => edge.outbox.complete(*response),
                 Some(Body::Load(load)) => *edge.load.lock() = load,
+                Some(Body::Outlook(outlook)) => edge.outlook.set(outlook),
                 Some(Body::Report(report)) => edge.take_report(self.0.0.member.traffic(), report),
                 Some(Body::Subscribers(all)) => {
                     edge.take_subscribers(&self.0.0.subscribers, all.subscribers)

@@ -65,8 +65,9 @@ impl FrontEnd for Dns {
             user,
             is_edge,
         );
-        let sockets = std::mem::take(&mut self.sockets);
-        let threads = sockets
+        // An edge node starts again on the same sockets when its cluster is replaced.
+        let threads = self
+            .sockets
             .serve(
                 responder,
                 host.config.client_threads,
@@ -80,6 +81,6 @@ impl FrontEnd for Dns {
     }
 
     fn stop(&mut self) {
-        self.threads = None;
+        (self.threads, self.sockets) = Default::default();
     }
 }

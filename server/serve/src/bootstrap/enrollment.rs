@@ -83,11 +83,15 @@ pub(crate) async fn enroll(
 }
 
 /// Enrolls at one address, if the server there has the token's CA.
-pub(crate) async fn attempt(
+async fn attempt(
     address: &str,
     token: &JoinToken,
     request: EnrollRequest,
 ) -> Result<EnrollResponse, Failed> {
+    send(connect_pinned(address, token).await?, request).await
+}
+
+pub(crate) async fn connect_pinned(address: &str, token: &JoinToken) -> Result<Channel, Failed> {
     // A member's token ends with its CA.
     let successors = match token.role == JoinToken::EDGE {
         true => Successors::Trusted,
@@ -95,7 +99,7 @@ pub(crate) async fn attempt(
     };
     let tls = pinned::connector(Connector::default(), address, &token.pin, successors).await;
     let tls = tls.map_err(Failed::Unavailable)?.ok_or(Failed::Foreign)?;
-    send(connect(address, &tls).await?, request).await
+    connect(address, &tls).await
 }
 
 pub(crate) async fn connect(address: &str, tls: &Connector) -> Result<Channel, Failed> {

@@ -1,25 +1,29 @@
 //! The certificate of an edge node in a secure cluster. It gets one with its join token, and keeps it only in memory.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_proto::v1::{EnrollRequest, EnrollResponse, UpstreamStatus};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use quorate_proto::v1::{EnrollRequest, EnrollResponse};
 use quorate_server_base::address;
 use quorate_server_base::authority::certificate::{self, Fields};
 use quorate_server_base::authority::records::Revocations;
-use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, now};
+use quorate_server_base::authority::{Authority, Holder, JoinToken, MEMBER_URI_PREFIX, now};
 use quorate_server_base::dial::{Outgoing, Policy};
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
-use quorate_server_edge::node::EdgeNode;
-use quorate_server_node::tls::Acceptor;
+use quorate_server_edge::node::{Directory, EdgeNode, Relation, Seeds, scout};
 use quorate_tls::Connector;
 use quorate_types::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tonic::Code;
 use tonic::transport::Channel;
 
+use super::Process;
 use super::settings::usage;
 use crate::bootstrap::enrollment::{self, ATTEMPT_TIMEOUT, FOREIGN, Failed};
 use crate::listener::Addresses;
@@ -31,6 +35,10 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Without an upstream it renews this often: the members may no longer accept its certificate.
 const DISCONNECTED_INTERVAL: Duration = Duration::from_secs(10);
+/// Between two readings of the token's file.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// Between the attempts at two addresses.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 pub(super) struct Enrollment {
     settings: SecureSettings,
@@ -89,26 +97,42 @@ impl Enrollment {
         }))
     }
 
-    /// The URLs of the members in the token.
-    pub(super) fn seeds(&self) -> Vec<String> {
-        self.token
+    pub(super) fn seeds(&self) -> Seeds {
+        let urls = self
+            .token
             .addresses
             .iter()
-            .map(|one| address::with_tls(one))
-            .collect()
+            .map(|one| address::with_tls(one));
+        let urls = Vec::from_iter(urls);
+        let usable = usable_addresses(urls.clone());
+        Seeds {
+            urls: if usable.is_empty() { urls } else { usable },
+            pin: Some(self.token.pin.clone()),
+        }
     }
 
-    /// Gets the first certificate. It waits for as long as no member responds.
-    pub(super) async fn first(
+    /// A certificate of a throwaway CA, for probes that come before the first enrollment and verify nothing.
+    pub(super) fn placeholder(
         &mut self,
         config: &Config,
         addresses: &Addresses,
-    ) -> Result<Issued, Failure> {
+    ) -> Result<Issued, Error> {
         self.hosts = Vec::from_iter(BTreeSet::from_iter(crate::secure::hosts(config, addresses)));
+        let (authority, key) = (Authority::generate(now())?, certificate::new_key()?);
+        let holder = Holder::Member(vec!["localhost".to_owned()]);
+        let issued = authority.issue(&holder, &key, self.lifetime, now())?;
+        Ok(Issued {
+            identity: key.serialize_pem() + &certificate::pem([&issued]),
+            trusted: authority.trusted(),
+        })
+    }
+
+    /// Gets the first certificate of a cluster. It waits for as long as no member responds.
+    pub(super) async fn first(&mut self, process: &Process) -> Result<(), Failure> {
         let mut retry = Retry::new();
         loop {
-            match self.enroll(None, self.token.addresses.clone()).await {
-                Ok(issued) => return Ok(issued),
+            match self.enroll(None, process).await {
+                Ok(()) => return Ok(()),
                 Err(Failed::Unavailable(why)) => {
                     retry
                         .after("no member has issued a certificate", &why)
@@ -125,17 +149,23 @@ impl Enrollment {
     }
 
     /// The task that renews the certificate, until it is dropped.
-    pub(super) fn keep(
-        mut self,
+    pub(super) fn keep<'a>(
+        &'a mut self,
         node: &EdgeNode,
-        port: Option<Arc<Acceptor>>,
-    ) -> impl Future<Output = ()> + use<> {
+        process: &'a Process,
+    ) -> impl Future<Output = Infallible> + use<'a> {
         // Turns on the checks of a cluster that has its own CA.
         node.auth.revoke(Revocations::default());
         let (status, channel) = (node.edge.status.clone(), node.channel());
         async move {
             let (mut retry, mut connected_at) = (Retry::new(), Instant::now());
+            let mut reloaded_at = Instant::now();
             while let Some(current) = &self.current {
+                if reloaded_at.elapsed() >= RELOAD_INTERVAL {
+                    self.reload(&process.options.directory);
+                    reloaded_at = Instant::now();
+                    continue;
+                }
                 let (upstream, revision) = (channel(), status.borrow().authority_revision);
                 if upstream.is_some() {
                     connected_at = Instant::now();
@@ -151,20 +181,7 @@ impl Enrollment {
                     // Members then reject the edge node instead of its handshake, and it stops serving.
                     self.tls.send_replace(outgoing(current.anonymous.clone()));
                 }
-                // The operator may have replaced the token's file.
-                let token = self.settings.token().and_then(Result::ok);
-                if let Some(token) = token.filter(|new| {
-                    new.cluster_id == self.token.cluster_id && new.role == JoinToken::EDGE
-                }) {
-                    self.token = token;
-                }
-                let addresses = self.addresses(&status.borrow());
-                let renewed = self.enroll(upstream, addresses).await.and_then(|issued| {
-                    port.iter()
-                        .try_for_each(|port| port.renew(&issued))
-                        .map_err(unusable)
-                });
-                match renewed {
+                match self.enroll(upstream, process).await {
                     Ok(()) => {
                         (retry, connected_at) = (Retry::new(), Instant::now());
                         sleep(POLL_INTERVAL).await;
@@ -176,25 +193,29 @@ impl Enrollment {
                     }
                 }
             }
+            std::future::pending().await
         }
     }
 
-    fn addresses(&self, status: &UpstreamStatus) -> Vec<String> {
-        let urls = status.members.iter().flat_map(|one| &one.client_urls);
-        let usable =
-            urls.filter(|url| address::defect(url, false).is_none() && !address::is_unix(url));
-        let all = usable
-            .map(|url| address::bare(url).to_owned())
-            .chain(self.token.addresses.clone());
-        Vec::from_iter(BTreeSet::from_iter(all))
+    /// The operator may have replaced the token's file.
+    fn reload(&mut self, directory: &Directory) {
+        let clusters = [
+            self.token.cluster_id,
+            directory.learned().cluster.cluster_id,
+        ];
+        if let Some(Ok(token)) = self.settings.token()
+            && token.role == JoinToken::EDGE
+            && (self.current.is_none() || clusters.contains(&token.cluster_id))
+        {
+            self.token = token;
+            *directory.seeds.lock() = self.seeds();
+        }
     }
 
-    /// Tries the upstream, and then these addresses.
-    async fn enroll(
-        &mut self,
-        upstream: Option<Channel>,
-        addresses: Vec<String>,
-    ) -> Result<Issued, Failed> {
+    /// Tries the upstream, and then all known addresses.
+    async fn enroll(&mut self, upstream: Option<Channel>, process: &Process) -> Result<(), Failed> {
+        let directory = &process.options.directory;
+        self.reload(directory);
         let key = certificate::new_key().map_err(unusable)?;
         let request = EnrollRequest {
             hosts: self.hosts.clone(),
@@ -205,7 +226,7 @@ impl Enrollment {
                 certificate::signing_request(&key).map_err(unusable)?,
             )
         };
-        let response = Box::pin(self.request(upstream, addresses, request)).await?;
+        let response = Box::pin(self.request(upstream, directory, request)).await?;
         let issued = Issued {
             identity: key.serialize_pem() + &certificate::pem([&response.certificate]),
             trusted: response.trusted,
@@ -229,13 +250,15 @@ impl Enrollment {
             expires: Duration::from_secs(expires.unsigned_abs()),
         });
         tracing::info!(hosts = ?self.hosts, token = self.token.id, "got a new certificate for this edge node");
-        Ok(issued)
+        let mut port = process.listeners.tls.client.iter();
+        port.try_for_each(|port| port.renew(&issued))
+            .map_err(unusable)
     }
 
     async fn request(
         &self,
         upstream: Option<Channel>,
-        addresses: Vec<String>,
+        directory: &Directory,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, Failed> {
         if let Some(channel) = upstream
@@ -245,8 +268,22 @@ impl Enrollment {
             return done;
         }
         let (mut reasons, mut may_change) = (Vec::new(), false);
-        for address in addresses {
-            let attempt = timeout(ATTEMPT_TIMEOUT, self.attempt(&address, request.clone())).await;
+        let request = &request;
+        let attempts = directory
+            .urls()
+            .into_iter()
+            .zip(0u32..)
+            .map(|(url, turn)| async move {
+                sleep(HEAD_START * turn).await;
+                let attempt = timeout(
+                    ATTEMPT_TIMEOUT,
+                    Box::pin(self.attempt(&url, directory, request.clone())),
+                )
+                .await;
+                (address::bare(&url).to_owned(), attempt)
+            });
+        let mut attempts = FuturesUnordered::from_iter(attempts);
+        while let Some((address, attempt)) = attempts.next().await {
             match attempt.unwrap_or_else(|_| Err(Failed::Unavailable("no response".to_owned()))) {
                 Err(Failed::Foreign) => reasons.push(format!("{address} {FOREIGN}")),
                 Err(Failed::Unavailable(why)) => {
@@ -265,35 +302,59 @@ impl Enrollment {
         })
     }
 
-    /// Verifies the member by the CAs that came with the last certificate, or else by the token's pin.
+    /// Enrolls at one address, if the edge node's own cluster is there.
     async fn attempt(
         &self,
-        address: &str,
+        url: &str,
+        directory: &Directory,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, Failed> {
+        let unavailable = |status: tonic::Status| Failed::Unavailable(status.message().to_owned());
+        let member = self.connect(address::bare(url)).await?;
+        let cluster = match scout::describe(member.clone()).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                return enrollment::send(member, request).await;
+            }
+            cluster => cluster.map_err(unavailable)?,
+        };
+        let relation = directory.relation(cluster);
+        // At the start, a valid token outranks the state file.
+        if relation == Relation::Unrelated
+            && self.current.is_none()
+            && let Ok(response) = enrollment::send(member.clone(), request.clone()).await
+        {
+            directory.start_over(cluster, url);
+            return Ok(response);
+        }
+        relation.require_same().map_err(unavailable)?;
+        enrollment::send(member, request).await
+    }
+
+    /// Verifies the member by the CAs that came with the last certificate, or else by the token's pin.
+    async fn connect(&self, address: &str) -> Result<Channel, Failed> {
         if let Some(current) = &self.current
             && let Ok(member) = enrollment::connect(address, &current.anonymous).await
         {
-            return enrollment::send(member, request).await;
+            return Ok(member);
         }
-        enrollment::attempt(address, &self.token, request).await
+        enrollment::connect_pinned(address, &self.token).await
     }
 }
 
-struct Retry {
+pub(super) struct Retry {
     pause: Duration,
     warn_at: Instant,
 }
 
 impl Retry {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             pause: MIN_RETRY,
             warn_at: Instant::now(),
         }
     }
 
-    async fn after(&mut self, what: &str, why: &str) {
+    pub(super) async fn after(&mut self, what: &str, why: &str) {
         if Instant::now() >= self.warn_at {
             tracing::warn!("{what}; still trying: {why}");
             self.warn_at = Instant::now() + WARNING_INTERVAL;

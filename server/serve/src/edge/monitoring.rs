@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::routing::get;
@@ -11,7 +12,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use quorate_server_api::caller::Calling;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_base::edge_json::{self, EdgeState};
-use quorate_server_edge::node::EdgeNode;
+use quorate_server_edge::node::{Directory, EdgeNode};
 use quorate_server_node::auth::Auth;
 use quorate_server_node::edge::Edge;
 use quorate_server_node::quotas;
@@ -28,34 +29,33 @@ pub(super) fn is_local(_: &http::Method, path: &str) -> bool {
     ) || path.split('/').nth(1) == Some(tonic_health::pb::health_server::SERVICE_NAME)
 }
 
-/// An edge node that is cut off stays ready: it serves what it has, and the others may be cut off too.
-fn is_ready(auth: &Auth) -> bool {
-    auth.current_state().is_ok()
+/// An edge node that is only cut off stays ready: it serves what it has, and the others may be cut off too.
+fn why_unready(auth: &Auth, directory: &Directory) -> Option<String> {
+    let rejection = auth
+        .rejection()
+        .map(|why| format!("this edge node has stopped serving: {why}"));
+    rejection.or_else(|| directory.findings.lock().gone.clone())
 }
 
 /// Keeps the gRPC status of the registry equal to `/readyz`, until the node drains.
 pub(super) async fn report_health(
     reporter: HealthReporter,
     auth: Auth,
+    directory: Arc<Directory>,
     draining: CancellationToken,
 ) {
     grpc_health::report(reporter, draining.clone(), || {
-        !draining.is_cancelled() && is_ready(&auth)
+        !draining.is_cancelled() && why_unready(&auth, &directory).is_none()
     })
     .await;
 }
 
-pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Router {
-    let auth = node.auth.clone();
-    let ready = move || {
-        std::future::ready(match auth.rejection() {
-            None => (StatusCode::OK, "ok\n".to_owned()),
-            Some(why) => (
-                StatusCode::SERVICE_UNAVAILABLE,
-                format!("this edge node has stopped serving: {why}\n"),
-            ),
-        })
-    };
+pub(super) fn router(
+    node: &EdgeNode,
+    name: &str,
+    directory: &Arc<Directory>,
+    common: metrics::Node,
+) -> Router {
     let identity = [
         ("name", name.to_owned()),
         ("edge_id", format!("{:x}", node.id)),
@@ -72,7 +72,42 @@ pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Rout
             upstream: upstream(),
         }))
     };
-    let (name, cut_off_for) = (name.to_owned(), Arc::new(node.cut_off_for()));
+    let (auth, directory) = (node.auth.clone(), Arc::clone(directory));
+    probes(
+        name,
+        Arc::new(move || why_unready(&auth, &directory)),
+        Arc::new(node.cut_off_for()),
+    )
+    .route("/metrics", get(scrape))
+}
+
+/// The same routes for an edge node that has been trying to join `since` then.
+pub(super) fn unjoined_router(name: &str, directory: &Arc<Directory>, since: Instant) -> Router {
+    let directory = Arc::clone(directory);
+    let why_unready = move || {
+        let gone = directory.findings.lock().gone.clone();
+        gone.or_else(|| {
+            Some("this edge node has not joined its cluster yet; see its log".to_owned())
+        })
+    };
+    probes(
+        name,
+        Arc::new(why_unready),
+        Arc::new(move || Some(since.elapsed())),
+    )
+    .route("/metrics", get(async || metrics::respond(Unjoined)))
+}
+
+type Reading<T> = Arc<dyn Fn() -> Option<T> + Send + Sync>;
+
+fn probes(name: &str, why_unready: Reading<String>, cut_off_for: Reading<Duration>) -> Router {
+    let ready = move || {
+        std::future::ready(match why_unready() {
+            None => (StatusCode::OK, "ok\n".to_owned()),
+            Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+        })
+    };
+    let name = name.to_owned();
     let state = move || {
         std::future::ready(axum::Json(EdgeState {
             name: name.clone(),
@@ -81,10 +116,26 @@ pub(super) fn router(node: &EdgeNode, name: &str, common: metrics::Node) -> Rout
     };
     Router::new()
         .route(edge_json::PATH, get(state))
-        .route("/metrics", get(scrape))
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(ready.clone()))
         .route("/readyz/registry", get(ready))
+}
+
+fn write_connected(is_connected: bool, to: &mut Sheet<'_>) -> fmt::Result {
+    to.gauge(
+        "quorate_edge_connected",
+        "1 while this edge node is connected to a member",
+        i64::from(is_connected),
+    )
+}
+
+#[derive(Debug)]
+struct Unjoined;
+
+impl Collector for Unjoined {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        write_connected(false, &mut Sheet(encoder))
+    }
 }
 
 /// One request for the metrics.
@@ -108,11 +159,7 @@ impl Collector for Scrape {
             "Always 1; the labels identify this edge node",
             [(self.identity.clone(), 1)],
         )?;
-        to.gauge(
-            "quorate_edge_connected",
-            "1 while this edge node is connected to a member",
-            i64::from(self.upstream.is_some()),
-        )?;
+        write_connected(self.upstream.is_some(), &mut to)?;
         let upstream = self.upstream.iter();
         to.gauges(
             "quorate_edge_upstream_info",

@@ -13,7 +13,7 @@ use quorate_types::input;
 /// The flags of `quorate serve` that an edge node has too, beside those of the front ends.
 pub const SHARED_FLAGS: &str = "config name zone join join-token-file tls-san cert-lifetime \
     listen-client listen-metrics-urls advertise-client cors \
-    host-whitelist ready-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
+    host-whitelist ready-file probe-trusted-ca-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
     client-cert-allowed-hostname client-crl-file allow-plaintext tls-min-version tls-max-version cipher-suites \
     strict-certificates push-interval eviction-budget eviction-refill drain-timeout max-connections max-streams-per-connection max-namespaces \
     max-services-per-namespace max-instances max-instances-per-service max-sessions client-threads log-format log-level";
@@ -30,6 +30,17 @@ pub(super) struct EdgeArguments {
     #[arg(long, env = "QUORATE_TAKE_CLIENTS", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     pub(super) take_clients: Option<bool>,
+
+    /// File in which to remember the cluster and the addresses of its members and standbys. With it, a restart works after
+    /// all members were replaced or a standby was promoted, and never joins an unrelated cluster [default: none]
+    #[arg(
+        long,
+        env = "QUORATE_STATE_FILE",
+        value_name = "FILE",
+        help_heading = "Cluster",
+        hide_env_values = true
+    )]
+    pub(super) state_file: Option<PathBuf>,
 
     /// User to log in as at the members. It needs the role quorate-edge
     #[arg(
@@ -112,6 +123,16 @@ impl EdgeArguments {
         let chain = quorate_tls::read_certificates(self.join_cert_file.as_ref()?).ok()?;
         let name = quorate_tls::Certificate::parse(chain.first()?)?.common_name;
         Some(name).filter(|name| !name.is_empty())
+    }
+
+    /// The files that each start reads, with their flags.
+    pub(super) fn files(&self) -> [(&'static str, Option<PathBuf>); 4] {
+        [
+            ("join-ca-file", self.join_ca_file.clone()),
+            ("join-cert-file", self.join_cert_file.clone()),
+            ("join-key-file", self.join_key_file.clone()),
+            ("join-password-file", self.join_password_file.clone()),
+        ]
     }
 
     /// Rejects other credentials beside a join token.

@@ -88,6 +88,30 @@ impl Listeners {
         self.peers.iter().map(share).collect()
     }
 
+    /// Other descriptors for the same sockets, without routes.
+    ///
+    /// # Errors
+    /// When there is no file descriptor.
+    pub(crate) fn duplicate(&self) -> io::Result<Self> {
+        let one = |(socket, port): &(Listening, Arc<Port>)| {
+            socket.duplicate().map(|socket| (socket, Arc::clone(port)))
+        };
+        let all = |sockets: &[_]| sockets.iter().map(one).collect::<io::Result<_>>();
+        let front_ends = self
+            .front_ends
+            .iter()
+            .map(|(name, socket)| Ok((*name, one(socket)?)));
+        Ok(Self {
+            clients: all(&self.clients)?,
+            peers: all(&self.peers)?,
+            metrics: all(&self.metrics)?,
+            front_ends: front_ends.collect::<io::Result<_>>()?,
+            front_end_routes: Vec::new(),
+            addresses: self.addresses.clone(),
+            tls: Arc::clone(&self.tls),
+        })
+    }
+
     /// Starts accepting: clients and metrics on the runtime this is called on, once `may_serve` resolves; members on
     /// theirs. Clients also wait until `secured` is cancelled.
     ///

@@ -46,7 +46,7 @@ impl DnsSockets {
     /// # Errors
     /// When the system gives no more threads or file descriptors.
     pub(crate) fn serve(
-        self,
+        &self,
         responder: Responder,
         client_threads: usize,
         connections: &Arc<ConnectionLimit>,
@@ -68,10 +68,10 @@ impl DnsSockets {
         let runtime = threads.runtime.insert(builder.build()?).handle().clone();
         let _entered = runtime.enter();
         let mut sockets = Vec::new();
-        for (tcp, udp) in self.0 {
+        for (tcp, udp) in &self.0 {
             sockets.push((
-                tcp.register()?,
-                Arc::new(tokio::net::UdpSocket::from_std(udp)?),
+                tcp.duplicate()?.register()?,
+                Arc::new(tokio::net::UdpSocket::from_std(udp.try_clone()?)?),
             ));
         }
         let (responder, limits) = (Arc::new(responder), tcp::Limits::within(connections));
