@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/certificates.proto",
             "quorate/config.proto",
             "quorate/edge.proto",
+            "quorate/installation.proto",
             "quorate/link.proto",
             "quorate/peer.proto",
             "quorate/policy.proto",
@@ -58,6 +59,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".mvccpb.KeyValue.consul")
         .boxed(".quorate.v1.EdgeMessage.body.request")
         .boxed(".quorate.v1.EdgeMessage.body.response")
+        .boxed(".quorate.v1.PeerRequest.body.agent_probe")
+        .boxed(".quorate.v1.EdgeRequest.body.probe")
         // They hold secrets.
         .skip_debug([
             ".quorate.v1.EnrollRequest",
@@ -79,6 +82,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.ChangeLinksRequest",
             ".quorate.v1.ChangeLinksResponse",
             ".quorate.v1.ExportRequest",
+            ".quorate.v1.Handover",
+            ".quorate.v1.MirrorHandoverRequest",
             ".quorate.v1.LinkImport",
             ".quorate.v1.LinkToken",
             ".quorate.v1.SetImport",

@@ -137,6 +137,7 @@ unary! {
         trust_bundle(v1::TrustBundleRequest) -> v1::TrustBundleResponse;
         create_join_token(v1::CreateJoinTokenRequest) -> v1::CreateJoinTokenResponse;
         list_join_tokens(v1::ListJoinTokensRequest) -> v1::ListJoinTokensResponse;
+        extend_join_token(v1::ExtendJoinTokenRequest) -> v1::JoinToken;
         revoke_join_token(v1::RevokeJoinTokenRequest) -> v1::JoinToken;
         issue_certificate(v1::IssueCertificateRequest) -> v1::IssueCertificateResponse;
         list_certificates(v1::ListCertificatesRequest) -> v1::CertificateList;
@@ -194,6 +195,9 @@ unary! {
         standby_promote(v1::PromoteRequest) -> v1::StandbyStatusResponse;
         mirror_attach(v1::MirrorAttachRequest) -> v1::StandbyStatusResponse;
         mirror_range(pb::RangeRequest) -> pb::RangeResponse;
+        mirror_announce(v1::StandbyCluster) -> v1::Handover;
+        mirror_handover(v1::MirrorHandoverRequest) -> v1::MirrorWriteResponse;
+        standby_forget(v1::ForgetStandbyRequest) -> v1::StandbyStatusResponse;
         mirror_catalog(v1::MirrorCatalogRequest) -> v1::MirrorCatalogResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
         mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;

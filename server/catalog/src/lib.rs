@@ -12,14 +12,17 @@ pub mod catalog;
 pub mod configs;
 pub mod edge;
 pub mod gateways;
+pub mod handover;
 mod history;
 pub mod holder;
+pub mod installation;
 pub mod links;
 pub mod policies;
 mod pool;
 pub mod quotas;
 pub mod rollouts;
 pub mod silences;
+pub mod staging;
 #[cfg(test)]
 mod tests;
 

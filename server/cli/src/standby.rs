@@ -5,7 +5,8 @@ use futures::future::join_all;
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::v1::{
-    DemoteRequest, PromoteRequest, Promotion, StandbyStatusRequest, StandbyStatusResponse,
+    DemoteRequest, ForgetStandbyRequest, PromoteRequest, Promotion, StandbyStatusRequest,
+    StandbyStatusResponse,
 };
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
@@ -65,6 +66,14 @@ enum Action {
         #[command(flatten)]
         signing: Signing,
     },
+    /// On a primary, list the standbys to which its edge nodes and links move after a promotion
+    List,
+    /// On a primary, remove a standby from that list. Stop its mirror first
+    Forget {
+        /// ID of the standby, as in 'quorate standby list'
+        #[arg(value_parser = cluster_id)]
+        cluster: u64,
+    },
 }
 
 pub(super) async fn run(arguments: StandbyArguments) -> Ending {
@@ -74,6 +83,13 @@ pub(super) async fn run(arguments: StandbyArguments) -> Ending {
     let (server, before) = reach(&connection, matches!(action, Action::Status)).await?;
     let status = match action {
         Action::Status => before,
+        Action::List => return list(&connection, &before),
+        Action::Forget { cluster } => {
+            let call = server.standby_forget(ForgetStandbyRequest {
+                cluster_id: cluster,
+            });
+            return list(&connection, &within(&connection, call).await?);
+        }
         Action::Demote { signing } => {
             let signature = Some(signing.into());
             let call = server.standby_demote(DemoteRequest { signature });
@@ -196,6 +212,22 @@ fn check(promotion: &Promotion, status: &StandbyStatusResponse) -> Result<(), St
         )),
         _ => Ok(()),
     }
+}
+
+fn cluster_id(text: &str) -> Result<u64, &'static str> {
+    u64::from_str_radix(text.trim(), 16)
+        .map_err(|_| "expected a hexadecimal ID from 'quorate standby list'")
+}
+
+fn list(connection: &Connection, status: &StandbyStatusResponse) -> Ending {
+    let rows = status.standbys.iter().map(|one| {
+        vec![
+            format!("{:x}", one.cluster_id).into(),
+            one.addresses.clone().into(),
+        ]
+    });
+    Printer::new(connection.output).rows(&["cluster", "addresses"], rows.collect())?;
+    Ok(0.into())
 }
 
 fn print(connection: &Connection, status: &StandbyStatusResponse) -> Result<(), Failure> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Subcommand, ValueEnum as _};
 use quorate_proto::v1::{
-    self, CreateJoinTokenRequest, ListJoinTokensRequest, RevokeJoinTokenRequest,
+    self, CreateJoinTokenRequest, ExtendJoinTokenRequest, ListJoinTokensRequest,
+    RevokeJoinTokenRequest,
 };
 use quorate_server_base::address;
 use quorate_server_base::authority::{DAY, JoinToken};
@@ -26,6 +27,7 @@ Examples:
       On the new machine: quorate serve --name two --join-token-file join-token
   quorate token create --role proxy --ttl 10m
   quorate token create --role edge
+  quorate token extend 3f9a1c0be472 --ttl 365d
   quorate token revoke 3f9a1c0be472
 
 The cluster must run with --secure. A token admits any number of servers until it expires or is revoked. Every member \
@@ -48,6 +50,14 @@ enum TokenCommand {
     Create(CreateArguments),
     /// List the tokens that have not expired
     List,
+    /// Postpone the expiry of a token for edge nodes, which then need no new one
+    Extend {
+        /// ID of the token, as in 'quorate token list'
+        id: String,
+        /// How long it is valid from now, at most 3650d. A token that lasts longer stays as it is
+        #[arg(long, value_name = "DURATION", value_parser = seconds, default_value = "365d")]
+        ttl: Duration,
+    },
     /// Revoke a token. Members that have joined with it stay; edge nodes stop serving
     Revoke {
         /// ID of the token, as in 'quorate token list'
@@ -103,6 +113,13 @@ pub(super) async fn run(arguments: TokenArguments) -> Ending {
         TokenCommand::List => {
             let listing = server.list_join_tokens(ListJoinTokensRequest {});
             answer(call(connection, listing).await)?.tokens
+        }
+        TokenCommand::Extend { id, ttl } => {
+            let extending = server.extend_join_token(ExtendJoinTokenRequest {
+                id: JoinToken::id_in(&id).to_ascii_lowercase(),
+                ttl_seconds: ttl.as_secs(),
+            });
+            vec![answer(call(connection, extending).await)?]
         }
         TokenCommand::Revoke { id } => {
             let id = JoinToken::id_in(&id).to_ascii_lowercase();

@@ -306,7 +306,7 @@ fn prompt(user: &str) -> Result<String, String> {
 }
 
 /// The first line of a file.
-fn password_in(path: &Path) -> Result<String, String> {
+pub(super) fn password_in(path: &Path) -> Result<String, String> {
     let file = quorate_server_config::open(path)?;
     let password = text::first_line(&file)?;
     // A pipe may stay open after its line.

@@ -18,6 +18,7 @@ use super::etcd::EtcdOptions;
 use super::listen::ListenAddress;
 use super::retention::CompactionMode;
 use super::secure::{JoinTarget, host_name};
+use super::staging::OutsideSetting;
 use super::tls::TlsArguments;
 use super::trace_url::TraceUrl;
 use super::values::{
@@ -198,6 +199,12 @@ settings! {
     #[arg(long, env = "QUORATE_ROLES", value_name = "ROLE", value_enum, value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     roles: Vec<Duty>,
+
+    /// Comma-separated settings that take effect although the data is from 'quorate snapshot restore --staging'. Name
+    /// those that are the copy's own [default: none]
+    #[arg(long, env = "QUORATE_STAGING_ALLOW", value_name = "SETTING", value_delimiter = ',',
+          help_heading = "Cluster", hide_env_values = true)]
+    staging_allow: Vec<OutsideSetting>,
 
     /// Failure domain of this member, such as a rack or availability zone, up to 128 bytes. The replicas of a
     /// registry slot are spread across zones [default: none]

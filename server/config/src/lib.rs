@@ -16,6 +16,7 @@ mod listen;
 mod retention;
 mod secure;
 pub mod sso;
+mod staging;
 mod tls;
 mod trace_url;
 pub mod values;
@@ -46,6 +47,7 @@ use quorate_server_base::secret_keys::SecretKeys;
 pub use quorate_types::input::text::decode;
 pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
+pub use staging::OutsideSetting;
 pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
 pub use values::{LogFormat, LogLevel, Origin, canonical};
 pub use variables::misspelt_variables;
@@ -124,6 +126,9 @@ pub struct Config {
     pub auto_promote: bool,
     pub lease_reads: bool,
     pub force_new_cluster: bool,
+    /// Set at the start, from the data directory.
+    pub is_staging: bool,
+    pub staging_allow: Vec<OutsideSetting>,
     pub max_cluster_version: u32,
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
@@ -156,6 +161,8 @@ pub struct Config {
     /// Empty: none.
     pub trace_url: String,
     pub secret_keys: SecretKeys,
+    /// Files that a start needs, by flag, and that no other field names.
+    pub startup_files: Vec<(&'static str, Option<PathBuf>)>,
     pub client_threads: usize,
     pub log_format: LogFormat,
     pub log_level: LogLevel,
@@ -172,6 +179,7 @@ impl Config {
             Some(path) => file::read(path, &arguments.front_ends.flags).map_err(usage)?,
             None => ServeArguments::default(),
         };
+        let config_file = arguments.config.clone();
         let settings = arguments.over(file);
         let limits = CountLimits::of(&settings);
         let secure = SecureSettings::of(&settings).map_err(usage)?;
@@ -263,6 +271,8 @@ impl Config {
             auto_promote: settings.auto_promote.unwrap_or_default(),
             lease_reads: settings.lease_reads.unwrap_or_default(),
             force_new_cluster: settings.force_new_cluster,
+            is_staging: false,
+            staging_allow: settings.staging_allow.unwrap_or_default(),
             auto_compaction,
             near_quota,
             timing: Timing::new(
@@ -315,7 +325,11 @@ impl Config {
             auth,
             receivers,
             backups,
-            secret_keys: secret_keys(settings.secrets_key_file)?,
+            secret_keys: secret_keys(settings.secrets_key_file.clone())?,
+            startup_files: vec![
+                ("config", config_file),
+                ("secrets-key-file", settings.secrets_key_file),
+            ],
             trace_url: settings.trace_url.map_or_else(String::new, |url| url.0),
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),

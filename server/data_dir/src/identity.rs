@@ -51,6 +51,9 @@ pub struct Identity {
     /// The hash of the history in the snapshot that the directory was restored from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<u64>,
+    /// Present in a staging copy: the pins of the original's CAs, in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staging: Option<Vec<String>>,
     /// The newest cluster version that the binary which created the directory supported; 0 if it knew none.
     #[serde(default)]
     created_with: u32,
@@ -117,6 +120,11 @@ impl TryFrom<String> for Id {
 }
 
 impl Identity {
+    /// That of a directory which is not open; `None` if it has no readable one.
+    pub fn of_directory(path: &Path) -> Option<Self> {
+        read(path).ok().flatten()
+    }
+
     /// A new cluster of one new member.
     pub fn random() -> Self {
         Self {
@@ -129,6 +137,7 @@ impl Identity {
             lost: None,
             recovered: false,
             restored_from: None,
+            staging: None,
             created_with: version::SUPPORTED,
             cluster_version: None,
             joined: false,
@@ -153,6 +162,7 @@ impl Identity {
                 member_id: lost.member_id,
             })),
             recovered: true,
+            staging: lost.staging.clone(),
             ..Self::random()
         }
     }

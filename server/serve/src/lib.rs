@@ -26,6 +26,7 @@ mod secure;
 mod server;
 mod service_manager;
 mod signals;
+mod staging;
 mod state;
 
 use std::sync::Arc;
@@ -60,6 +61,7 @@ pub fn label_requests(front_ends: &[Box<dyn FrontEnd>]) {
 pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result<(), Failure> {
     config.tls.apply_to_process();
     bootstrap::proxy::configure(&mut config);
+    staging::restrict(&mut config)?;
     secure::decide(&mut config)?;
     let initial = if config.from_etcd {
         etcd_start::check_certificates_as_etcd(&mut config);

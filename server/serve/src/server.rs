@@ -24,9 +24,10 @@ use quorate_server_node::peers;
 use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, cluster_version, compaction, config_releases,
-    corruption_check, credentials, disk_watch, lease_expiry, lock_delays, peer_address,
-    persistent_instances, policy_delivery, quota_alarm, registry_expiry, registry_replication,
-    registry_rights, rollouts, silence_expiry, slot_placement, traffic, v2_upkeep, voter_warning,
+    corruption_check, credentials, disk_watch, installation, lease_expiry, lock_delays,
+    peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
+    registry_replication, registry_rights, rollouts, silence_expiry, slot_placement, traffic,
+    v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
 use tokio_util::sync::CancellationToken;
@@ -153,7 +154,7 @@ impl Server {
         keepers.spawn(quorate_server_node::quotas::keep(member.clone(), &registry));
         keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
         keepers.spawn(quorate_server_node::tasks::links::import(
-            member.store().catalog(),
+            member.clone(),
             registry.clone(),
         ));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
@@ -185,6 +186,7 @@ impl Server {
         ));
         keepers.spawn(config_releases::run(member.clone()));
         keepers.spawn(alert_delivery::deliver(member.clone()));
+        keepers.spawn(installation::keep(member.clone()));
         keepers.spawn(silence_expiry::expire(member.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();

@@ -164,6 +164,18 @@ impl Service {
         Ok(without_hash(token))
     }
 
+    pub async fn extend_join_token(
+        &self,
+        caller: &Caller,
+        request: v1::ExtendJoinTokenRequest,
+    ) -> Result<v1::JoinToken, ServiceError> {
+        let admin = self.admit_ca_admin(caller).await?;
+        let expires = (now() + lifetime(request.ttl_seconds, CA_LIFETIME)?).as_secs() as i64;
+        let action = format!("extend join token {}", request.id);
+        let extend = |catalog: &Catalog| records::extend_token(catalog, &request.id, expires);
+        admin.amend(action, extend).await.map(without_hash)
+    }
+
     pub async fn issue_certificate(
         &self,
         caller: &Caller,
@@ -392,7 +404,7 @@ impl CaAdmin<'_> {
 }
 
 /// Changes the newest catalog, with an audit record in the same log entry.
-async fn amend<T>(
+pub(super) async fn amend<T>(
     member: &Member,
     by: Actor<'_>,
     action: String,

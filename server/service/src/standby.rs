@@ -3,13 +3,17 @@
 use quorate_proto::etcdserverpb::{RangeRequest, RangeResponse};
 use quorate_proto::v1;
 use quorate_proto::v1::standby_change::Change;
+use quorate_server_base::authority::{now, records};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error, refused};
-use quorate_server_catalog::{catalog, policies};
+use quorate_server_base::version;
+use quorate_server_catalog::{catalog, handover, installation, policies, staging};
+use quorate_server_node::member::Member;
+use quorate_server_node::tasks;
 use quorate_store::kinds::KINDS;
 use quorate_store::{Catalog, EtcdError, MIRRORED_DOCUMENTS_VERSION};
 
-use super::{Caller, Service};
+use super::{Caller, Service, certificates};
 
 /// How often a change of the registry is tried while other changes of the catalog come first.
 const ATTEMPTS: usize = 32;
@@ -23,10 +27,11 @@ impl Service {
         request: v1::StandbyStatusRequest,
     ) -> Result<v1::StandbyStatusResponse, ServiceError> {
         let (member, _) = self.admit_user(caller).await?;
-        if !request.serializable {
-            member.require_quorum().await?;
+        if request.serializable {
+            return Ok(member.standby_status());
         }
-        Ok(member.standby_status())
+        member.require_quorum().await?;
+        Ok(full_status(member))
     }
 
     pub async fn standby_demote(
@@ -138,6 +143,70 @@ impl Service {
         Ok(page)
     }
 
+    pub async fn mirror_announce(
+        &self,
+        caller: &Caller,
+        standby: v1::StandbyCluster,
+    ) -> Result<v1::Handover, ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        member
+            .require_version(version::INSTALLATION, "handovers")
+            .await?;
+        member.require_quorum().await?;
+        Box::pin(tasks::installation::update(member)).await?;
+        if installation::announce(&member.catalog(), &standby)?.is_some() {
+            let action = format!("announce the standby {:x}", standby.cluster_id);
+            let announce = |current: &Catalog| {
+                let change = installation::announce(current, &standby)?;
+                Ok((change.unwrap_or_else(|| catalog::unchanged(current)), ()))
+            };
+            certificates::amend(member, identity.actor(), action, announce).await?;
+        }
+        Ok(handover::prepare(
+            &member.catalog(),
+            member.options().cluster_id,
+            &standby,
+            now(),
+        ))
+    }
+
+    pub async fn mirror_handover(
+        &self,
+        caller: &Caller,
+        request: v1::MirrorHandoverRequest,
+    ) -> Result<v1::MirrorWriteResponse, ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        member
+            .require_version(version::INSTALLATION, "handovers")
+            .await?;
+        let mut turn = member.catalog_turn(None).await;
+        loop {
+            let catalog = member.catalog();
+            catalog.check_mirror(request.mirror).map_err(refused)?;
+            let is_stored = match handover::store(&catalog, request.handover.clone()) {
+                Some(amendment) => turn.amend(identity.actor(), Vec::new(), amendment).await?,
+                None => true,
+            };
+            if is_stored {
+                return Ok(v1::MirrorWriteResponse {});
+            }
+        }
+    }
+
+    pub async fn standby_forget(
+        &self,
+        caller: &Caller,
+        request: v1::ForgetStandbyRequest,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        member.require_quorum().await?;
+        let action = format!("forget the standby {:x}", request.cluster_id);
+        let forget =
+            |catalog: &Catalog| Ok((installation::forget(catalog, request.cluster_id)?, ()));
+        certificates::amend(member, identity.actor(), action, forget).await?;
+        Ok(full_status(member))
+    }
+
     async fn change_standby(
         &self,
         caller: &Caller,
@@ -150,7 +219,31 @@ impl Service {
         (signatures.try_for_each(catalog::check_signature)).map_err(from_error)?;
         let change = member.change_standby(identity.actor(), change);
         Box::pin(self.audited_as(caller, action, signature, change)).await?;
+        // Edge nodes and links then work when a promotion returns. After a failure, the leader completes it.
+        drop(Box::pin(tasks::installation::update(member)).await);
         Ok(member.standby_status())
+    }
+}
+
+/// With the fields that the SDKs' frequent requests do not need.
+fn full_status(member: &Member) -> v1::StandbyStatusResponse {
+    let (catalog, options) = (member.catalog(), member.options());
+    let can_take_over =
+        options.cluster_version.get() >= version::INSTALLATION && !staging::is_copy(&catalog);
+    let urls = member
+        .node()
+        .members()
+        .into_iter()
+        .flat_map(|one| one.client_urls);
+    let signer = records::authority(&catalog).and_then(|ca| ca.signer_fields().ok());
+    v1::StandbyStatusResponse {
+        standbys: installation::standbys(&catalog),
+        announcement: can_take_over.then(|| v1::StandbyCluster {
+            cluster_id: options.cluster_id,
+            addresses: installation::usable_addresses(urls.collect()),
+            ca_pin: signer.map(|fields| fields.pin).unwrap_or_default(),
+        }),
+        ..member.standby_status()
     }
 }
 

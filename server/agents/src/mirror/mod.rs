@@ -4,13 +4,14 @@
 //! something fails. The position is stored in the destination, so the next session or process starts the same way.
 //!
 //! - `side`: the flags of each side, and connecting; `cluster`: its calls; `keys`: paged reads; `history`: its watch;
-//! - `to_standby`, `plan`, `documents`: writing to Quorate; `registry`, `policies`: its documents below cluster version 5;
+//! - `to_standby`, `plan`, `documents`, `handover`: writing to Quorate; `registry`, `policies`: its documents below cluster version 5;
 //! - `to_etcd`, `etcd_leases`: writing with etcd's calls;
 //! - `lag`: progress and metrics; `verify`: comparing the sides; `stop`: why a session ends.
 
 mod cluster;
 mod documents;
 mod etcd_leases;
+mod handover;
 mod history;
 mod keys;
 mod lag;
@@ -72,6 +73,14 @@ pub struct MirrorArguments {
     /// changed are written again in the source, with the same values
     #[arg(long, conflicts_with = "verify")]
     discard_writes: bool,
+    /// Make a copy that never replaces the source: when promoted, it takes over neither the region and its links nor the
+    /// edge nodes
+    #[arg(long, conflicts_with = "verify")]
+    data_only: bool,
+    /// With --once, announce the standby, so that it takes over the links and edge nodes when promoted [default: only if
+    /// the source is demoted, or knows the standby already]
+    #[arg(long, requires = "once", conflicts_with = "data_only")]
+    announce: bool,
     /// Write nothing, and list every difference in keys, revisions, leases and mirrored documents, such as policies
     #[arg(long, conflicts_with_all = ["once", "metrics_listen"])]
     verify: bool,
@@ -98,6 +107,9 @@ struct Mirror {
     id: u64,
     once: bool,
     discards_writes: bool,
+    is_data_only: bool,
+    /// Whether a working primary is told of a new standby. A single run often makes a clone.
+    announces: bool,
     /// The source's endpoints, for people.
     source: String,
     lag: Arc<Lag>,
@@ -106,6 +118,7 @@ struct Mirror {
     /// The revision of an etcd destination's position key when this process last saw it.
     position_key_revision: Cell<i64>,
     has_warned_of_documents: Cell<bool>,
+    handover_warning: Cell<String>,
 }
 
 pub(super) async fn run(arguments: MirrorArguments) -> Ending {
@@ -123,6 +136,9 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
         id: fastrand::u64(1..),
         once: arguments.once,
         discards_writes: arguments.discard_writes,
+        is_data_only: arguments.data_only,
+        announces: arguments.announce || !arguments.once,
+        handover_warning: Cell::default(),
         source: source.description(),
         lag: Arc::default(),
         is_attached: Cell::new(false),
@@ -191,8 +207,8 @@ impl Mirror {
         }
     }
 
-    async fn session(&self, source: &Side, destination: &Side) -> Result<(), Stop> {
-        let (source, mut destination) = connect(source, destination).await?;
+    async fn session(&self, from: &Side, to: &Side) -> Result<(), Stop> {
+        let (source, mut destination) = connect(from, to).await?;
         let status = destination.probe_standby().await?;
         if !self.is_attached.get()
             && source.has_authentication().await
@@ -203,9 +219,29 @@ impl Mirror {
                  anybody who reaches the destination can read its keys",
             );
         }
-        match status {
-            Some(status) => Box::pin(to_standby::run(self, &source, &destination, status)).await,
-            None => Box::pin(to_etcd::run(self, &source, &destination)).await,
+        let work = async {
+            match status {
+                Some(status) => {
+                    let was_promoted = status.state.as_ref().is_some_and(|state| !state.is_standby);
+                    let ended =
+                        Box::pin(to_standby::run(self, &source, &destination, status)).await;
+                    if !was_promoted && matches!(ended, Err(Stop::Fatal(_))) {
+                        // The session's own failure is the one to report.
+                        drop(Box::pin(handover::withdraw_clone(&source, &destination)).await);
+                    }
+                    ended
+                }
+                None => Box::pin(to_etcd::run(self, &source, &destination)).await,
+            }
+        };
+        let learn = repeat(async || {
+            from.learn_members(&source).await;
+            to.learn_members(&destination).await;
+            Ok(())
+        });
+        tokio::select! {
+            ended = work => ended,
+            stop = Box::pin(learn) => Err(stop),
         }
     }
 

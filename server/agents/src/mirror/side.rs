@@ -2,15 +2,16 @@
 //!
 //! Neither side reads `QUORATE_USER` and the like, so that one cluster's password is never sent to the other.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use quorate::raw::Dialer;
 use quorate::{Builder, Client, ErrorCode};
+use quorate_proto::etcdserverpb::MemberListRequest;
 use quorate_server_base::address;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::{failure, reach};
 use quorate_types::input;
 
@@ -102,6 +103,16 @@ pub(super) struct Side {
     timeout: Duration,
     /// Counts the attempts, so that a new session begins with another endpoint than the one that has failed.
     attempts: Cell<usize>,
+    members: RefCell<Option<Members>>,
+}
+
+/// The members that a side had at last.
+#[derive(Clone)]
+struct Members {
+    cluster_id: u64,
+    /// Without the given endpoints.
+    others: Vec<String>,
+    has_given: bool,
 }
 
 impl Side {
@@ -133,6 +144,7 @@ impl Side {
             dialer,
             timeout,
             attempts: Cell::new(0),
+            members: RefCell::default(),
         })
     }
 
@@ -142,8 +154,79 @@ impl Side {
         all.chars().take(200).collect()
     }
 
-    /// Connects to a server that has a quorum.
+    /// Remembers the members' addresses. Endpoints that were never a member's are a proxy or a tunnel, and stay the only way.
+    pub(super) async fn learn_members(&self, cluster: &Cluster) {
+        let listing = cluster.channel.member_list(MemberListRequest::default());
+        let Ok(list) = cluster.try_call(listing).await else {
+            return;
+        };
+        let urls = list.members.into_iter().flat_map(|one| one.client_ur_ls);
+        let (given, mut others): (Vec<_>, Vec<_>) =
+            urls.partition(|url| self.endpoints.iter().any(|own| address::same(own, url)));
+        let (mut members, has_given) = (self.members.borrow_mut(), !given.is_empty());
+        if list.header.unwrap_or_default().cluster_id != cluster.id
+            || (!has_given && members.is_none())
+        {
+            return;
+        }
+        let is_local = self.endpoints.iter().any(|own| address::is_local(own));
+        others.retain(|url| {
+            !address::is_unix(url)
+                && address::defect(url, false).is_none()
+                && (is_local || !address::is_local(url))
+        });
+        // An advertised URL must not turn TLS off.
+        let has_tls = self.endpoints.iter().any(|own| address::is_tls(own));
+        let others = Vec::from_iter(others.iter().map(|url| match has_tls {
+            true => address::with_tls(url),
+            false => address::bare(url).to_owned(),
+        }));
+        if !has_given && members.as_ref().is_some_and(|before| before.has_given) {
+            warn(format_args!(
+                "no given address of the {} is a member's any more; before the mirror's next start, change them to {}",
+                self.name,
+                others.join(",")
+            ));
+        }
+        if let Some(before) = &*members {
+            for new in others.iter().filter(|one| !before.others.contains(one)) {
+                warn(format_args!("the {} has a new member at {new}", self.name));
+            }
+        }
+        *members = Some(Members {
+            cluster_id: cluster.id,
+            others,
+            has_given,
+        });
+    }
+
+    /// Connects to a server that has a quorum: at a given endpoint, or else to another member of the same cluster.
     pub(super) async fn connect(&self) -> Result<Cluster, Stop> {
+        let given = self.connect_to_given().await;
+        let members = self.members.borrow().clone();
+        let Some(Members {
+            cluster_id,
+            mut others,
+            ..
+        }) = members
+        else {
+            return given;
+        };
+        if given.as_ref().is_ok_and(|cluster| cluster.id == cluster_id) {
+            return given;
+        }
+        fastrand::shuffle(&mut others);
+        for endpoint in &others {
+            if let Ok(cluster) = Box::pin(self.connect_to(endpoint)).await
+                && cluster.id == cluster_id
+            {
+                return Ok(cluster);
+            }
+        }
+        given
+    }
+
+    async fn connect_to_given(&self) -> Result<Cluster, Stop> {
         let (mut denied, mut why) = (None, String::new());
         for _ in &self.endpoints {
             let attempt = self.attempts.replace(self.attempts.get() + 1);

@@ -19,7 +19,7 @@ use super::documents::{Catalogs, LEFT_OUT};
 use super::history::{History, revision_of};
 use super::plan::{Comparison, Origin, Plan};
 use super::stop::Stop;
-use super::{Mirror, announce_copy, keys, policies, registry, repeat};
+use super::{Mirror, announce_copy, handover, keys, policies, registry, repeat};
 
 /// A batch is closed at the first end of a revision after this size.
 const BATCH_BYTES: usize = 512 << 10;
@@ -390,7 +390,7 @@ impl Session<'_> {
             })
             .await?;
         }
-        Ok(())
+        Box::pin(handover::carry(self.mirror, self.source, self.standby)).await
     }
 
     /// Mirrors the overrides, persistent instances and policies if a side is below cluster version 5.

@@ -132,9 +132,8 @@ impl Authority {
         }
     }
 
-    /// This signer's statement that the signer of `next` replaces it; `None` if they have the same key.
-    pub(super) fn endorse(&self, next: &Self) -> Option<v1::CaSuccession> {
-        let successor = next.signer_fields().ok()?.pin;
+    /// This signer's statement that the CA with this pin replaces it; `None` if they have the same key.
+    pub fn endorse(&self, successor: Vec<u8>) -> Option<v1::CaSuccession> {
         if successor == self.signer_fields().ok()?.pin {
             return None;
         }
@@ -168,14 +167,22 @@ impl Authority {
 
     /// Whether the two trust a common key, as the stages of a rotation do.
     pub fn overlaps(&self, other: &Self) -> bool {
-        let pins = |authority: &Self| -> Vec<_> {
-            let trusted = authority.0.trusted.iter();
-            trusted
-                .filter_map(|ca| Some(Fields::of(&ca.certificate).ok()?.pin))
-                .collect()
-        };
-        let theirs = pins(other);
-        pins(self).iter().any(|pin| theirs.contains(pin))
+        let theirs = other.pins();
+        self.pins().iter().any(|pin| theirs.contains(pin))
+    }
+
+    /// The hashes of the trusted CAs' public keys.
+    pub fn pins(&self) -> Vec<Vec<u8>> {
+        let trusted = self.0.trusted.iter();
+        trusted
+            .filter_map(|ca| Some(Fields::of(&ca.certificate).ok()?.pin))
+            .collect()
+    }
+
+    /// The same, to be replaced by rotation and not through the files that it came from.
+    pub fn detached_from_files(mut self) -> Self {
+        self.0.external = false;
+        self
     }
 
     /// A certificate for the holder of a key, in DER.

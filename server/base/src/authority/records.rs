@@ -6,6 +6,7 @@
 //! | `authority/switched`, `authority/dropped` | the time of the last switch, and of the one whose old CA is dropped |
 //! | `authority/successions` | each former CA's signature of the next, for edge nodes' join tokens |
 //! | `cluster/token/ID` | a join token's hash; a saved snapshot omits it |
+//! | `edge-token/ID` | the same for edge nodes, from cluster version 6 on; a snapshot has it |
 //! | `certificate/SERIAL`, `revoked/SERIAL` | a client certificate, until it expires |
 //! | `revoked/TOKEN_ID` | all certificates that edge nodes got with a join token, until that would have expired |
 //! | `revoked/root` | the time up to which all of root's certificates are revoked |
@@ -18,10 +19,11 @@ use quorate_auth::{EDGE_ROLE, ROOT};
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{CaSuccession, CaSuccessions, IssuedCertificate, JoinToken, RotationStep};
 use quorate_store::Catalog;
+use quorate_store::kinds::{CLUSTER_VERSION, HANDOVER};
 use quorate_types::{Error, ErrorCode};
 use subtle::ConstantTimeEq as _;
 
-use super::succession::MAX_SUCCESSIONS;
+use super::succession::{self, MAX_SUCCESSIONS};
 use super::{Authority, EDGE_URI_PREFIX, hex, serial, sha256};
 
 const AUTHORITY: &str = "authority/state";
@@ -29,6 +31,7 @@ const SWITCHED: &str = "authority/switched";
 const DROPPED: &str = "authority/dropped";
 const SUCCESSIONS: &str = "authority/successions";
 const TOKENS: &str = "cluster/token/";
+const EDGE_TOKENS: &str = "edge-token/";
 const ISSUED: &str = "certificate/";
 const REVOKED: &str = "revoked/";
 const ROOT_REVOKED: &str = "revoked/root";
@@ -56,22 +59,18 @@ pub fn trust_changed(before: &Catalog, now: &Catalog) -> bool {
 pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     let old = authority(catalog);
     let (of_edges, of_members): (Vec<_>, Vec<_>) =
-        decoded::<JoinToken>(catalog, TOKENS).partition(|(_, token)| is_for_edges(token));
+        stored_tokens(catalog).partition(|(_, token)| is_for_edges(token));
     let mut put = Vec::new();
     // Such tokens exist only from cluster version 5 on.
-    if (!of_edges.is_empty() || catalog.usage(crate::links::EXPORTS).0 > 0)
-        && let Some(step) = old.as_ref().and_then(|old| old.endorse(&new))
+    let is_pinned = !of_edges.is_empty()
+        || catalog.usage(crate::links::EXPORTS).0 > 0
+        || catalog.get(HANDOVER).is_some();
+    if is_pinned
+        && let Some(step) = old
+            .as_ref()
+            .and_then(|old| old.endorse(new.signer_fields().ok()?.pin))
     {
-        let mut successions = successions(catalog);
-        successions.retain(|one| {
-            (&one.certificate, &one.successor) != (&step.certificate, &step.successor)
-        });
-        successions.push(step);
-        successions.drain(..successions.len().saturating_sub(MAX_SUCCESSIONS));
-        put.push(document(
-            SUCCESSIONS.to_owned(),
-            &CaSuccessions { successions },
-        ));
+        put.push(add_successions(catalog, &[step]));
     }
     put.push(Document {
         name: AUTHORITY.to_owned(),
@@ -87,6 +86,15 @@ pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
 pub fn successions(catalog: &Catalog) -> Vec<CaSuccession> {
     let stored = CaSuccessions::decode(catalog.get(SUCCESSIONS).unwrap_or_default());
     stored.unwrap_or_default().successions
+}
+
+/// The document with these as the newest successions.
+pub fn add_successions(catalog: &Catalog, new: &[CaSuccession]) -> Document {
+    let mut successions = successions(catalog);
+    successions.retain(|old| !new.iter().any(|new| succession::is_same(old, new)));
+    successions.extend_from_slice(new);
+    successions.drain(..successions.len().saturating_sub(MAX_SUCCESSIONS));
+    document(SUCCESSIONS.to_owned(), &CaSuccessions { successions })
 }
 
 /// Records which certificates are the old CA's after a step of a rotation.
@@ -114,7 +122,7 @@ fn time(catalog: &Catalog, name: &str) -> Duration {
 
 /// The tokens that have not expired.
 pub fn tokens(catalog: &Catalog, now: Duration) -> Vec<JoinToken> {
-    let all = decoded::<JoinToken>(catalog, TOKENS).map(|(_, token)| token);
+    let all = stored_tokens(catalog).map(|(_, token)| token);
     all.filter(|token| !is_past(token.expires, now)).collect()
 }
 
@@ -126,10 +134,10 @@ pub fn add_token(catalog: &Catalog, token: &JoinToken, now: Duration) -> Result<
         );
         return Err(Error::new(ErrorCode::ResourceExhausted, why));
     }
-    let expired = decoded::<JoinToken>(catalog, TOKENS);
+    let expired = stored_tokens(catalog);
     let expired = expired.filter(|(_, old)| is_past(old.expires, now));
     let expired = expired.map(|(name, _)| name.to_owned()).collect();
-    let new = document(format!("{TOKENS}{}", token.id), token);
+    let new = token_document(catalog, token);
     Ok(amendment(catalog, vec![new], expired))
 }
 
@@ -139,24 +147,108 @@ pub fn remove_token(
     id: &str,
     now: Duration,
 ) -> Result<(Amendment, JoinToken), Error> {
-    let token = token(catalog, id).ok_or_else(|| {
-        let why = "no join token has this ID; 'quorate token list' shows them";
-        Error::new(ErrorCode::NotFound, why)
-    })?;
+    let token = require_token(catalog, id)?;
     let mut change = amendment(catalog, Vec::new(), Vec::new());
     if is_for_edges(&token) {
-        let record = IssuedCertificate {
-            serial: token_serial(id),
-            user: EDGE_ROLE.to_owned(),
-            uri: format!("{EDGE_URI_PREFIX}{id}"),
-            expires: token.expires,
-            revoked: true,
-            signature: token.signature.clone(),
-        };
-        change = put_certificates(catalog, &[record], now)?;
+        change = put_certificates(catalog, &[revocation(&token)], now)?;
     }
-    change.delete.push(format!("{TOKENS}{id}"));
+    change.delete.extend(token_names(id));
     Ok((change, token))
+}
+
+/// The record that revokes a token for edge nodes, and their certificates.
+pub fn revocation(token: &JoinToken) -> IssuedCertificate {
+    IssuedCertificate {
+        serial: token_serial(&token.id),
+        user: EDGE_ROLE.to_owned(),
+        uri: format!("{EDGE_URI_PREFIX}{}", token.id),
+        expires: token.expires,
+        revoked: true,
+        signature: token.signature.clone(),
+    }
+}
+
+/// The revocations of edge nodes' tokens that would not have expired yet.
+pub fn revoked_tokens(catalog: &Catalog, now: Duration) -> Vec<IssuedCertificate> {
+    let all = decoded::<IssuedCertificate>(catalog, REVOKED).map(|(_, record)| record);
+    all.filter(|one| revoked_token_id(one).is_some() && !is_past(one.expires, now))
+        .collect()
+}
+
+fn revoked_token_id(record: &IssuedCertificate) -> Option<&str> {
+    let id = record.uri.strip_prefix(EDGE_URI_PREFIX)?;
+    (token_serial(id) == record.serial).then_some(id)
+}
+
+/// Never shortens a token: its revocation would then end before the certificates that it has issued.
+pub fn extend_token(
+    catalog: &Catalog,
+    id: &str,
+    expires: i64,
+) -> Result<(Amendment, JoinToken), Error> {
+    let mut token = require_token(catalog, id)?;
+    if !is_for_edges(&token) {
+        return Err(super::invalid(
+            "only a token for edge nodes can be extended; for a member, run 'quorate token create'",
+        ));
+    }
+    token.expires = token.expires.max(expires);
+    let put = vec![token_document(catalog, &token)];
+    Ok((amendment(catalog, put, token_names(id).into()), token))
+}
+
+/// Merges another cluster's tokens for edge nodes into this one's. A revocation in either wins, and else the later expiry.
+pub fn merge_tokens(
+    catalog: &Catalog,
+    tokens: &[JoinToken],
+    revoked: &[IssuedCertificate],
+) -> Amendment {
+    let mut change = amendment(catalog, Vec::new(), Vec::new());
+    let name = |id: &str| format!("{REVOKED}{}", hex(&token_serial(id)));
+    for record in revoked {
+        if let Some(id) = revoked_token_id(record).filter(|id| catalog.get(&name(id)).is_none()) {
+            change.put.push(document(name(id), record));
+            change.delete.extend(token_names(id));
+        }
+    }
+    for new in tokens.iter().filter(|new| is_for_edges(new)) {
+        let is_newer = token(catalog, &new.id).is_none_or(|old| old.expires < new.expires);
+        if is_newer && catalog.get(&name(&new.id)).is_none() {
+            change.delete.extend(token_names(&new.id));
+            change.put.push(token_document(catalog, new));
+        }
+    }
+    change
+}
+
+/// Moves the edge nodes' tokens of cluster version 5 to the documents that a snapshot has; `None` if there are none.
+pub fn upgrade_tokens(catalog: &Catalog) -> Option<Amendment> {
+    let moves = decoded::<JoinToken>(catalog, TOKENS)
+        .map(|(name, token)| (token_document(catalog, &token), name.to_owned()));
+    let (put, delete): (Vec<_>, _) = moves.filter(|(new, old)| new.name != *old).unzip();
+    (!put.is_empty()).then(|| amendment(catalog, put, delete))
+}
+
+fn stored_tokens(catalog: &Catalog) -> impl Iterator<Item = (&str, JoinToken)> {
+    decoded(catalog, TOKENS).chain(decoded(catalog, EDGE_TOKENS))
+}
+
+fn token_names(id: &str) -> [String; 2] {
+    [TOKENS, EDGE_TOKENS].map(|directory| format!("{directory}{id}"))
+}
+
+fn token_document(catalog: &Catalog, token: &JoinToken) -> Document {
+    let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default());
+    let is_portable = is_for_edges(token) && version.unwrap_or(0) >= crate::version::INSTALLATION;
+    let directory = if is_portable { EDGE_TOKENS } else { TOKENS };
+    document(format!("{directory}{}", token.id), token)
+}
+
+fn require_token(catalog: &Catalog, id: &str) -> Result<JoinToken, Error> {
+    token(catalog, id).ok_or_else(|| {
+        let why = "no join token has this ID; 'quorate token list' shows them";
+        Error::new(ErrorCode::NotFound, why)
+    })
 }
 
 pub fn is_for_edges(token: &JoinToken) -> bool {
@@ -192,7 +284,7 @@ pub fn redeem_token(
 }
 
 fn token(catalog: &Catalog, id: &str) -> Option<JoinToken> {
-    JoinToken::decode(catalog.get(&format!("{TOKENS}{id}"))?).ok()
+    JoinToken::decode(token_names(id).iter().find_map(|name| catalog.get(name))?).ok()
 }
 
 /// The recorded certificates that have not expired, the oldest first.

@@ -13,6 +13,11 @@ pub(super) fn statement(successor: &[u8]) -> Vec<u8> {
     [b"Quorate CA succession\0", successor].concat()
 }
 
+/// Whether both make the same statement. Their signatures can differ.
+pub fn is_same(one: &CaSuccession, other: &CaSuccession) -> bool {
+    (&one.certificate, &one.successor) == (&other.certificate, &other.successor)
+}
+
 /// Whether a chain of valid successions leads from one CA's pin to another's.
 pub fn leads(successions: &[CaSuccession], from: &[u8], to: &[u8]) -> bool {
     let valid = successions.iter().take(MAX_SUCCESSIONS);

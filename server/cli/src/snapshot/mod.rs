@@ -6,6 +6,7 @@ mod rehearse;
 mod replay;
 mod restore;
 mod save;
+mod staging;
 mod target;
 mod work;
 
@@ -37,6 +38,8 @@ Examples:
   quorate snapshot restore backup.db --data-dir a --name a \\
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380
       Restore to three members: run this on each, with its own name
+  quorate snapshot restore backup.db --staging --data-dir copy
+      Make a copy that is safe to run beside the original
   quorate snapshot list s3://ops/quorate/
       Show the revisions and times that scheduled backups can restore
   quorate snapshot restore /mnt/backups --to-time '10m ago' --data-dir restored

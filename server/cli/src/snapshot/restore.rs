@@ -4,13 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use quorate_proto::log::Document;
 use quorate_server_archive::is_encrypted;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_catalog::staging::MARK;
 use quorate_server_config::{Config, InitialMember, PeerUrl, ServeArguments};
 use quorate_server_data_dir as data_dir;
 use quorate_server_data_dir::{Identity, InitialCluster};
 use quorate_store::Store;
-use quorate_store::snapshot::{RevisionBump, SnapshotError, SnapshotSummary, restore_snapshot};
+use quorate_store::snapshot::{
+    RevisionBump, SnapshotError, SnapshotSummary, restore_edited_snapshot,
+};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
@@ -18,6 +22,7 @@ use super::super::output::Output;
 use super::encryption::{IdentityFlag, decrypted};
 use super::location::{ClusterFlag, Location, is_location};
 use super::replay::{self, Reached};
+use super::staging::StagingFlags;
 use super::target::TargetFlags;
 use super::work::{self, Cancellation};
 use super::{HashFlag, INTACT_COPY, failure, io_failure, unusable};
@@ -83,6 +88,8 @@ pub(super) struct RestoreArguments {
     #[arg(long, conflicts_with = "bump_revision")]
     standby: bool,
     #[command(flatten)]
+    staging: StagingFlags,
+    #[command(flatten)]
     hash: HashFlag,
     #[command(flatten)]
     output: Output,
@@ -111,6 +118,7 @@ impl RestoreArguments {
             bump_revision: None,
             mark_compacted: false,
             standby: false,
+            staging: StagingFlags::default(),
             hash: HashFlag {
                 skip_hash_check: false,
             },
@@ -135,15 +143,15 @@ pub(super) async fn restore(
         source.target.target(),
         source.identity.read()?,
     );
+    if target.is_none() {
+        super::location::warn_of_later_changes(file).await;
+    }
     let is_file = !is_location(file) && target.is_none() && source.cluster.cluster_id.is_none();
     if is_file && !is_encrypted(file) {
         // The file is checked before anything is made.
         let identity = cancellation.run(arguments.identity(file, None)).await?;
         let summary = data_dir::restore::create(&arguments.data_dir, |store| {
-            Ok((
-                identity,
-                complete(cancellation, arguments.fill(file, store))?,
-            ))
+            complete(cancellation, arguments.fill(file, store, identity))
         });
         return Ok((summary?, None));
     }
@@ -152,11 +160,7 @@ pub(super) async fn restore(
         .transpose()?;
     // The flags are checked before the long work.
     arguments.initial_cluster(String::from("unknown"))?;
-    if arguments
-        .initial_cluster
-        .as_ref()
-        .is_some_and(|all| all.len() > 1)
-    {
+    if !arguments.is_alone() {
         source.target.require_fixed()?;
     }
     let mut reached = None;
@@ -180,10 +184,8 @@ pub(super) async fn restore(
                     (plain.map_err(|error| unusable(&error, INTACT_COPY))?, None)
                 }
             };
-            let filled = (
-                arguments.identity(&file, index).await?,
-                arguments.fill(&file, store).await?,
-            );
+            let identity = arguments.identity(&file, index).await?;
+            let filled = arguments.fill(&file, store, identity).await?;
             fs::remove_dir_all(&scratch).map_err(|error| io_failure("remove", &scratch, &error))?;
             Ok(filled)
         })
@@ -210,24 +212,63 @@ impl RestoreArguments {
     /// Verifies the snapshot, which the ids derive from. `index` is the log entry at which a replay has stopped.
     async fn identity(&self, file: &Path, index: Option<u64>) -> Result<Identity, Failure> {
         let summary = work::verify(file, self.hash.check()).await?;
-        match self.initial_cluster(self.token(&summary, index))? {
+        self.identity_from(self.token(&summary, index)).await
+    }
+
+    fn is_alone(&self) -> bool {
+        self.initial_cluster
+            .as_ref()
+            .is_none_or(|all| all.len() <= 1)
+    }
+
+    async fn identity_from(&self, token: String) -> Result<Identity, Failure> {
+        match self.initial_cluster(token)? {
             Some(initial) => initial.restored().await.map_err(usage),
             None => Ok(Identity::random()),
         }
     }
 
-    /// Makes a store of a snapshot file.
-    async fn fill(&self, file: &Path, store: &Path) -> Result<SnapshotSummary, Failure> {
+    /// Makes a store of a snapshot file. The identity of a staging copy also depends on its credentials.
+    async fn fill(
+        &self,
+        file: &Path,
+        store: &Path,
+        mut identity: Identity,
+    ) -> Result<(Identity, SnapshotSummary), Failure> {
         let (check, bump, is_standby) = (self.hash.check(), self.bump(), self.standby);
         let (file, store) = (file.to_owned(), store.to_owned());
+        let (flags, is_alone) = (self.staging.clone(), self.is_alone());
         let restored = work::blocking("restoring", move |report| {
-            let summary = restore_snapshot(&file, &store, bump, check, report)?;
+            let (mut staged, mut mark) = (None, None);
+            let mut edit = |documents: &mut Vec<Document>| {
+                staged = flags.staging.then(|| flags.apply(documents, is_alone));
+                // The snapshot of a staging copy has it already.
+                mark = documents.iter().find(|one| one.name == MARK).cloned();
+            };
+            let summary = restore_edited_snapshot(&file, &store, bump, check, report, &mut edit)?;
             if is_standby {
                 Store::demote_in(&store)?;
             }
-            Ok::<_, SnapshotError>(summary)
+            Ok::<_, SnapshotError>((summary, staged, mark))
         });
-        restored.await.map_err(|error| failure(&error))
+        let (summary, staged, mark) = restored.await.map_err(|error| failure(&error))?;
+        if let Some(staged) = staged.transpose()? {
+            let token = format!("{} staging {}", identity.cluster_id, staged.digest);
+            identity = self.identity_from(token).await?;
+            for what in staged.turned_off {
+                warn(format_args!("turned off {what}"));
+            }
+            warn(
+                "turned off the server's settings for backups, alert receivers, Eureka peers and JWTs; see 'quorate serve --staging-allow'",
+            );
+        }
+        identity.staging = mark.map(|mark| {
+            String::from_utf8_lossy(&mark.content)
+                .lines()
+                .map(str::to_owned)
+                .collect()
+        });
+        Ok((identity, summary))
     }
 
     /// The source of ids that no other cluster has: the one the snapshot is from may still run.

@@ -19,7 +19,9 @@ use clap::{Arg, Args};
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_config::{Config, FrontEndPort, FrontEndSettings, ListenAddress};
+use quorate_server_config::{
+    Config, FrontEndPort, FrontEndSettings, ListenAddress, OutsideSetting,
+};
 use quorate_server_service::list_clients;
 use quorate_types::{Error, ErrorCode};
 
@@ -124,6 +126,9 @@ impl FrontEnd for Eureka {
             .iter()
             .map(|url| Peer::new(url).ok_or_else(unusable));
         self.peers = peers.collect::<Result<_, _>>()?;
+        if !self.peers.is_empty() && config.staging_ignores(OutsideSetting::EurekaPeers) {
+            self.peers.clear();
+        }
         self.is_listening = !arguments.listen_eureka.is_empty();
         if self.is_listening && config.is_warm_up_default {
             config.registry_warm_up = list_clients::REGISTRATION_DELAY;

@@ -5,6 +5,7 @@ use quorate_server_api::Methods;
 pub(crate) const METHODS: Methods = Methods {
     rpcs: &[
         "quorate.v1.Calls/Exchange",
+        "quorate.v1.Registry/Locate",
         "quorate.v1.Registry/Session",
         "quorate.v1.Registry/Register",
         "quorate.v1.Registry/Deregister",
@@ -57,8 +58,12 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Standby/MirrorRegistry",
         "quorate.v1.Standby/MirrorRange",
         "quorate.v1.Standby/MirrorCatalog",
+        "quorate.v1.Standby/MirrorAnnounce",
+        "quorate.v1.Standby/MirrorHandover",
+        "quorate.v1.Standby/StandbyForget",
         "quorate.v1.Edges/Attach",
         "quorate.v1.Edges/List",
+        "quorate.v1.Edges/DescribeCluster",
         "quorate.v1.Links/ListLinks",
         "quorate.v1.Links/ChangeLinks",
         "quorate.v1.Links/Export",
@@ -73,6 +78,7 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Certificates/CreateJoinToken",
         "quorate.v1.Certificates/ListJoinTokens",
         "quorate.v1.Certificates/RevokeJoinToken",
+        "quorate.v1.Certificates/ExtendJoinToken",
         "quorate.v1.Certificates/IssueCertificate",
         "quorate.v1.Certificates/ListCertificates",
         "quorate.v1.Certificates/RevokeCertificates",

@@ -28,6 +28,7 @@ impl Member {
             header: Some(self.header_at(revision)),
             state: Some(state).filter(|state| *state != StandbyState::default()),
             now_ms: now.unwrap_or_default().as_millis() as u64,
+            ..StandbyStatusResponse::default()
         }
     }
 }

@@ -9,6 +9,7 @@ pub mod config_releases;
 pub mod corruption_check;
 pub mod credentials;
 pub mod disk_watch;
+pub mod installation;
 mod leading;
 pub mod lease_expiry;
 pub mod links;

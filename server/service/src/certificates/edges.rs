@@ -4,17 +4,16 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_auth::{AuthState, Change, EDGE_ROLE};
-use quorate_proto::log::{UserPassword, UserRole};
+use quorate_auth::EDGE_ROLE;
 use quorate_proto::v1::{EnrollRequest, EnrollResponse, RevokeJoinTokenRequest};
 use quorate_server_base::authority::certificate::requested_key;
-use quorate_server_base::authority::{
-    Holder, MAX_EDGE_LIFETIME, User, canonical_host, now, records,
-};
+use quorate_server_base::authority::{Holder, MAX_EDGE_LIFETIME, User, canonical_host, now};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_base::{address, version};
+use quorate_server_catalog::handover;
 use quorate_server_node::member::Member;
+use quorate_server_node::tasks::installation::{locked_out_tokens, next_edge_user_change};
 use quorate_types::{Error, ErrorCode};
 
 use super::{authority, invalid, lifetime, redeem};
@@ -31,38 +30,18 @@ impl Service {
         caller: &Caller,
     ) -> Result<(), ServiceError> {
         member.require_version(version::EDGES, "edge nodes").await?;
-        // Deleting the user has locked its edge nodes out, and a new user must not let them back in.
-        if member.auth_state().user(EDGE_ROLE).is_none() {
-            let tokens = records::tokens(&member.catalog(), now());
-            for token in tokens.into_iter().filter(records::is_for_edges) {
-                let request = RevokeJoinTokenRequest { id: token.id };
-                self.revoke_join_token(caller, request).await?;
-            }
+        for id in locked_out_tokens(&member.catalog()) {
+            self.revoke_join_token(caller, RevokeJoinTokenRequest { id })
+                .await?;
         }
-        while let Some(change) = next_change(&member.auth_state()) {
+        while let Some(change) = next_edge_user_change(&member.auth_state()) {
             let changed = self.change_auth(caller, change.clone()).await;
             // Another request may have made the same change.
-            if next_change(&member.auth_state()) == Some(change) {
+            if next_edge_user_change(&member.auth_state()) == Some(change) {
                 return changed;
             }
         }
         Ok(())
-    }
-}
-
-fn next_change(state: &AuthState) -> Option<Change> {
-    let name = EDGE_ROLE.to_owned();
-    match state.user(EDGE_ROLE) {
-        _ if state.role(EDGE_ROLE).is_none() => Some(Change::AddRole(name)),
-        None => Some(Change::AddUser(UserPassword {
-            user: name,
-            ..UserPassword::default()
-        })),
-        Some(user) if user.has_role(EDGE_ROLE) => None,
-        Some(_) => Some(Change::GrantRole(UserRole {
-            user: name.clone(),
-            role: name,
-        })),
     }
 }
 
@@ -74,7 +53,15 @@ pub(super) async fn enroll(
 ) -> Result<EnrollResponse, ServiceError> {
     let is_current = member.catch_up().await;
     let catalog = member.catalog();
+    let awaits_promotion = || {
+        let tokens = handover::pending(&catalog).unwrap_or_default().edge_tokens;
+        tokens.iter().any(|token| token.id == request.token_id)
+    };
     let token = match redeem(&catalog, &request) {
+        Err(_) if awaits_promotion() => {
+            let why = "this cluster is a standby, and accepts the join token after 'quorate standby promote'";
+            return Err(from_code(ErrorCode::Unavailable, why));
+        }
         Err(error) if error.code() == ErrorCode::Unauthenticated && !is_current => {
             let why = format!(
                 "this member has no quorum, and by its own copy {}",

@@ -15,6 +15,7 @@ mod key_set;
 mod rights;
 pub mod serial;
 mod services;
+mod staging;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub use key_set::{Access, key_ranges};
 pub use quorate_proto::log::auth_change::Change;
 pub use rights::{Actor, Rights};
 pub use services::{ServiceRight, all_services, is_in_scope, service_role, service_user};
+pub use staging::with_new_credentials;
 pub use state::{AuthState, DIRECTORY, Role, User};
 pub use validate::{MAX_KEY_BYTES, MAX_NAME_BYTES, describe, validate};
 

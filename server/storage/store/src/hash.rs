@@ -61,7 +61,12 @@ pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
     if !view.standing.alarms.is_empty() {
         hasher.update(&view.standing.alarms.encode());
     }
-    for (name, content) in view.standing.catalog.portable().under("") {
+    // Clusters with the same data differ in the installation's record.
+    let catalog = view.standing.catalog.portable();
+    for (name, content) in catalog
+        .under("")
+        .filter(|(name, _)| *name != crate::kinds::INSTALLATION)
+    {
         hasher.update(name.as_bytes());
         hasher.update(content);
     }

@@ -31,6 +31,12 @@ pub const CLUSTER_VERSION: &str = "cluster/version";
 /// The directory of the configuration documents. Every change of one writes its record here.
 pub const CONFIGS: &str = "config/";
 
+/// The record by which edge nodes and other regions recognize a recovered cluster.
+pub const INSTALLATION: &str = "installation";
+
+/// The records that a standby takes over at its promotion.
+pub const HANDOVER: &str = "standby/handover";
+
 /// All kinds. No prefix starts with another.
 #[rustfmt::skip]
 pub const KINDS: &[Kind] = &[
@@ -57,16 +63,20 @@ pub const KINDS: &[Kind] = &[
     kind("consul-attributes", "consul_attributes", Copies::Snapshot),
     kind("consul-compacted", "consul_compaction", Copies::Snapshot),
     kind("consul-prefix/", "consul_prefix", Copies::Snapshot),
-    // Each cluster has its own users and its own CA, and a mirror reads no secrets.
+    // Each cluster has its own users and its own CA.
     kind("auth/", "user_or_role", Copies::Snapshot),
     kind("authority/", "certificate_authority", Copies::Snapshot),
     kind("certificate/", "certificate", Copies::Snapshot),
     kind("revoked/", "revocation", Copies::Snapshot),
-    // A standby is another region, or none.
+    // A standby gets these in `standby/handover`, and they take effect at its promotion.
+    kind(INSTALLATION, "installation", Copies::Snapshot),
+    kind("edge-token/", "edge_token", Copies::Snapshot),
     kind("region", "region", Copies::Snapshot),
     kind("link-import/", "link_import", Copies::Snapshot),
     kind("link-export/", "link_export", Copies::Snapshot),
     kind("standby/state", "standby_state", Copies::Snapshot),
+    kind(HANDOVER, "handover", Copies::Snapshot),
+    kind("staging", "staging_copy", Copies::Snapshot),
     // The defaults that the cluster was created with.
     kind("never-upgraded", "default_limits", Copies::Snapshot),
     kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
@@ -74,6 +84,7 @@ pub const KINDS: &[Kind] = &[
     kind("cluster/slots", "slot_table", Copies::None),
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),
     kind("cluster/token/", "join_token", Copies::None),
+    kind("cluster/epoch", "epoch_mark", Copies::None),
     kind("cluster/turn/", "catalog_turn", Copies::None),
     kind("cluster/quiet-versions", "quiet_versions", Copies::None),
     kind("cluster/etcd-downgrade", "etcd_downgrade", Copies::None),

@@ -155,6 +155,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
     rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry MirrorCatalog");
+    rule!(Root, "quorate.v1.Standby", "MirrorAnnounce MirrorHandover StandbyForget");
+    rule!(Anyone, "quorate.v1.Edges", "DescribeCluster");
+    rule!(User, "quorate.v1.Registry", "Locate");
     rule!(Root, "quorate.v1.Standby", "MirrorRange", etcd::RangeRequest { key: "t" });
     rule!(Edge, "quorate.v1.Edges", "Attach");
     rule!(User, "quorate.v1.Edges", "List");
@@ -163,7 +166,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(JoinToken, "quorate.v1.Links", "Export");
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
-    rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");
+    rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken ExtendJoinToken RotateCa");
     rule!(Root, "quorate.v1.Certificates", "IssueCertificate ListCertificates RevokeCertificates");
     // The rights on each service are tested in tests/frontends.
     rule!(User, "envoy.service.discovery.v3.AggregatedDiscoveryService", "StreamAggregatedResources DeltaAggregatedResources");

@@ -20,6 +20,7 @@ handlers! {
         enroll(v1::EnrollRequest) -> v1::EnrollResponse;
         create_join_token(v1::CreateJoinTokenRequest) -> v1::CreateJoinTokenResponse;
         list_join_tokens(v1::ListJoinTokensRequest) -> v1::ListJoinTokensResponse, read if always;
+        extend_join_token(v1::ExtendJoinTokenRequest) -> v1::JoinToken;
         revoke_join_token(v1::RevokeJoinTokenRequest) -> v1::JoinToken;
         issue_certificate(v1::IssueCertificateRequest) -> v1::IssueCertificateResponse;
         list_certificates(v1::ListCertificatesRequest) -> v1::CertificateList, read if always;

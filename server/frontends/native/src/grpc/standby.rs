@@ -20,6 +20,9 @@ handlers! {
         mirror_attach(v1::MirrorAttachRequest) -> v1::StandbyStatusResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
         mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;
+        mirror_announce(v1::StandbyCluster) -> v1::Handover;
+        mirror_handover(v1::MirrorHandoverRequest) -> v1::MirrorWriteResponse;
+        standby_forget(v1::ForgetStandbyRequest) -> v1::StandbyStatusResponse;
         mirror_catalog(v1::MirrorCatalogRequest) -> v1::MirrorCatalogResponse, read if always;
         mirror_range(RangeRequest) -> RangeResponse, read if always;
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_disk::{Directory, Disk};
+use quorate_proto::log::Document;
 use quorate_proto::snapshot::part::Part as Kind;
 use sha2::{Digest, Sha256};
 
@@ -106,13 +107,33 @@ pub fn restore_snapshot(
     check: HashCheck,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<SnapshotSummary, SnapshotError> {
+    restore_edited_snapshot(path, directory, bump, check, progress, &mut |_| {})
+}
+
+/// As [`restore_snapshot`]. `edit` changes the catalog's documents before any of them is written.
+///
+/// # Errors
+/// The snapshot can't be used, or the disk fails.
+pub fn restore_edited_snapshot(
+    path: &Path,
+    directory: &Path,
+    bump: RevisionBump,
+    check: HashCheck,
+    progress: &mut dyn FnMut(Progress),
+    edit: &mut dyn FnMut(&mut Vec<Document>),
+) -> Result<SnapshotSummary, SnapshotError> {
     let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
     let directory: Arc<dyn Disk> = Arc::new(directory);
     let mut filling = Filling::new(Draft::create(&directory, CACHE_BYTES)?);
     let input = Input::open(path)?;
     // etcd may have been in the middle of a compaction.
     filling.has_superseded_rows = input.is_etcd();
-    let summary = read(input, check, progress, &mut |part| Ok(filling.take(part)?))?;
+    let summary = read(input, check, progress, &mut |mut part| {
+        if let Kind::Head(head) = &mut part {
+            edit(&mut head.catalog);
+        }
+        Ok(filling.take(part)?)
+    })?;
     let filled = filling.finish(bump)?;
     filled.draft.take_into_use()?;
     Ok(SnapshotSummary {

@@ -29,7 +29,7 @@ mod tests;
 pub use error::SnapshotError;
 pub use file::{
     HashCheck, Progress, RevisionBump, convert_to_etcd, inspect_snapshot, is_etcd_snapshot,
-    restore_snapshot,
+    restore_edited_snapshot, restore_snapshot,
 };
 pub use parser::SnapshotSummary;
 pub use receive::{Incoming, Received};
