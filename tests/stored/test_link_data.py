@@ -1,6 +1,6 @@
 """A stored region and its links open unchanged, from a directory and from a snapshot.
 
-To write a release's fixture:
+To write a release's fixture, as root, because the home listens on port 1 meanwhile:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_link_data.py links/NAME.tar.xz
 """
 
@@ -10,6 +10,7 @@ from pathlib import Path
 import observe
 import pytest
 from observe import cli, serving
+from servers import temporary_servers, until
 
 ARCHIVES = sorted(Path(__file__).parent.glob("links/*.tar.xz"))
 #: A loopback port on which nothing listens.
@@ -18,7 +19,7 @@ NOWHERE = "127.0.0.1:1"
 
 def describe(address):
     links = cli(address, "link", "list")
-    imports = [[one["region"], one["keep_ms"], one["addresses"]] for one in links["imports"]]
+    imports = [[one["region"], one["keep_ms"], one["addresses"], *one["learned_addresses"]] for one in links["imports"]]
     return [links["region"], links["drain_target_percent"], imports, links["exports"]]
 
 
@@ -37,12 +38,14 @@ def test_links_open(archive, directory, tmp_path, monkeypatch):
 
 
 def write_links():
-    with serving("home") as address:
-        cli(address, "link", "region", "eu")
-        Path("token").write_text(cli(address, "link", "export", "us", "*/*", "--address", NOWHERE)["token"])
-    with serving("data") as address:
+    with temporary_servers() as servers, serving("data") as address:
+        home = servers.member("serve")
+        home.command[home.command.index(home.client)], home.url = NOWHERE, f"http://{NOWHERE}"
+        home.start().wait().quorate("link", "region", "eu")
+        Path("token").write_text(cli(NOWHERE, "link", "export", "us", "*/*")["token"])
         cli(address, "link", "region", "us")
         cli(address, "link", "import", "token", "--keep", "1h", "--no-wait")
+        until("the home is stored", lambda: cli(address, "link", "list")["imports"][0]["learned_addresses"])
         cli(address, "link", "export", "eu", "shop/*", "cart")
         cli(address, "link", "drain", "--percent", "30")
         cli(address, "snapshot", "save", "backup.db")

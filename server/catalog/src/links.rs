@@ -219,7 +219,13 @@ pub fn set_import(
         keep if (MIN_KEEP..=MAX_KEEP).contains(&keep) => keep,
         _ => return Err(invalid("copies can be kept for 5s to 7d")),
     };
+    // The same token still needs the learned addresses and CAs, but may be meant for a cluster that was replaced.
+    let same = before
+        .as_ref()
+        .filter(|it| it.token.as_ref() == Some(&token));
+    let learned = same.and_then(|it| it.home.clone());
     let import = v1::LinkImport {
+        home: learned.map(|home| v1::LinkHome { epoch: 0, ..home }),
         token: Some(token),
         keep_ms: keep.as_millis() as u64,
         client_identity: match before {
@@ -234,6 +240,27 @@ pub fn set_import(
         audited(catalog, put(catalog, name, &import), action, by)?,
         import,
     ))
+}
+
+/// Stores what was learned about the home of `import`. `None` if that is stored, or if an operator has changed the import.
+pub fn set_home(
+    catalog: &Catalog,
+    import: &v1::LinkImport,
+    home: &v1::LinkHome,
+) -> Option<Amendment> {
+    let name = format!("{IMPORTS}{}", import.token.as_ref()?.home_region);
+    let mut stored: v1::LinkImport = decode(&name, catalog.get(&name)?)?;
+    let is_new = stored.home.replace(home.clone()).unwrap_or_default() != *home;
+    (is_new && has_same_settings(&stored, import)).then(|| put(catalog, name, &stored))
+}
+
+/// Whether two imports differ only in what was learned.
+pub fn has_same_settings(one: &v1::LinkImport, other: &v1::LinkImport) -> bool {
+    let settings = |it: &v1::LinkImport| v1::LinkImport {
+        home: None,
+        ..it.clone()
+    };
+    settings(one) == settings(other)
 }
 
 /// Removes the import or the export of a region.

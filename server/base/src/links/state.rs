@@ -99,6 +99,8 @@ pub struct LinkImport {
     pub error: Option<String>,
     /// Those of its token. Only root sees them.
     pub addresses: Vec<String>,
+    /// The stored addresses of that region's members and standbys. Only root sees them.
+    pub learned_addresses: Vec<String>,
 }
 
 /// A region that may copy services of this one.
@@ -129,6 +131,7 @@ impl From<v1::ListedImport> for LinkImport {
             rejected: state.rejected,
             error: Some(state.error).filter(|error| !error.is_empty()),
             addresses: listed.addresses,
+            learned_addresses: listed.learned_addresses,
         }
     }
 }

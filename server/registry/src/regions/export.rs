@@ -264,7 +264,7 @@ impl Export {
             ping,
             slots: (0..SLOTS).map(level).collect(),
             is_drained: plane.regions.drained() > 0,
-            addresses: Vec::new(),
+            ..Default::default()
         }
     }
 }

@@ -9,10 +9,10 @@ use quorate_proto::v1;
 use quorate_proto::v1::export_update::Body;
 use quorate_registry::Export;
 use quorate_server_base::address;
-use quorate_server_base::authority::sha256;
+use quorate_server_base::authority::{records, sha256};
 use quorate_server_base::links::token::MAX_ADDRESSES;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_catalog::{Catalog, links};
+use quorate_server_catalog::{Catalog, installation, links};
 use quorate_server_node::member::Member;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::watch;
@@ -25,19 +25,35 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// For one region at one member.
 const MAX_STREAMS: usize = 256;
 
-/// The client addresses of the members that hold slots. Until there is a slot table, all do.
+/// The client addresses of the members that hold slots, as all do until there is a slot table. Those of the other voters
+/// follow, because only a voter is left after the recovery from a lost quorum.
 pub(super) fn addresses(member: &Member) -> Vec<String> {
     let table = member.registry().table();
-    let members = member.node().members().into_iter();
-    let holding = members
-        .filter(|one| table.nodes.is_empty() || table.nodes.iter().any(|node| node.id == one.id));
-    let mut urls = Vec::from_iter(holding.flat_map(|one| one.client_urls));
-    urls.retain(|url| !address::is_unix(url) && address::defect(url, false).is_none());
+    let holds_slots =
+        |id: u64| table.nodes.is_empty() || table.nodes.iter().any(|node| node.id == id);
+    let mut members = member.node().status().members;
+    members.retain(|one| holds_slots(one.id) || !one.is_learner);
+    members.sort_by_key(|one| !holds_slots(one.id));
+    let urls = members.into_iter().map(|one| one.member.client_urls);
+    let mut urls = Vec::from_iter(urls.flat_map(installation::usable_addresses));
     if urls.iter().any(|url| !address::is_local(url)) {
         urls.retain(|url| !address::is_local(url));
     }
     urls.truncate(MAX_ADDRESSES);
     urls
+}
+
+fn home(member: &Member) -> v1::LinkHome {
+    let catalog = member.catalog();
+    let signer = records::authority(&catalog).and_then(|it| it.signer_fields().ok());
+    v1::LinkHome {
+        cluster_id: member.options().cluster_id,
+        epoch: installation::of(&catalog).map_or(0, |it| it.epoch),
+        is_standby: catalog.is_standby(),
+        addresses: addresses(member),
+        standby_addresses: installation::standby_addresses(&catalog),
+        ca_pins: Vec::from_iter(signer.map(|fields| fields.pin)),
+    }
 }
 
 fn unavailable(why: &str) -> ServiceError {
@@ -135,7 +151,9 @@ impl<R: Requests<v1::ExportRequest>> Stream<R> {
                     Some(mut response) => {
                         for update in &mut response.updates {
                             if let Some(Body::Heartbeat(heartbeat)) = &mut update.body {
-                                heartbeat.addresses = addresses(&self.member);
+                                let home = heartbeat.home.insert(home(&self.member));
+                                heartbeat.addresses.clone_from(&home.addresses);
+                                heartbeat.lacks_leader = !self.member.has_leader();
                             }
                         }
                         return Ok(response);

@@ -46,7 +46,12 @@ impl Service {
         let mut states = state::imports(reports());
         let import = |one: v1::LinkImport| {
             let token = one.token.unwrap_or_default();
+            let home = one
+                .home
+                .filter(|_| user.is_root() && !token.has_fixed_addresses)
+                .unwrap_or_default();
             v1::ListedImport {
+                learned_addresses: [home.addresses, home.standby_addresses].concat(),
                 state: Some(v1::ImportState {
                     region: token.home_region.clone(),
                     ..states.remove(&*token.home_region).unwrap_or_default()

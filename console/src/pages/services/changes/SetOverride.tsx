@@ -29,7 +29,11 @@ export function SetOverride({ effect, instance, scopes: offered, onClose }: Prop
   // A copy's host and zone are those of its region.
   const region = instance?.id.match(/@region:[^@]+$/)?.[0] ?? '';
   const place = (text = '') => text && text + region;
-  const own = { instance: instance?.id ?? '', host: place(hostOf(instance?.address ?? '')), zone: place(instance?.zone) };
+  const own = {
+    instance: instance?.id ?? '',
+    host: place(hostOf(instance?.address ?? '')),
+    zone: place(instance?.zone),
+  };
   const [names, setNames] = useState(own);
   const [weight, setWeight] = useState(String(instance?.effective_weight ?? ''));
   const isOut = effect === 'out_of_service';

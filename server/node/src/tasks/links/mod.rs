@@ -1,32 +1,39 @@
-//! Runs this member's part of each import in the catalog. `stream` has the connection to one member of a home cluster.
+//! Runs this member's part of each import in the catalog. `stream` has the connection to one member of a home cluster,
+//! and `home` the rules for following that cluster.
 //!
 //! The imports have a thread of their own, because the first transfer of a large region takes seconds of CPU time.
 
+mod home;
 mod stream;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+use quorate_auth::Actor;
 use quorate_proto::v1;
-use quorate_proto::v1::export_update::Body;
 use quorate_registry::{Import, Registry, SourceId};
-use quorate_server_base::address;
 use quorate_server_base::links::state::LinkState;
-use quorate_server_base::links::token::MAX_ADDRESSES;
-use quorate_server_catalog::{Catalog, links};
+use quorate_server_base::version;
+use quorate_server_catalog::links;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::stream::Event;
 pub use self::stream::check_token;
+use crate::member::Member;
 
 const TICK: Duration = Duration::from_millis(250);
 const AUDIT_INTERVAL: Duration = Duration::from_secs(2);
+const STORE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until this future is dropped.
-pub async fn import(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
+pub async fn import(member: Member, registry: Registry) {
+    let (mut catalog, server) = (member.store().catalog(), Handle::current());
     // Most clusters never need the thread.
     if catalog
         .wait_for(|it| links::region(it).is_some())
@@ -43,7 +50,7 @@ pub async fn import(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
             .build();
         match runtime {
             Ok(runtime) => {
-                runtime.block_on(stop.run_until_cancelled(supervise(catalog, registry)));
+                runtime.block_on(stop.run_until_cancelled(supervise(member, registry, server)));
             }
             Err(error) => tracing::error!(%error, "cannot start the links; restart this member"),
         }
@@ -57,9 +64,77 @@ pub async fn import(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
     std::future::pending().await
 }
 
-/// Has one task for each import, and starts it again when its document changes.
-async fn supervise(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
-    let mut tasks = Vec::<(v1::LinkImport, AbortOnDropHandle<()>)>::new();
+/// The tasks of one import.
+struct Running {
+    document: v1::LinkImport,
+    home: watch::Sender<v1::LinkHome>,
+    following: AbortOnDropHandle<()>,
+    _storing: AbortOnDropHandle<()>,
+}
+
+impl Running {
+    fn start(
+        document: v1::LinkImport,
+        member: &Member,
+        registry: &Registry,
+        server: &Handle,
+    ) -> Self {
+        let (home, learned) = watch::channel(document.home.clone().unwrap_or_default());
+        let following = follow(
+            member.clone(),
+            document.clone(),
+            home.clone(),
+            registry.clone(),
+        );
+        // Other writers wait for its turn, so it must not wait for a transfer on this thread.
+        let storing = server.spawn(store_home(member.clone(), document.clone(), learned));
+        Self {
+            document,
+            home,
+            following: AbortOnDropHandle::new(tokio::spawn(following)),
+            _storing: AbortOnDropHandle::new(storing),
+        }
+    }
+
+    /// Takes over what the leader has stored, since this member may have no stream to learn it from.
+    fn update(&mut self, stored: Option<v1::LinkHome>) {
+        if let Some(stored) = stored.filter(|it| Some(it) != self.document.home.as_ref()) {
+            self.home.send_replace(stored.clone());
+            self.document.home = Some(stored);
+        }
+    }
+}
+
+/// While this member leads, stores what it has learned, for the next start of any member.
+async fn store_home(
+    member: Member,
+    import: v1::LinkImport,
+    learned: watch::Receiver<v1::LinkHome>,
+) {
+    let change = || links::set_home(&member.catalog(), &import, &learned.borrow());
+    loop {
+        sleep(STORE_INTERVAL).await;
+        let may_store = member.node().is_leader()
+            && member.options().cluster_version.get() >= version::INSTALLATION;
+        if !may_store || change().is_none() {
+            continue;
+        }
+        let mut turn = member.catalog_turn(None).await;
+        while let Some(amendment) = change() {
+            // The next round repeats a write that has failed.
+            if !matches!(
+                turn.amend(Actor::Server, Vec::new(), amendment).await,
+                Ok(false)
+            ) {
+                break;
+            }
+        }
+    }
+}
+
+/// Runs each import, and starts it again when an operator changes it.
+async fn supervise(member: Member, registry: Registry, server: Handle) {
+    let (mut catalog, mut tasks) = (member.store().catalog(), Vec::<Running>::new());
     let mut audits = interval(AUDIT_INTERVAL);
     audits.set_missed_tick_behavior(MissedTickBehavior::Delay);
     catalog.mark_changed();
@@ -69,15 +144,15 @@ async fn supervise(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
             Ok(()) = catalog.changed() => {
                 let current = catalog.borrow().clone();
                 let wanted = links::imports(&current);
-
-                for (_, task) in Vec::from_iter(tasks.extract_if(.., |(it, _)| !wanted.contains(it))) {
-                    task.abort();
-                    drop(task.await);
+                let is_wanted = |it: &Running| wanted.iter().any(|one| links::has_same_settings(one, &it.document));
+                for task in Vec::from_iter(tasks.extract_if(.., |it| !is_wanted(it))) {
+                    task.following.abort();
+                    drop(task.following.await);
                 }
                 for one in wanted {
-                    if tasks.iter().all(|(running, _)| *running != one) {
-                        let task = tokio::spawn(follow(one.clone(), registry.clone()));
-                        tasks.push((one, AbortOnDropHandle::new(task)));
+                    match tasks.iter_mut().find(|it| links::has_same_settings(&one, &it.document)) {
+                        Some(task) => task.update(one.home),
+                        None => tasks.push(Running::start(one, &member, &registry, &server)),
                     }
                 }
             }
@@ -90,22 +165,29 @@ async fn supervise(mut catalog: watch::Receiver<Catalog>, registry: Registry) {
 struct Link {
     document: v1::LinkImport,
     import: Import,
-    /// The addresses that the home cluster has named last.
-    learned: Vec<String>,
+    /// The streams keep it current.
+    home: watch::Sender<v1::LinkHome>,
+    liveness: Arc<Mutex<home::Liveness>>,
     tasks: BTreeMap<String, AbortOnDropHandle<()>>,
     /// The open streams, with their addresses.
     streams: BTreeMap<SourceId, (String, mpsc::Sender<v1::ExportRequest>)>,
     events: mpsc::Sender<Event>,
 }
 
-async fn follow(document: v1::LinkImport, registry: Registry) {
+async fn follow(
+    member: Member,
+    document: v1::LinkImport,
+    home: watch::Sender<v1::LinkHome>,
+    registry: Registry,
+) {
     let region = document.token.clone().unwrap_or_default().home_region;
     // Short, so that flow control slows the home cluster down while this thread is busy.
     let (sender, mut events) = mpsc::channel(4);
     let mut link = Link {
         import: registry.import(&region, Duration::from_millis(document.keep_ms)),
         document,
-        learned: Vec::new(),
+        home,
+        liveness: Arc::new(Mutex::new(home::Liveness::new(Instant::now()))),
         tasks: BTreeMap::new(),
         streams: BTreeMap::new(),
         events: sender,
@@ -117,7 +199,7 @@ async fn follow(document: v1::LinkImport, registry: Registry) {
         tokio::select! {
             biased;
             _ = ticks.tick() => {
-                link.tick();
+                link.tick(member.node().is_leader());
                 let state = link.import.state();
                 match LinkState::of(state) {
                     now if now == logged || now == LinkState::Syncing => continue,
@@ -141,19 +223,7 @@ impl Link {
                 self.import.connected(id);
             }
             Event::Opened(..) => {}
-            Event::Response(id, response) => {
-                for update in &response.updates {
-                    if let Some(Body::Heartbeat(heartbeat)) = &update.body {
-                        self.learned = heartbeat
-                            .addresses
-                            .iter()
-                            .take(MAX_ADDRESSES)
-                            .cloned()
-                            .collect();
-                    }
-                }
-                self.import.take(id, response);
-            }
+            Event::Response(id, response) => self.import.take(id, response),
             Event::Failed(id, error) => {
                 self.streams.remove(&id);
                 self.import.failed(id, error);
@@ -161,7 +231,8 @@ impl Link {
         }
     }
 
-    fn tick(&mut self) {
+    /// The leader stores what is learned, so it connects even if it has no slots.
+    fn tick(&mut self, is_leader: bool) {
         for (id, request) in self.import.tick() {
             let stream = self.streams.get(&id);
             // Without its sender the stream ends, and its task opens another.
@@ -173,16 +244,9 @@ impl Link {
             .document
             .token
             .as_ref()
-            .filter(|_| self.import.state().slots > 0);
-        let mut wanted: Vec<&String> = Vec::new();
-        if let Some(token) = token {
-            let learned = self.learned.iter().filter(|_| !token.has_fixed_addresses);
-            for address in token.addresses.iter().chain(learned) {
-                if !wanted.iter().any(|other| address::same(other, address)) {
-                    wanted.push(address);
-                }
-            }
-        }
+            .filter(|_| self.import.state().slots > 0 || is_leader);
+        let known = self.home.borrow().clone();
+        let wanted = token.map_or_else(Vec::new, |token| home::addresses(token, &known));
         self.tasks.retain(|address, _| wanted.contains(&address));
         self.streams.retain(|id, (address, _)| {
             let stays = wanted.contains(&&*address);
@@ -194,8 +258,13 @@ impl Link {
         });
         for address in wanted {
             self.tasks.entry(address.clone()).or_insert_with(|| {
-                let task =
-                    stream::keep_open(address.clone(), self.document.clone(), self.events.clone());
+                let task = stream::keep_open(
+                    address.clone(),
+                    self.document.clone(),
+                    self.home.clone(),
+                    Arc::clone(&self.liveness),
+                    self.events.clone(),
+                );
                 AbortOnDropHandle::new(tokio::spawn(task))
             });
         }

@@ -1,13 +1,16 @@
 //! Keeps a stream open to one member of a home cluster.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use quorate_http::Backoff;
 use quorate_proto::v1;
+use quorate_proto::v1::export_update::Body;
 use quorate_proto::v1::links_client::LinksClient;
 use quorate_registry::SourceId;
 use quorate_server_base::address;
@@ -16,11 +19,13 @@ use quorate_server_base::dial::{Outgoing, Policy, dial_with, is_tls_failure, rea
 use quorate_server_base::links::token;
 use quorate_server_base::printable::printable;
 use quorate_types::{Error, ErrorCode};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status, Streaming};
+
+use super::home;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,18 +49,22 @@ pub(super) enum Event {
 pub(super) async fn keep_open(
     address: String,
     import: v1::LinkImport,
+    known: watch::Sender<v1::LinkHome>,
+    liveness: Arc<Mutex<home::Liveness>>,
     events: mpsc::Sender<Event>,
 ) {
     static NEXT_ID: AtomicU64 = AtomicU64::new(0);
     let (mut backoff, mut logged) = (Backoff::up_to(MAX_PAUSE), String::new());
     loop {
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let (pins, mut is_open) = (known.borrow().ca_pins.clone(), false);
         let read = async {
-            let opening = timeout(CONNECT_TIMEOUT, Box::pin(open(&address, &import)));
+            let opening = timeout(CONNECT_TIMEOUT, Box::pin(open(&address, &import, &pins)));
             let (requests, mut responses) = opening
                 .await
                 .map_err(|_| "timed out while connecting")?
                 .map_err(reason)?;
+            is_open = true;
             drop(
                 events
                     .send(Event::Opened(id, address.clone(), requests))
@@ -67,6 +76,18 @@ pub(super) async fn keep_open(
                     .map_err(|_| "no response in time")?
                     .map_err(reason)?;
                 let response = response.ok_or("the stream has ended")?;
+                // No slot is read before the first heartbeat, so nothing is taken from a cluster that fails here.
+                for update in &response.updates {
+                    if let Some(Body::Heartbeat(heartbeat)) = &update.body {
+                        liveness
+                            .lock()
+                            .admit(&known.borrow(), heartbeat, Instant::now())?;
+                        let mut learned = Ok(());
+                        known
+                            .send_modify(|known| learned = home::learn(known, heartbeat, &address));
+                        learned?;
+                    }
+                }
                 drop(events.send(Event::Response(id, response)).await);
                 backoff.reset();
                 logged.clear();
@@ -82,7 +103,10 @@ pub(super) async fn keep_open(
             );
             logged.clone_from(&error);
         }
-        drop(events.send(Event::Failed(id, error)).await);
+        // A standby rejects the token until it is promoted, which is not why a link is down.
+        if is_open || !home::is_of_standby(&known.borrow(), &address) {
+            drop(events.send(Event::Failed(id, error)).await);
+        }
         sleep(backoff.pause()).await;
     }
 }
@@ -93,8 +117,17 @@ pub(super) async fn keep_open(
 /// # Errors
 /// `FailedPrecondition`.
 pub async fn check_token(import: &v1::LinkImport) -> Result<(), Error> {
-    let addresses = import.token.iter().flat_map(|token| &token.addresses);
-    let mut attempts = FuturesUnordered::from_iter(addresses.map(|address| open(address, import)));
+    let known = import.home.clone().unwrap_or_default();
+    let mut addresses = import
+        .token
+        .as_ref()
+        .map_or_else(Vec::new, |token| home::addresses(token, &known));
+    addresses.retain(|address| !home::is_of_standby(&known, address));
+    let mut attempts = FuturesUnordered::from_iter(
+        addresses
+            .into_iter()
+            .map(|address| open(address, import, &known.ca_pins)),
+    );
     let mut rejection = None;
     let is_accepted = async {
         while let Some(attempt) = attempts.next().await {
@@ -119,6 +152,7 @@ pub async fn check_token(import: &v1::LinkImport) -> Result<(), Error> {
 async fn open(
     address: &str,
     import: &v1::LinkImport,
+    learned_pins: &[Vec<u8>],
 ) -> Result<
     (
         mpsc::Sender<v1::ExportRequest>,
@@ -134,14 +168,23 @@ async fn open(
     let mut connector =
         token::connector(import).map_err(|error| Status::unavailable(error.message()))?;
     if !token.ca_pin.is_empty() {
-        let pinned =
-            pinned::connector(connector, address, &token.ca_pin, Successors::Trusted).await;
+        let (mut pins, mut pinned) = (learned_pins.to_vec(), None);
+        if !pins.contains(&token.ca_pin) {
+            pins.push(token.ca_pin.clone());
+        }
+        for pin in pins {
+            let found = pinned::connector(connector.clone(), address, &pin, Successors::Trusted);
+            pinned = found.await.map_err(Status::unavailable)?;
+            if pinned.is_some() {
+                break;
+            }
+        }
         let foreign = || {
             Status::unavailable(
                 "the server does not have the token's CA, so it is of another cluster",
             )
         };
-        connector = pinned.map_err(Status::unavailable)?.ok_or_else(foreign)?;
+        connector = pinned.ok_or_else(foreign)?;
     }
     let tls = token::uses_tls(&token).then(|| Outgoing {
         connector,
