@@ -85,7 +85,7 @@ def request(node, port, method, path, body=None, token=None, **options):
     headers = {"Accept": "application/json", "Content-Type": "application/json"}
     if token:
         headers["Authorization"] = token
-    idle = node.idle[port, *options.items()]
+    idle = node.idle[port, frozenset(options.items())]
     try:
         connection = idle.pop()
     except IndexError:
@@ -168,7 +168,7 @@ def get_key(node, api):
 
 def read_http(node, service):
     view = request(node, CLIENT, "GET", f"/v1/services/{service}")
-    expect(view["complete"], "the view is marked incomplete")
+    expect(view["complete"], f"{node.name} marks its view of {service} as incomplete")
     return {one["address"] for one in view["instances"] if one["status"] == "up"}
 
 

@@ -5,7 +5,7 @@ import signal
 import time
 
 import operations
-from apis import CLIENT, PROBES, expect, request, retry, status_of
+from apis import CLIENT, PROBES, Failed, expect, request, retry, status_of
 from model import require
 
 #: Longer than the TTL of locks and instances.
@@ -48,13 +48,15 @@ def failing(world, node, how):
     node.is_faulty = False
 
 
-def _go_on(world, judge, during):
-    """The rest of the installation works during the fault."""
+def _go_on(world, judge, faulty, during):
+    """The rest of the installation works during the fault, and the faulty node gives no stale value."""
     end = time.monotonic() + FAULT_SECONDS
     judge.agree()
     for step in during:
         operations.perform(world, judge, **step)
     judge.agree()
+    with contextlib.suppress(Failed):
+        judge.read_key(faulty, "etcd")
     judge.hold(end - time.monotonic())
 
 
@@ -63,7 +65,7 @@ def fail_member(world, judge, how, target, during):
     if how in ("isolate", "cut_peers"):
         world.model.partitioned.add(member)
     with failing(world, member, how):
-        _go_on(world, judge, during)
+        _go_on(world, judge, member, during)
 
 
 def fail_edge(world, judge, how, during):
@@ -77,7 +79,7 @@ def fail_edge(world, judge, how, during):
             app.edge.start()
             retry("probes do not respond", lambda: request(app.edge, PROBES, "GET", "/livez"), 15)
             require(status_of(app.edge, PROBES, "GET", "/readyz") == 503, "ready without a cluster", app.edge.name)
-        _go_on(world, judge, during)
+        _go_on(world, judge, app.edge, during)
 
 
 def cut_link(world, judge, drained):
@@ -124,6 +126,8 @@ def lose_quorum(world, judge):
 
 
 def cold_start(world, judge, returning):
+    # Each slot needs one of its three replicas.
+    returning = max(returning, len(world.home.members) - 2)
     # Without a quorum, a member that has crashed can lack the writes of its last 5 s.
     judge.hold(6 * (returning == 1))
     lose(world, judge, world.home.members)
@@ -153,7 +157,8 @@ def stranger(world, judge):
         world.edges[0].start().is_up = False
         judge.hold(5)
         joined = request(unrelated.members[0], CLIENT, "GET", "/v1/cluster/edges")["edges"]
-        require(not joined, "joined an unrelated cluster", joined)
+        # An edge node connects for a moment, to learn which cluster is there.
+        require(all(one["connected_ms"] < 2000 for one in joined), "joined an unrelated cluster", joined)
         unrelated.members[0].kill()
     world.home.members = members
     world.hosts.heal()

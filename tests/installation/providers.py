@@ -101,7 +101,8 @@ class Http(Leased):
         return self.send(CLIENT, method, path, body, how=unless_absent)
 
     def register(self):
-        self.call("PUT", body={"address": f"{self.host}:{self.one.port}", "zone": self.one.zone, "ttl": "15s"})
+        address = f"{self.host or '0.0.0.0'}:{self.one.port}"
+        self.call("PUT", body={"address": address, "zone": self.one.zone, "ttl": "15s"})
 
     def heartbeat(self):
         return self.call("POST", "/heartbeat") is not None

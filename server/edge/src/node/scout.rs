@@ -135,7 +135,7 @@ async fn round(
     let mut findings = directory.findings.lock();
     let gone = taken.map(|url| format!(
         "no member responds, and {url} belongs to another cluster, or to a restore of a snapshot from before cluster \
-         version 6; to join it, delete any --state-file and restart this edge node"
+         version 6; to join it, delete any --state-file and restart this edge node with that cluster's credentials"
     ));
     if let Some(why) = gone.as_ref().filter(|_| findings.gone.is_none()) {
         tracing::error!("{why}");

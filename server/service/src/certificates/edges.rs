@@ -22,6 +22,9 @@ use crate::{Caller, Service};
 const MAX_HOSTS: usize = 32;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// In an error. The request is anonymous.
+const MAX_TOKEN_ID: usize = 32;
+
 impl Service {
     /// Gives the user of edge nodes its role, and creates whichever is missing.
     pub(super) async fn prepare_for_edges(
@@ -71,8 +74,12 @@ pub(super) async fn enroll(
         }
         Err(error) if error.code() == ErrorCode::Unauthenticated => {
             // The advice for a member would give this host the CA's key.
-            let why = "the join token is invalid: it was revoked, has expired, or is of another cluster; create a new one with 'quorate token create --role edge'";
-            return Err(from_code(error.code(), why));
+            let why = format!(
+                "the join token is invalid: it was revoked, has expired, or is of another cluster; create a new one with \
+                 'quorate token create --role edge', or if it has just expired, run 'quorate token extend {}'",
+                printable(&request.token_id, MAX_TOKEN_ID)
+            );
+            return Err(from_code(error.code(), &why));
         }
         token => token?,
     };
