@@ -1,6 +1,7 @@
 """Edge nodes in a cluster that runs with --secure, and clients that have certificates."""
 
 import contextlib
+import http.client
 import json
 import socket
 import ssl
@@ -106,6 +107,20 @@ def test_clients_keep_their_certificates_rights_until_they_or_the_token_are_revo
     cluster.run("user delete quorate-edge")
     cluster.run("token create --role edge")
     assert failure(cluster.edge(token))[0] == 1
+
+
+def test_a_rejected_certificate_gets_no_empty_list_and_its_connection_ends(servers):
+    ports = servers.address(), servers.address()
+    cluster = Cluster(servers, "--listen-consul", ports[0])
+    cluster.edge(cluster.run("token create --role edge"), "--listen-consul", ports[1]).wait()
+    web = cluster.issue("web")
+    cluster.run(f"cert revoke --file {web}")
+    for port in ports:
+        until("it is refused", lambda port=port: fetch(f"https://{port}/v1/catalog/nodes", context=tls(web))[0] == 403)
+    connection = http.client.HTTPSConnection(ports[1], context=tls(web), timeout=10)
+    connection.request("GET", "/v1/catalog/nodes")
+    while connection.sock.recv(4096):
+        pass
 
 
 def test_a_token_admits_only_its_role_and_no_foreign_names(servers):

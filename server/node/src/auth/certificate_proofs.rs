@@ -66,6 +66,11 @@ impl Auth {
         });
         let mut changes = verdict.ticket.subscribe();
         let ticket = changes.wait_for(Option::is_some).await.ok()?;
+        if verdict.is_rejected.load(Relaxed)
+            && let Some(binding) = &certificate.binding
+        {
+            binding.rejected.cancel();
+        }
         (*ticket).clone()
     }
 

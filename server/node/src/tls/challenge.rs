@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use quorate_proto::v1::EdgeChallenge;
 use rustls::DistinguishedName;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// In seconds: how often an edge node gets a new challenge, and for how long the members accept one.
 pub(crate) const INTERVAL: u64 = 3_600;
@@ -22,6 +23,8 @@ pub(crate) struct Binding {
     current: watch::Receiver<EdgeChallenge>,
     /// In seconds.
     max_age: u64,
+    /// Cancelled if the members reject the certificate. After a change of CA, the client has another for its next connection.
+    pub(crate) rejected: CancellationToken,
 }
 
 impl Binding {
@@ -31,6 +34,7 @@ impl Binding {
             challenge,
             current,
             max_age: fastrand::u64(CONNECTION_INTERVALS) * INTERVAL,
+            rejected: CancellationToken::new(),
         }
     }
 
@@ -55,15 +59,18 @@ impl Binding {
         Some(DistinguishedName::in_sequence(&[&header[..], mac].concat()))
     }
 
-    /// Resolves when the client must shake hands again. Only a new challenge causes that, so an edge node that is cut off
+    /// Resolves when the client must shake hands again. Only a member causes that, so an edge node that is cut off
     /// keeps its clients, and its own clock does not matter.
     pub(super) async fn until_outdated(&self) {
         let mut changes = self.current.clone();
-        while !self.is_outdated_by(&changes.borrow_and_update()) {
-            if changes.changed().await.is_err() {
-                std::future::pending::<()>().await;
+        let outdated = async {
+            while !self.is_outdated_by(&changes.borrow_and_update()) {
+                if changes.changed().await.is_err() {
+                    std::future::pending::<()>().await;
+                }
             }
-        }
+        };
+        self.rejected.run_until_cancelled(outdated).await;
     }
 
     fn is_outdated_by(&self, current: &EdgeChallenge) -> bool {

@@ -86,8 +86,10 @@ impl Query {
         let namespace = query.get("ns").or_else(|| header("x-consul-namespace"));
         query.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).to_owned();
         caller.namespace = Some(query.namespace.as_str().into());
-        let may_be_anonymous =
-            may_be_anonymous && login.is_none() && !caller.credentials.has_token();
+        let may_be_anonymous = may_be_anonymous
+            && login.is_none()
+            && !caller.credentials.has_token()
+            && !caller.credentials.has_certificate();
         match Box::pin(api.consul.identify(&caller, login)).await {
             Err(error) if may_be_anonymous && error.code() == ErrorCode::Unauthenticated => {
                 query.is_anonymous = true;
