@@ -56,6 +56,7 @@ def drain_member(world, judge):
     member.restart()
     judge.agree()
     world.home.command(f"slots fill {member.name}")
+    world.home.command("slots --wait")
 
 
 def upgrade(world, judge):

@@ -59,7 +59,8 @@ class Consul(Provider):
 
     def register(self):
         self.app.call("set_health", self.id, True)
-        check = {"HTTP": f"http://{self.app.health}:9000/{self.id}", "Interval": "1s", "Status": "passing"}
+        check = {"HTTP": f"http://{self.app.health}:9000/{self.id}", "Status": "passing"}
+        check |= {"Interval": "1s", "Timeout": "5s"}
         body = {"ID": self.id, "Name": self.one.service, "Address": self.host, "Port": self.one.port, "Check": check}
         self.send(CONSUL, "PUT", "/v1/agent/service/register", body | {"Meta": {"zone": self.one.zone}})
 

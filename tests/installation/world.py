@@ -42,6 +42,7 @@ class World:
         hosts = iter(hosts)
         while len(self.home.members) < 3 + self.topology["data_node"]:
             self.home.join(next(hosts, None), votes=len(self.home.members) < 3)
+        self.home.command("slots --wait")
 
     def link(self, other):
         self.other = other

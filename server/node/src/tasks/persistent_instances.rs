@@ -4,6 +4,7 @@
 //! So what there is needs a quorum to change, and how it is does not.
 
 mod delegated;
+mod isolation;
 mod monitored;
 
 use std::collections::{BTreeMap, HashMap};
@@ -23,6 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::isolation::Isolation;
 use super::orphaned_instances;
 use crate::member::Member;
 
@@ -48,6 +50,7 @@ struct Shared {
     registry: Registry,
     catalog: watch::Receiver<Catalog>,
     probes: Pool,
+    isolation: Isolation,
     /// `None` without a member.
     agents: Option<delegated::Agents>,
     connector: quorate_tls::Connector,
@@ -123,6 +126,7 @@ async fn follow_definitions(member: Member, registry: Registry) {
         registry,
         catalog: member.store().catalog(),
         probes: Pool::new(member.options().limits.probes),
+        isolation: Isolation::default(),
         agents: Some(delegated::Agents::new(member.clone())),
         connector: member.options().tls.to_probes.clone(),
         extensions: member.options().extensions.clone(),
@@ -247,7 +251,11 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let mut log = registry.probe_log(&key, &id);
         loop {
             let start = || probe::run(probe, target, &shared.connector);
-            let result = shared.probes.run(&holder, &mut lane, start).await;
+            let running = shared.probes.run(&holder, &mut lane, start);
+            let Some(result) = Box::pin(shared.isolation.judge(registry, running)).await else {
+                pause(probe).await;
+                continue;
+            };
             let result = result.map_err(|error| probe::output(&error));
             match &result {
                 Ok(()) => log.passed(),
@@ -306,6 +314,7 @@ mod tests {
             registry: Registry::new(RegistryOptions::new(1, 1, 1), Arc::new(SystemClock::new())),
             catalog: watch::channel(Catalog::default()).1,
             probes: Pool::new(128),
+            isolation: Isolation::default(),
             agents: None,
             connector: quorate_tls::Connector::default(),
             extensions: Extensions::default(),

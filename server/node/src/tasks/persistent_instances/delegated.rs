@@ -13,6 +13,7 @@ use quorate_server_base::{address, version};
 use quorate_server_catalog::holder::Holder;
 use tokio::time::{Instant, timeout};
 
+use super::isolation::is_silence;
 use crate::agent;
 use crate::member::Member;
 
@@ -65,7 +66,7 @@ impl Delegated<'_> {
     pub(super) async fn run(
         &mut self,
         holder: &Holder,
-        own: impl Future<Output = Outcome>,
+        own: impl Future<Output = Option<Outcome>>,
     ) -> Option<Outcome> {
         let (started, mut lane) = (Instant::now(), self.lane);
         let start = || async {
@@ -77,9 +78,17 @@ impl Delegated<'_> {
         let result = self.agents.probes.run(holder, &mut lane, start).await;
         self.lane = lane;
         let Some(outcome) = result.err().unwrap_or(Some(Outcome::Passed)) else {
-            let since = *self.absent_since.get_or_insert(started);
+            let (own, since) = (own.await, self.absent_since.take().unwrap_or(started));
+            // Edge nodes leave a member without a leader, so only a silent host is a sign of a failure then.
+            let since = match own.as_ref()? {
+                Outcome::Failed(why) if !is_silence(why) && !self.agents.member.has_leader() => {
+                    Instant::now()
+                }
+                _ => since,
+            };
+            self.absent_since = Some(since);
             let may_return = address::is_local(&self.probe.target) && since.elapsed() < GRACE;
-            return match own.await {
+            return match own? {
                 Outcome::Failed(_) if may_return => None,
                 Outcome::Failed(why) => Some(Outcome::Failed(format!(
                     "the host's edge node did not run the check, and from a member: {why}"
@@ -93,7 +102,7 @@ impl Delegated<'_> {
             return Some(outcome);
         }
         // The check may need the members' CAs or client certificate, or its program may not listen on loopback.
-        let repeated = timeout(REPEAT_TIMEOUT, own).await.ok();
+        let repeated = timeout(REPEAT_TIMEOUT, own).await.ok().flatten();
         Some(
             repeated
                 .filter(|it| !matches!(it, Outcome::Failed(_)))

@@ -42,15 +42,20 @@ pub(super) async fn keep(
                 let is_auth_enabled = shared.catalog.borrow().auth().is_enabled();
                 let start = || checks::run(check, target, &shared.connector, is_auth_enabled);
                 let own = async {
-                    match shared.probes.run(holder, &mut lane, start).await {
-                        Ok(()) => Outcome::Passed,
-                        Err(error) if error.is::<Busy>() => Outcome::Busy(probe::output(&error)),
-                        Err(error) => Outcome::Failed(probe::output(&error)),
-                    }
+                    let running = shared.probes.run(holder, &mut lane, start);
+                    Some(
+                        match Box::pin(shared.isolation.judge(registry, running)).await? {
+                            Ok(()) => Outcome::Passed,
+                            Err(error) if error.is::<Busy>() => {
+                                Outcome::Busy(probe::output(&error))
+                            }
+                            Err(error) => Outcome::Failed(probe::output(&error)),
+                        },
+                    )
                 };
                 let outcome = match &mut delegated {
                     Some(delegated) => Box::pin(delegated.run(holder, own)).await,
-                    None => Some(own.await),
+                    None => own.await,
                 };
                 let Some(outcome) = outcome else {
                     pause(settings).await;
