@@ -33,6 +33,7 @@ fn resolve(arguments: ServeArguments) -> Result<String, String> {
     let mut config = Config::resolve(arguments).map_err(|failure| failure.to_string())?;
     // Callers compare the settings of different notations.
     config.from_etcd = false;
+    config.startup_files.clear();
     config.front_ends = config.front_ends.without_flags();
     config.etcd = quorate_server_config::EtcdOptions::default();
     Ok(format!("{config:?}"))

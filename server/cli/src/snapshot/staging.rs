@@ -20,18 +20,28 @@ const MAX_PASSWORD_BYTES: usize = 72;
 #[derive(Args, Clone, Debug, Default)]
 pub(super) struct StagingFlags {
     /// Make a copy that is safe beside the original: with a new identity and CA, and without the original's passwords,
-    /// links, edge nodes, standbys and probes. Must be the same on every member, as must the three files below
+    /// links, edge nodes, standbys and probes. Must be the same on every member, as must its CA and root password
     #[arg(long, conflicts_with = "standby")]
     pub(super) staging: bool,
     /// CA of the staging copy, from 'quorate cert create-ca'. Needed for several members of a secure cluster [default: a
     /// new one]
-    #[arg(long, value_name = "FILE", requires_all = ["staging", "ca_key_file"])]
+    #[arg(long, value_name = "FILE", hide_short_help = true, requires_all = ["staging", "ca_key_file"])]
     ca_cert_file: Option<PathBuf>,
     /// Private key of --ca-cert-file
-    #[arg(long, value_name = "FILE", requires = "ca_cert_file")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        hide_short_help = true,
+        requires = "ca_cert_file"
+    )]
     ca_key_file: Option<PathBuf>,
     /// File with root's password in the staging copy. Needed if the cluster has authentication but no CA of its own
-    #[arg(long, value_name = "FILE", requires = "staging")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        hide_short_help = true,
+        requires = "staging"
+    )]
     root_password_file: Option<PathBuf>,
 }
 

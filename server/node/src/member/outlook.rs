@@ -246,6 +246,7 @@ mod tests {
 
     #[test]
     fn renewed_and_short_lived_client_certificates_are_left_out() {
+        const TODAY: i64 = 20_000;
         let issued = [
             ("renewed", 365),
             ("forgotten", 366),
@@ -253,14 +254,14 @@ mod tests {
             ("visitor", 8),
         ];
         let issued = issued.map(|(user, last_day)| IssuedCertificate {
-            serial: quorate_auth::serial::new(authority::DAY, 1, [1; 8]),
+            serial: quorate_auth::serial::new(authority::DAY * TODAY as u32, 1, [1; 8]),
             user: user.to_owned(),
-            expires: last_day * 86_400,
+            expires: (TODAY + last_day) * 86_400,
             ..IssuedCertificate::default()
         });
         let left = unrenewed(issued.into());
         assert_eq!(
-            Vec::from_iter(left.iter().map(|one| one.not_after / 86_400)),
+            Vec::from_iter(left.iter().map(|one| one.not_after / 86_400 - TODAY)),
             [366, 700]
         );
     }

@@ -59,6 +59,6 @@ impl Isolation {
             .iter()
             .min()
             .filter(|_| down.len() + 1 == members.len());
-        alone.is_some_and(|ms| quiet + IN_FLIGHT >= Duration::from_millis(*ms))
+        alone.is_some_and(|ms| quiet.saturating_add(IN_FLIGHT) >= Duration::from_millis(*ms))
     }
 }
