@@ -117,10 +117,20 @@ def test_a_rejected_certificate_gets_no_empty_list_and_its_connection_ends(serve
     cluster.run(f"cert revoke --file {web}")
     for port in ports:
         until("it is refused", lambda port=port: fetch(f"https://{port}/v1/catalog/nodes", context=tls(web))[0] == 403)
-    connection = http.client.HTTPSConnection(ports[1], context=tls(web), timeout=10)
-    connection.request("GET", "/v1/catalog/nodes")
-    while connection.sock.recv(4096):
-        pass
+
+    def rotate(step):
+        until(f"the CA's {step} succeeds", lambda: cluster.run(f"cert ca {step}"), ignoring=AssertionError)
+
+    rotate("add")
+    old = tls(cluster.issue("cart"))
+    rotate("switch")
+    # The members first see this connection's certificate after its CA is dropped.
+    connection = http.client.HTTPSConnection(ports[1], context=old, timeout=10)
+    connection.send(b"GET /v1/catalog/nodes HTTP/1.1\r\nHost: localhost\r\n")
+    rotate("drop")
+    until("the member rejects it", lambda: user(cluster.first, old) != "cart")
+    connection.send(b"\r\n")
+    assert connection.sock.makefile().read().startswith("HTTP/1.1 403")
 
 
 def test_a_token_admits_only_its_role_and_no_foreign_names(servers):
