@@ -8,7 +8,7 @@ import pytest
 from edge_support import Edge
 from servers import TIMEOUT
 
-FILES = sorted(Path(__file__).parent.glob("edge-state/*.json"))
+FILES = sorted(Path(__file__).parent.glob("edge-state/*.state"))
 
 
 @pytest.mark.parametrize("fixture", FILES, ids=lambda fixture: fixture.name)
