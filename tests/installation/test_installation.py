@@ -14,6 +14,7 @@ def test_a_secure_installation_survives_a_cut_and_a_restore(tmp_path):
     steps = [
         at_edge | {"service": "shop", "port": 8001, "api": "sdk"},
         at_edge | {"service": "cart", "port": 8002, "api": "consul"},
+        {"do": "document"},
         {"do": "fail_member", "how": "cut_peers", "target": "upstream", "during": [{"do": "document"}]},
         {"do": "restore_backups"},
         {"do": "toggle_override", "by": "zone", "which": 0},

@@ -27,10 +27,8 @@ use tonic::{Code, Status};
 use super::Forwarder;
 use super::sharing::Channel;
 
-const RPCS: [&str; 2] = [
-    "/quorate.v1.Configs/ListenConfig",
-    "/quorate.v1.Configs/ReadConfig",
-];
+pub(super) const LISTEN: &str = "/quorate.v1.Configs/ListenConfig";
+const RPCS: [&str; 2] = [LISTEN, "/quorate.v1.Configs/ReadConfig"];
 /// Users share them.
 const MAX_FOLLOWERS: usize = 1_000;
 /// A copy stays for so long after its last reader, which may be restarting.

@@ -197,8 +197,14 @@ impl Forwarder {
     ) -> Result<Response<Body>, ServiceError> {
         let is_calls = head.uri.path() == CALLS;
         to_http2(&mut head)?;
-        let mut sender = lease.sender().await?;
         let mut drained = self.drained();
+        if head.uri.path() == documents::LISTEN {
+            // A member without a leader keeps this stream open, and a client with one server stays on it.
+            drained = futures::future::select(drained, self.moved())
+                .map(drop)
+                .boxed();
+        }
+        let mut sender = lease.sender().await?;
         let response = tokio::select! {
             biased;
             response = sender.try_send_request(Request::from_parts(head, body)) => response,
@@ -216,6 +222,21 @@ impl Forwarder {
             half_closed,
             is_paced,
         ))
+    }
+
+    /// Resolves when the upstream is another member than now.
+    fn moved(&self) -> BoxFuture<'static, ()> {
+        let id = |one: &Option<Arc<Connection>>| one.as_ref().map(|one| one.status.member_id);
+        let mut changes = self.link.current.subscribe();
+        let first = id(&changes.borrow());
+        async move {
+            drop(
+                changes
+                    .wait_for(|now| now.is_some() && id(now) != first)
+                    .await,
+            )
+        }
+        .boxed()
     }
 
     /// Resolves when forwarded requests have to end.
