@@ -62,8 +62,6 @@ def _go_on(world, judge, faulty, during):
 
 def fail_member(world, judge, how, target, during):
     member = find_member(world, target)
-    if how in ("isolate", "cut_peers"):
-        world.model.partitioned.add(member)
     with failing(world, member, how):
         _go_on(world, judge, member, during)
 

@@ -48,9 +48,9 @@ class Judge:
         return [(node, api, service) for node in nodes for api in node.readers for service in SERVICES]
 
     def read(self, node, api, service):
-        bounds, was_faulty = self.model.bounds, node in self.model.partitioned
+        bounds, was_new = self.model.bounds, node in self.model.redeployed
         seen = node.readers[api](node, service)
-        if bounds is self.model.bounds and not was_faulty and node not in self.model.partitioned:
+        if bounds is self.model.bounds and not was_new and node not in self.model.redeployed:
             self.model.check_view(node.cluster.name, service, seen, f"{api} at {node.name}")
         return seen
 

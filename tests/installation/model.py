@@ -79,8 +79,8 @@ class Model:
         """Every node agrees. From now on, a view has all that stays callable, and nothing that was removed before."""
         views = [(region, service) for region in (HOME, OTHER) for service in SERVICES]
         self.bounds = {view: (self.callable(*view), self.callable(*view)) for view in views}
-        #: Members that were cut off from all others, and so may have evicted their instances.
-        self.partitioned = set()
+        #: Applications with a new client, whose first views may be incomplete.
+        self.redeployed = set()
 
     def changing(self):
         """Widens the bounds for a change that is on its way. Changes may reach a node in any order."""

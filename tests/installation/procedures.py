@@ -28,7 +28,7 @@ def _redeploy(world, judge, app):
     _interrupt(world, judge, [app])
     with app.mutex:
         app.connect()
-        world.model.partitioned.add(app)
+        world.model.redeployed.add(app)
         for subject in world.model.versions:
             world.model.highest.pop((app.name, subject), None)
     for instance, provider in world.providers.items():

@@ -16,6 +16,7 @@
 //! - `inventory`, `inspection`: a service's instances and events, for operators; `preview`: what their change would do;
 //! - `capacity`: which instances can take calls;
 //! - `warm_up`: how long absence means nothing after a start;
+//! - `minority`: no evictions on the smaller side of a partition;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
 //! - `policies`: the effective traffic policies; `audience`: who receives each, and who has confirmed it;
@@ -59,6 +60,7 @@ mod lease_clock;
 mod limit;
 mod listing;
 mod metrics;
+mod minority;
 mod options;
 mod overrides;
 mod owner;

@@ -165,6 +165,7 @@ impl Plane {
             self.revisions
                 .advance_ceiling(beat.saturating_sub(before) * LOOK_AROUND * 1_000);
             self.sweep_nodes(now);
+            self.sweep_minority(now);
             self.relay.sweep(now);
             self.sweep_receipts(now);
             self.sweep_warm_up(now);

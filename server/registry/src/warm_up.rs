@@ -1,11 +1,10 @@
 //! In a slot that this node has just begun to keep, absence means nothing until it has heard what there is: from another
 //! one that knows, or, if there is none, from the clients, once they have had their time and no more are coming.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
-use quorate_proto::v1::{RegistryWait, RegistryWaitReason as Reason, SlotTable};
+use quorate_proto::v1::{RegistryWait, RegistryWaitReason as Reason};
 use quorate_types::Ttl;
 
 use crate::Registry;
@@ -26,8 +25,6 @@ pub(crate) struct WarmUp {
     is_new: AtomicBool,
     /// Until when more clients are expected back, on the lease clock.
     refills_until: AtomicU64,
-    /// The members that are known not to run.
-    stopped: Mutex<BTreeSet<u64>>,
 }
 
 impl WarmUp {
@@ -35,7 +32,6 @@ impl WarmUp {
         Self {
             is_new: is_new.into(),
             refills_until: AtomicU64::new(0),
-            stopped: Mutex::default(),
         }
     }
 
@@ -146,7 +142,7 @@ impl Plane {
                 .filter_map(|other| other.said)
                 .any(|node| node.is_refilling);
         let (routes, time) = (self.nodes.routes(), self.warm_up_time());
-        let awaited = self.awaited(&routes.table, now);
+        let awaited = self.awaited(now);
         let wait = |number| {
             let route = Some(routes.of(number)).filter(|route| !route.is_whole_elsewhere)?;
             let Holding::Filling { since } = self.slots.lock_number(number).holding() else {
@@ -172,35 +168,21 @@ impl Plane {
     ///
     /// If more data nodes respond than can be running elsewhere, this side knows as much after [`EVICTED_AFTER`] as if it
     /// had never stopped. Otherwise most clients may be on the other side, and silence proves nothing.
-    fn awaited(&self, table: &SlotTable, now: u64) -> BTreeMap<u64, u64> {
-        let (others, mut members) = (self.nodes.others(), self.sightings());
-        members.retain(|one| {
-            table
-                .nodes
-                .iter()
-                .any(|node| node.id == one.id && !node.away)
-        });
-        let (down, up): (Vec<_>, Vec<_>) = members
-            .iter()
-            .partition(|one| others.get(&one.id).is_some_and(|other| other.is_down));
-        let stopped = self.warm_up.stopped.lock();
-        let may_run = down.iter().filter(|one| !stopped.contains(&one.id)).count();
-        let patience = if may_run < up.len() {
+    fn awaited(&self, now: u64) -> BTreeMap<u64, u64> {
+        let sides = self.sides();
+        let patience = if sides.may_run < sides.up {
             EVICTED_AFTER
         } else {
             u64::MAX
         };
         let end = |down_ms| now.saturating_sub(down_ms).saturating_add(patience);
+        let mut down = self.sightings();
+        down.retain(|one| sides.down.contains(&one.id));
         down.iter().map(|one| (one.id, end(one.down_ms))).collect()
     }
 }
 
 impl Registry {
-    /// Replaces the set of members that are known not to run, as opposed to being unreachable.
-    pub fn set_stopped(&self, members: BTreeSet<u64>) {
-        *self.plane.warm_up.stopped.lock() = members;
-    }
-
     /// Why this node has incomplete views of its own slots: one entry for each reason.
     #[must_use]
     pub fn waits(&self) -> Vec<RegistryWait> {

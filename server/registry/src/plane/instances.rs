@@ -289,6 +289,8 @@ impl Plane {
         let record = Arc::clone(record);
         if reason.is_silence()
             && (self.nodes.is_blind(moment.lease)
+                || (self.keeps_unheard_since(moment.lease))
+                    .is_some_and(|since| owner.is_silent(since, 0))
                 || self.may_have_missed_move(key, &record, owner)
                 || !self.may_evict(service, &record, &overrides, moment.lease))
         {

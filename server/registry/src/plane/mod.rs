@@ -19,6 +19,7 @@ use crate::capacity::Ejections;
 use crate::clock::Clock;
 use crate::lease_clock::{LeaseClock, Moment};
 use crate::metrics::Counters;
+use crate::minority::Minority;
 use crate::options::RegistryOptions;
 use crate::owner::Lease;
 use crate::pace::Behind;
@@ -68,6 +69,7 @@ pub(crate) struct Plane {
     pub(crate) users: OnceLock<Box<dyn Users>>,
     pub(crate) preservation: Preservation,
     pub(crate) warm_up: WarmUp,
+    pub(crate) minority: Minority,
     pub(crate) counters: Counters,
 }
 
@@ -110,6 +112,7 @@ impl Plane {
             traffic: OnceLock::new(),
             users: OnceLock::new(),
             preservation: Preservation::default(),
+            minority: Minority::default(),
             warm_up: WarmUp::new(options.first_run && warm_up.is_some()),
             counters: Counters::default(),
             options,

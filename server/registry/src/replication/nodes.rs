@@ -89,6 +89,19 @@ impl Nodes {
         self.known.lock().others.clone()
     }
 
+    /// Of the data nodes that have not been replaced, how many are up, and which are down.
+    pub(crate) fn data_nodes(&self, me: u64) -> (usize, Vec<u64>) {
+        let (routes, known) = (self.routes(), self.known.lock());
+        let (mut up, mut down) = (0, Vec::new());
+        for node in routes.table.nodes.iter().filter(|node| !node.away) {
+            match known.others.get(&node.id) {
+                Some(other) if other.is_down => down.push(node.id),
+                other => up += usize::from(other.is_some() || node.id == me),
+            }
+        }
+        (up, down)
+    }
+
     pub(super) fn unreachable(&self) -> Vec<u64> {
         let known = self.known.lock();
         let fails = |member: &u64| {

@@ -94,6 +94,12 @@ impl Plane {
             again((PATIENCE - silence).min(ROUND));
             return 1;
         }
+        let heard_at = now.saturating_sub(silence);
+        if (self.keeps_unheard_since(now)).is_some_and(|since| heard_at <= since) {
+            *search = Search::default();
+            again(ROUND);
+            return 1;
+        }
         if !search.is_told && run.silence(now) >= PATIENCE {
             search.is_told = true;
             tracing::warn!(

@@ -14,6 +14,7 @@ mod limits;
 mod listing;
 mod merging;
 mod metrics;
+mod minority;
 mod model;
 mod ownership;
 mod policies;

@@ -1,4 +1,4 @@
-//! Tells a registry that waits for other members which of them are not running, and so have no clients.
+//! Tells a registry that misses other members which of them are not running, and so have no clients.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(super) async fn report(member: Member, registry: Registry) {
     drop(member.read_barrier().await);
     loop {
         let mut stopped = Vec::new();
-        if !registry.waits().is_empty() {
+        if registry.needs_stopped() {
             let down = registry.members().into_iter().filter(|one| one.down_ms > 0);
             stopped = join_all(down.map(|one| if_stopped(&member, one.id))).await;
         }
