@@ -31,6 +31,8 @@ pub struct Risk {
     pub problem: String,
     /// The next step.
     pub advice: &'static str,
+    /// In Unix seconds.
+    expires: Option<i64>,
 }
 
 /// Whether it is time to act, at `now` in Unix seconds.
@@ -98,6 +100,7 @@ pub fn expiring(expiry: &Expiry, now: i64) -> Option<Risk> {
         has_failed,
         problem: format!("{} {verb} at {date}", expiry.subject),
         advice,
+        expires: Some(expiry.not_after),
     })
 }
 
@@ -123,6 +126,7 @@ pub fn risks<'a>(
                 has_failed: false,
                 problem: format!("{holder} still uses its previous {name} certificate: {why}"),
                 advice: "correct the file; until then, the member cannot restart",
+                expires: None,
             }));
         }
         risks.extend(report.expiries.iter().filter_map(|one| expiring(one, now)));
@@ -138,22 +142,25 @@ pub fn risks<'a>(
                 has_failed: false,
                 problem: format!("{holder} would not work after a restart: {}", one.reason),
                 advice: "correct the file or the setting while the server still runs",
+                expires: None,
             });
         }
     }
     risks
 }
 
-/// The summary of an alert, if it has any risk.
+/// The summary of an alert, if it has any risk. It names the earliest of each code, so that a long notice hides no short one.
 pub(crate) fn summary(alert: &str, risks: &BTreeSet<Risk>) -> Option<String> {
-    let mut own = risks.iter().filter(|risk| risk.alert == alert);
-    let Risk {
-        problem, advice, ..
-    } = own.next()?;
-    Some(match own.count() {
-        0 => format!("{problem}; {advice}"),
-        more => format!("{problem}; {advice}. 'quorate doctor' lists {more} more"),
-    })
+    let mut own = Vec::from_iter(risks.iter().filter(|risk| risk.alert == alert));
+    own.sort_by_key(|risk| risk.expires);
+    let mut codes = BTreeSet::new();
+    let earliest = own.iter().filter(|risk| codes.insert(risk.code));
+    let named = Vec::from_iter(earliest.map(|risk| format!("{}; {}", risk.problem, risk.advice)));
+    let text = named.join(". Also, ");
+    match own.len() - named.len() {
+        0 => (!own.is_empty()).then_some(text),
+        more => Some(format!("{text}. 'quorate doctor' lists {more} more")),
+    }
 }
 
 #[cfg(test)]
@@ -184,6 +191,24 @@ mod tests {
                 "{expiry:?}"
             );
         }
+    }
+
+    #[test]
+    fn the_summary_names_the_token_and_the_certificate_that_expire_first() {
+        let all = [
+            ("a", ExpiryKind::Ca, 400),
+            ("b", ExpiryKind::Certificate, 366),
+            ("c", ExpiryKind::EdgeToken, 365),
+        ];
+        let all = all.map(|(subject, kind, days)| {
+            let mut expiry = lasting(kind, days);
+            expiry.subject = subject.to_owned();
+            expiring(&expiry, 350 * DAY).unwrap()
+        });
+        let text = summary(EXPIRING, &all.into()).unwrap();
+        assert!(text.starts_with("c expires"), "{text}");
+        assert!(text.contains("Also, b expires"), "{text}");
+        assert!(text.ends_with("lists 1 more"), "{text}");
     }
 
     #[test]
