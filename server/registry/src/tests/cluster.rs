@@ -275,6 +275,13 @@ impl Cluster {
             .retain(|edge, upstream| n != *edge && n != *upstream);
     }
 
+    /// Isolates a member by rejecting its connections. It takes the others for stopped, and evicts their instances.
+    pub(super) fn firewall(&mut self, n: usize) {
+        self.isolated.insert(n);
+        let others = (0..self.members).map(id).collect();
+        self.world(n).registry.set_stopped(others);
+    }
+
     pub(super) fn is_up(&self, n: usize) -> bool {
         self.nodes[n].is_some()
     }

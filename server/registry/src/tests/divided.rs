@@ -221,11 +221,7 @@ fn a_session_node_that_is_cut_off_keeps_what_it_knows_and_says_how_old_that_is()
 #[test]
 fn what_a_data_node_presumed_while_it_was_cut_off_is_not_believed() {
     let mut fleet = Fleet::new(&[6]);
-    let holder = fleet.cluster.holders("a")[0];
-    fleet.cluster.isolated.insert(holder);
-    // As behind a firewall that rejects its connections.
-    let registry = &fleet.cluster.world(holder).registry;
-    registry.set_stopped((1..=5).collect());
+    fleet.cluster.firewall(fleet.cluster.holders("a")[0]);
     assert_eq!(fleet.pass(25), []);
     // Its followers reach it before the program's node does.
     fleet.cluster.isolated = BTreeSet::from([5]);

@@ -293,7 +293,7 @@ fn an_edge_does_not_believe_what_a_replica_presumed_while_it_was_cut_off() {
     let upstream = (source + 1) % 5;
     pair.cluster.connect(pair.provider, upstream);
     pair.cluster.connect(pair.consumer, upstream);
-    pair.cluster.isolated.insert(source);
+    pair.cluster.firewall(source);
     assert_eq!(pair.pass(25), []);
     // The subscriber's edge reaches it before the program's does.
     pair.cluster.isolated.clear();
@@ -370,7 +370,7 @@ fn a_mirror_with_a_wrong_tombstone_has_the_owner_renew_the_instance() {
     let upstream = (source + 1) % 5;
     pair.cluster.connect(pair.provider, upstream);
     pair.cluster.connect(pair.consumer, source);
-    pair.cluster.isolated.insert(source);
+    pair.cluster.firewall(source);
     pair.pass(20);
     assert!(pair.ids(pair.consumer).is_empty());
     pair.cluster.kill(source);

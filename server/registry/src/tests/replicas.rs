@@ -170,16 +170,14 @@ fn a_node_that_was_cut_off_takes_nothing_from_the_others() {
     let watcher = cluster.world(1).open("watcher");
     watcher.ok(subscribe("web", None));
     watcher.take();
-    cluster.isolated.insert(0);
-    // As behind a firewall that rejects its connections.
-    cluster.world(0).registry.set_stopped([2, 3].into());
+    cluster.firewall(0);
     for _ in 0..20 {
         cluster.pass(1_000);
         programs.iter_mut().for_each(Program::beat);
         watcher.beat();
     }
-    assert_eq!(cluster.world(0).ids("web"), ["0"]);
     // Its clients may have gone with it, for all that the others know.
+    assert_eq!(cluster.world(0).ids("web"), ["0"]);
     assert_eq!(cluster.world(1).ids("web"), ["1", "2"]);
     watcher.take();
     cluster.isolated.clear();
