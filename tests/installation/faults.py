@@ -62,6 +62,9 @@ def _go_on(world, judge, faulty, during):
 
 def fail_member(world, judge, how, target, during):
     member = find_member(world, target)
+    if how == "isolate" and world.model.drained:
+        # The member loses its link too, and takes the region's calls back.
+        world.model.changing()
     with failing(world, member, how):
         _go_on(world, judge, member, during)
 

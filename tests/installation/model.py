@@ -94,7 +94,7 @@ class Model:
 
     def check_view(self, region, service, seen, where):
         least, most = self.bounds[region, service]
-        require(least <= seen, "live instance missing", f"{where} lacks {least - seen} of {service}")
+        require(least <= seen, "live instance missing", f"{where} lacks {least - seen} of {service}, and has {seen}")
         require(seen <= most, "unknown instance listed", f"{where} has {seen - most} in {service}")
 
     def agrees(self, region, service, seen):
