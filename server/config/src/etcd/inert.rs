@@ -19,6 +19,7 @@ const PROXY: Meaning = Moot("a proxy replicates the log, and does not forward HT
 const TRACING: Meaning = Moot("there is no distributed tracing");
 const REMOVED: Meaning = Moot("etcd accepts and ignores this flag, too");
 const V2_STAGES: &[&str] = &[
+    "",
     "not-yet",
     "write-only",
     "write-only-skip-check",
@@ -78,7 +79,7 @@ pub(super) const INERT: &[Flag] = &[
     Flag::new("proxy-dial-timeout", Unsigned, "1000", PROXY),
     Flag::new("proxy-write-timeout", Unsigned, "5000", PROXY),
     Flag::new("proxy-read-timeout", Unsigned, "0", PROXY),
-    Flag::new("logger", OneOf(&["zap", "capnslog"]), "zap", Moot("it selects a Go library; see --log-format")),
+    Flag::new("logger", OneOf(&["zap", "capnslog", ""]), "zap", Moot("it selects a Go library; see --log-format")),
     Flag::new("disable-log-sampling", Switch, "false", Moot("the log is not sampled")),
     Flag::new("warning-apply-duration", Duration, "100ms", Moot("a slow request is logged as a whole; see --warning-unary-request-duration")),
     Flag::new("distributed-tracing-address", Text, "localhost:4317", TRACING),

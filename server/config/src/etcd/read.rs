@@ -112,7 +112,7 @@ pub(super) fn hosts(text: &str) -> Value<Vec<AllowedHost>> {
 
 pub(super) fn proxy(text: &str) -> Value<Option<Role>> {
     match text {
-        "off" => Ok(None),
+        "off" | "" => Ok(None),
         "on" => Ok(Some(Some(Role::Proxy))),
         "readonly" => Ok(Some(Some(Role::ReadOnlyProxy))),
         _ => Err("expected off, on or readonly".to_owned()),

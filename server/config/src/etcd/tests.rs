@@ -262,6 +262,18 @@ fn every_default_is_valid_and_changes_nothing() {
 }
 
 #[test]
+fn an_empty_choice_in_a_file_is_the_default() {
+    let file = from_file(
+        "proxy: ''\ndiscovery-fallback: ''\nlogger: ''\nv2-deprecation: ''\nlog-level: ''",
+    );
+    assert!(!file.warnings.concat().contains("etcd would reject"));
+    assert_eq!(
+        Config::resolve(file.arguments).unwrap(),
+        Config::resolve(from_file("").arguments).unwrap()
+    );
+}
+
+#[test]
 fn numbers_and_retentions_have_gos_grammar() {
     let config = config(
         "--heartbeat-interval 0144 --election-timeout 0x7d0 --max-txn-ops 1_0",
