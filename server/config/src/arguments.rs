@@ -22,7 +22,8 @@ use super::staging::OutsideSetting;
 use super::tls::TlsArguments;
 use super::trace_url::TraceUrl;
 use super::values::{
-    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
+    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, ProtocolRules,
+    positive,
 };
 
 macro_rules! settings {
@@ -241,6 +242,12 @@ settings! {
     #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N", value_parser = positive::<NonZeroU32>,
           help_heading = "Cluster", hide_env_values = true)]
     max_cluster_version: NonZeroU32,
+
+    /// What requests to Consul's and Nacos's APIs mean where earlier releases differed from those servers. Use the same
+    /// value on every member [default: current; legacy in a cluster that began below cluster version 6]
+    #[arg(long, env = "QUORATE_PROTOCOL_RULES", value_name = "RULES", value_enum,
+          help_heading = "Cluster", hide_env_values = true)]
+    protocol_rules: ProtocolRules,
 
     /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
     /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than

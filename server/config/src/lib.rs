@@ -49,7 +49,7 @@ pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
 pub use staging::OutsideSetting;
 pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
-pub use values::{LogFormat, LogLevel, Origin, canonical};
+pub use values::{LogFormat, LogLevel, Origin, ProtocolRules, canonical};
 pub use variables::misspelt_variables;
 
 use self::limits::CountLimits;
@@ -130,6 +130,8 @@ pub struct Config {
     pub is_staging: bool,
     pub staging_allow: Vec<OutsideSetting>,
     pub max_cluster_version: u32,
+    /// `None`: the cluster's default.
+    pub protocol_rules: Option<ProtocolRules>,
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
     pub near_quota: NearQuota,
@@ -286,6 +288,7 @@ impl Config {
             watch_progress_interval: settings
                 .watch_progress_interval
                 .map_or(Duration::from_secs(600), |period| period.0),
+            protocol_rules: settings.protocol_rules,
             max_cluster_version: settings
                 .max_cluster_version
                 .map_or(u32::MAX, std::num::NonZeroU32::get),

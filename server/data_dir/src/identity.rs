@@ -251,9 +251,13 @@ impl Identity {
         self.created_with > version::FIRST && !self.recovered && self.origin() != Origin::Joined
     }
 
-    /// As [`began_new_cluster`](Self::began_new_cluster), with a release that compacts near the quota by default.
-    pub fn began_compacting_cluster(&self) -> bool {
-        self.began_new_cluster() && self.created_with >= version::COMPACTS_NEAR_QUOTA
+    /// The newest cluster version of the release with which the member [began a new cluster](Self::began_new_cluster), or 0.
+    pub fn began_cluster_with(&self) -> u32 {
+        if self.began_new_cluster() {
+            self.created_with
+        } else {
+            0
+        }
     }
 
     /// Whether the directory was created by a release that imports etcd's files.

@@ -1,6 +1,9 @@
 //! What `quorate doctor` mentions beside its findings. A note is about a choice that may be deliberate, and never fails a check.
 
-use quorate_proto::v1::IssuerReport;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quorate_proto::v1::{IssuerReport, MemberReport};
 
 use super::view::ClusterView;
 
@@ -40,6 +43,19 @@ impl ClusterView {
                 advice: "set --oidc-user-claim to oid, or add the optional claim xms_edov and set --oidc-require-verified-email",
             });
         }
+        let has_rules = |are_current| {
+            reports
+                .iter()
+                .any(|(_, report)| report.has_current_protocol_rules == Some(are_current))
+        };
+        if has_rules(true) && has_rules(false) {
+            notes.push(Note {
+                code: "protocol_rules_differ",
+                remark: "some members serve Consul's and Nacos's clients by the legacy rules, and others by the current ones".to_owned(),
+                advice: "give every member the same --protocol-rules",
+            });
+        }
+        notes.extend(unserved_routes(reports.iter().map(|(_, report)| *report)));
         for (member, report) in reports {
             let forms = report.legacy_certificate_forms.join(", ");
             notes.extend((!forms.is_empty()).then(|| Note {
@@ -53,6 +69,26 @@ impl ClusterView {
         }
         notes
     }
+}
+
+/// One note for each route, the most called first.
+fn unserved_routes<'a>(
+    reports: impl Iterator<Item = &'a MemberReport>,
+) -> impl Iterator<Item = Note> {
+    let mut totals = BTreeMap::<_, u64>::new();
+    for one in reports.flat_map(|report| &report.unserved_routes) {
+        *totals.entry((&one.api, &one.route)).or_default() += one.calls;
+    }
+    let mut totals = Vec::from_iter(totals);
+    totals.sort_by_key(|(_, calls)| Reverse(*calls));
+    totals.into_iter().map(|((api, route), calls)| Note {
+        code: "unserved_route",
+        remark: format!(
+            "{api} clients have asked for what is not served: {route} ({calls} {})",
+            if calls == 1 { "call" } else { "calls" }
+        ),
+        advice: "check whether their programs work without it",
+    })
 }
 
 fn trusts_entra_email(issuer: &IssuerReport) -> bool {

@@ -15,10 +15,28 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
+use crate::admission::Service;
 
 pub(crate) enum Site {
     Member(Box<Admin>, Arc<PeerLinks>),
     Edge(Edge, Registry),
+}
+
+impl Service {
+    /// Whether Consul's and Nacos's APIs keep the meaning that they had before cluster version 6.
+    pub fn has_legacy_protocol_rules(&self) -> bool {
+        !match self.site() {
+            Site::Member(admin, _) => admin.member.has_current_protocol_rules(),
+            Site::Edge(edge, _) => edge.status.borrow().has_current_protocol_rules,
+        }
+    }
+
+    /// Counts a call for `quorate doctor`. The route must have no secret. An edge node forwards such calls to a member.
+    pub fn count_unserved(&self, api: &'static str, route: &str) {
+        if let Ok(member) = self.site().member() {
+            member.unserved_routes().count(api, route);
+        }
+    }
 }
 
 impl Site {

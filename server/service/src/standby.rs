@@ -62,7 +62,7 @@ impl Service {
         caller: &Caller,
         request: v1::MirrorAttachRequest,
     ) -> Result<v1::StandbyStatusResponse, ServiceError> {
-        let (member, _) = self.admit_root(caller).await?;
+        let (member, identity) = self.admit_root(caller).await?;
         let catalog = member.catalog();
         // The store checks the keys and leases.
         let copies_all = member.options().cluster_version.get() >= MIRRORED_DOCUMENTS_VERSION;
@@ -72,8 +72,12 @@ impl Service {
             return Err(refused(EtcdError::NotStandby));
         }
         let action = format!("attach a mirror of cluster {:x}", request.source_cluster_id);
-        self.change_standby(caller, Change::Attach(request), action, None)
-            .await
+        let are_current = request.has_current_protocol_rules;
+        let status = self
+            .change_standby(caller, Change::Attach(request), action, None)
+            .await?;
+        Box::pin(member.adopt_protocol_rules(identity.actor(), are_current)).await?;
+        Ok(status)
     }
 
     pub async fn mirror_write(
@@ -237,6 +241,7 @@ fn full_status(member: &Member) -> v1::StandbyStatusResponse {
         .flat_map(|one| one.client_urls);
     let signer = records::authority(&catalog).and_then(|ca| ca.signer_fields().ok());
     v1::StandbyStatusResponse {
+        has_current_protocol_rules: member.has_current_protocol_rules(),
         standbys: installation::standbys(&catalog),
         announcement: can_take_over.then(|| v1::StandbyCluster {
             cluster_id: options.cluster_id,

@@ -125,7 +125,11 @@ impl Session<'_> {
             comparison.check_equal().await?;
         }
         if !is_attached {
+            // etcd has no such status, and no names whose meaning could change.
+            let source = self.source.standby_status().await?;
             let request = MirrorAttachRequest {
+                has_current_protocol_rules: source
+                    .is_none_or(|status| status.has_current_protocol_rules),
                 mirror: mirror.id,
                 source_cluster_id: self.source.id,
                 source: mirror.source.clone(),

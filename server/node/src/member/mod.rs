@@ -17,6 +17,7 @@ mod observation;
 mod outlook;
 pub mod policy_census;
 mod propose_error;
+mod protocol_rules;
 pub mod quota;
 mod reconfig_check;
 mod report;
@@ -24,6 +25,7 @@ mod report;
 pub(crate) mod stall;
 pub(crate) mod standby;
 pub mod traffic;
+pub mod unserved;
 pub(crate) mod v2;
 pub(crate) mod versions;
 
@@ -106,8 +108,10 @@ pub struct MemberOptions {
     pub max_cluster_version: u32,
     /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
     pub began_new_cluster: bool,
-    /// The same, with a release that compacts near the quota by default.
-    pub began_compacting_cluster: bool,
+    /// If so, the newest cluster version of that release, and otherwise 0.
+    pub began_cluster_with: u32,
+    /// From `--protocol-rules`.
+    pub has_current_protocol_rules: Option<bool>,
     pub limits: limits::Limits,
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,
@@ -157,6 +161,7 @@ struct Inner {
     stopwatches: parking_lot::Mutex<Stopwatches>,
     catalog_writers: catalog_turn::Writers,
     quotas: Quotas,
+    unserved_routes: unserved::UnservedRoutes,
     former_edges: former_edges::FormerEdges,
     edge_outlooks: outlook::EdgeOutlooks,
     configs: configs::Configs,
@@ -217,6 +222,7 @@ impl Member {
             stopwatches: parking_lot::Mutex::default(),
             catalog_writers: catalog_turn::Writers::default(),
             quotas: Quotas::default(),
+            unserved_routes: unserved::UnservedRoutes::default(),
             former_edges: former_edges::FormerEdges::default(),
             edge_outlooks: outlook::EdgeOutlooks::default(),
             configs: configs::Configs::default(),
@@ -237,6 +243,10 @@ impl Member {
 
     pub fn quotas(&self) -> &Quotas {
         &self.0.quotas
+    }
+
+    pub fn unserved_routes(&self) -> &unserved::UnservedRoutes {
+        &self.0.unserved_routes
     }
 
     pub fn traffic(&self) -> &Traffic {

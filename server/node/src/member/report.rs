@@ -109,6 +109,8 @@ impl Member {
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
+            unserved_routes: self.unserved_routes().list(),
+            has_current_protocol_rules: Some(self.has_current_protocol_rules()),
             registry_waits: self.registry().waits(),
             ..self.outlook()
         }

@@ -138,7 +138,14 @@ impl Member {
                 content: Vec::new(),
             });
         }
-        if self.options().began_compacting_cluster && catalog.get(VERSION).is_none() {
+        let (began_with, is_first) = (
+            self.options().began_cluster_with,
+            catalog.get(VERSION).is_none(),
+        );
+        if is_first && began_with.min(version) >= version::PROTOCOL_EXTENSIONS {
+            put.push(super::protocol_rules::marker());
+        }
+        if is_first && began_with >= version::COMPACTS_NEAR_QUOTA {
             put.push(Document {
                 name: COMPACTS_NEAR_QUOTA.to_owned(),
                 content: Vec::new(),

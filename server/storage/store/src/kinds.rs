@@ -23,6 +23,8 @@ pub struct Kind {
     pub noun: &'static str,
     /// The copies that have it.
     pub copies: Copies,
+    /// The cluster version that a standby needs to take it from a mirror, if an earlier one has members that reject it.
+    pub since: u32,
 }
 
 /// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
@@ -31,11 +33,17 @@ pub const CLUSTER_VERSION: &str = "cluster/version";
 /// The directory of the configuration documents. Every change of one writes its record here.
 pub const CONFIGS: &str = "config/";
 
+/// The directory of the descriptions of namespaces.
+pub const CONFIG_NAMESPACES: &str = "config-namespace/";
+
 /// The record by which edge nodes and other regions recognize a recovered cluster.
 pub const INSTALLATION: &str = "installation";
 
 /// The records that a standby takes over at its promotion.
 pub const HANDOVER: &str = "standby/handover";
+
+/// Present if `--protocol-rules` is `current` by default. A standby gets it when a mirror attaches.
+pub const CURRENT_PROTOCOL_RULES: &str = "current-protocol-rules";
 
 /// All kinds. No prefix starts with another.
 #[rustfmt::skip]
@@ -50,11 +58,14 @@ pub const KINDS: &[Kind] = &[
     kind("rollout/", "rollout", Copies::StandbyAndSnapshot),
     kind(CONFIGS, "config", Copies::StandbyAndSnapshot),
     kind("config-version/", "config_version", Copies::StandbyAndSnapshot),
+    kind(CONFIG_NAMESPACES, "config_namespace", Copies::StandbyAndSnapshot).since(6),
     kind("gateway/", "gateway", Copies::StandbyAndSnapshot),
     kind("silence/", "silence", Copies::StandbyAndSnapshot),
     kind("quota/", "quota", Copies::StandbyAndSnapshot),
     kind("consul-session/", "consul_session", Copies::StandbyAndSnapshot),
     kind("consul-delay/", "consul_lock_delay", Copies::StandbyAndSnapshot),
+    kind("instance-update/", "instance_update", Copies::StandbyAndSnapshot).since(6),
+    kind("nacos-service/", "nacos_service", Copies::StandbyAndSnapshot).since(6),
 
     // What a cluster has observed and done itself. A promoted standby evaluates the alerts afresh.
     kind("alert/", "alert", Copies::Snapshot),
@@ -80,6 +91,7 @@ pub const KINDS: &[Kind] = &[
     // The defaults that the cluster was created with.
     kind("never-upgraded", "default_limits", Copies::Snapshot),
     kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
+    kind(CURRENT_PROTOCOL_RULES, "default_protocol_rules", Copies::Snapshot),
 
     kind("cluster/slots", "slot_table", Copies::None),
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),
@@ -96,10 +108,15 @@ const fn kind(prefix: &'static str, noun: &'static str, copies: Copies) -> Kind 
         prefix,
         noun,
         copies,
+        since: 0,
     }
 }
 
 impl Kind {
+    const fn since(self, since: u32) -> Self {
+        Self { since, ..self }
+    }
+
     /// The kind of the document with this name.
     #[must_use]
     pub fn of(name: &str) -> Option<&'static Self> {

@@ -56,8 +56,8 @@ impl Writing<'_> {
         }
         let batch = MirrorBatch::decode(Bytes::from(parts.concat()));
         let mut batch = batch.map_err(|_| EtcdError::InvalidStandbyChange)?;
-        let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default());
-        if version.unwrap_or(0) < MIRRORED_DOCUMENTS_VERSION {
+        let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default()).unwrap_or(0);
+        if version < MIRRORED_DOCUMENTS_VERSION {
             // As a member does that does not know these fields.
             batch.documents.clear();
             let events = batch.revisions.iter_mut().flat_map(|all| &mut all.events);
@@ -65,7 +65,7 @@ impl Writing<'_> {
                 kv.consul = None;
             }
         }
-        self.check_batch(&batch)?;
+        self.check_batch(&batch, version)?;
         if request.part > 0 {
             self.discard_parts();
         }
@@ -82,11 +82,13 @@ impl Writing<'_> {
         }
     }
 
-    fn check_batch(&self, batch: &MirrorBatch) -> Result<(), EtcdError> {
+    fn check_batch(&self, batch: &MirrorBatch, version: u32) -> Result<(), EtcdError> {
         let are_leases_valid = (batch.leases.iter())
             .all(|lease| lease.id != 0 && (0..=MAXIMUM_LEASE_TTL).contains(&lease.ttl_seconds));
         let reported = batch.report.map_or(0, |report| report.source_revision);
-        let are_mirrored = (batch.documents.iter()).all(|one| kinds::is_mirrored(&one.name));
+        let is_taken = |kind: &kinds::Kind| kind.is_mirrored() && kind.since <= version;
+        let are_mirrored =
+            (batch.documents.iter()).all(|one| kinds::Kind::of(&one.name).is_some_and(is_taken));
         if !are_leases_valid || !are_mirrored || !(0..=MAX_REVISION).contains(&reported) {
             return Err(EtcdError::InvalidStandbyChange);
         }

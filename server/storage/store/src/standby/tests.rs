@@ -35,7 +35,7 @@ fn attach(standby: &Fixture, mirror: u64, source_cluster_id: u64) -> Result<(), 
     let request = MirrorAttachRequest {
         mirror,
         source_cluster_id,
-        source: String::new(),
+        ..MirrorAttachRequest::default()
     };
     change(standby, Change::Attach(request))
 }
@@ -399,7 +399,7 @@ fn a_mirror_writes_only_the_mirrored_kinds_and_only_from_cluster_version_5() {
         };
         write(&standby, &batch).is_ok()
     };
-    for version in [4u32, 5] {
+    for version in [4u32, 5, 6] {
         let put = vec![Document {
             name: CLUSTER_VERSION.to_owned(),
             content: version.encode_to_vec(),
@@ -412,9 +412,10 @@ fn a_mirror_writes_only_the_mirrored_kinds_and_only_from_cluster_version_5() {
         standby.propose(Op::Amend(amendment)).unwrap();
         for kind in KINDS {
             let is_accepted = mirror(kind.prefix, Some(b"copy".to_vec()));
-            assert_eq!(is_accepted, version == 4 || kind.is_mirrored(), "{kind:?}");
+            let is_known = kind.is_mirrored() && kind.since <= version;
+            assert_eq!(is_accepted, version == 4 || is_known, "{kind:?}");
             let is_stored = catalog().get(kind.prefix) == Some(b"copy");
-            assert_eq!(is_stored, version == 5 && kind.is_mirrored(), "{kind:?}");
+            assert_eq!(is_stored, version > 4 && is_known, "{kind:?}");
         }
     }
     assert!(mirror("gateway/", None) && catalog().get("gateway/").is_none());
