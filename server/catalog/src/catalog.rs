@@ -2,7 +2,9 @@
 
 mod audit;
 mod instances;
+pub mod nacos_services;
 mod overrides;
+pub mod updates;
 
 use prost::Message;
 use quorate_proto::log::{Amendment, Document};
@@ -37,12 +39,13 @@ pub fn slot_table(catalog: &Catalog) -> Option<v1::SlotTable> {
     decode(SLOTS, catalog.get(SLOTS)?)
 }
 
-/// Whether the slot table, an override, the region or an import changed between two versions.
+/// Whether the slot table, an override, an update, the region or an import changed between two versions.
 pub fn slots_or_overrides_changed(before: &Catalog, now: &Catalog) -> bool {
     let mut names = now.changed_since(before).into_iter();
     names.any(|name| {
         [SLOTS, links::REGION].contains(&name)
             || name.starts_with(OVERRIDES)
+            || name.starts_with(updates::UPDATES)
             || name.starts_with(links::IMPORTS)
     })
 }

@@ -8,18 +8,19 @@ use quorate_server_base::probe;
 use quorate_store::Catalog;
 use quorate_store::kinds::Kind;
 
-use crate::catalog::INSTANCES;
+use crate::catalog::{INSTANCES, updates};
 use crate::holder::Owner;
 use crate::links;
 
 const PAGE_BYTES: usize = 1 << 20;
 
 /// The kinds of document that discovery depends on.
-const KINDS: [&str; 12] = [
+const KINDS: &[&str] = &[
     "auth/",
     "cluster/slots",
     "gateway/",
     INSTANCES,
+    updates::UPDATES,
     links::IMPORTS,
     "override/",
     "policy/",

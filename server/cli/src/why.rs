@@ -163,6 +163,7 @@ fn rows(
         entries.extend(regional.map(|entry| (story, entry)));
         entries.extend(story.ejection.iter().map(|one| (story, ejection(one))));
         entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
+        entries.extend(story.updated.iter().map(|one| (story, update(one))));
         entries.extend(overrides(story).map(|entry| (story, entry)));
     }
     let row = |(story, entry): (&InstanceStory, Entry)| {
@@ -343,6 +344,21 @@ fn probe(failure: &ProbeFailure) -> Entry {
         at_ms: failure.at_ms,
         event: "probe_failed",
         meaning: format!("{when}: {}", failure.output),
+        ..Entry::default()
+    }
+}
+
+fn update(signature: &Signature) -> Entry {
+    let user = match &*signature.user {
+        "" => String::new(),
+        user => format!(" by user {user:?}"),
+    };
+    Entry {
+        at_ms: signature.at_ms,
+        event: "nacos_update",
+        meaning: format!(
+            "updated through Nacos's API{user}; that outranks its registration until it has been gone for a minute"
+        ),
         ..Entry::default()
     }
 }

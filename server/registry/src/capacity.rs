@@ -14,6 +14,7 @@ use crate::overrides::Rules;
 use crate::plane::Plane;
 use crate::record::Record;
 use crate::service::Service;
+use crate::updates;
 use crate::{Registry, ServicePolicy};
 
 /// Of one route. A page lists a thousand services, so each must stay small.
@@ -44,14 +45,20 @@ impl Routing {
         rules: &Rules<'_>,
         records: impl Iterator<Item = &'a Record>,
     ) -> Capacity {
-        let instances = records.map(|record| Instance {
-            weight: rules.weight(record),
-            status: if rules.hides(record) {
-                InstanceStatus::Down
-            } else {
-                record.status()
-            },
-            ..record.to_instance()
+        let instances = records.map(|record| {
+            let updated = rules
+                .update(record)
+                .map(|update| updates::apply(update, record));
+            let record = updated.as_ref().unwrap_or(record);
+            Instance {
+                weight: rules.weight(record),
+                status: if rules.hides(record) {
+                    InstanceStatus::Down
+                } else {
+                    record.status()
+                },
+                ..record.to_instance()
+            }
         });
         let policy = self.policy.as_ref().map(|current| &*current.policy);
         Capacity::of(policy, &Vec::from_iter(instances), &self.ejected)

@@ -254,7 +254,10 @@ impl Plane {
         };
         if let Some((record, owner)) = service.get(id.as_bytes()) {
             let keeper = owner.keeper(&self.runs.me);
-            story.instance = Some(record.to_wire());
+            story.instance = Some(rules.updated(record).to_wire());
+            story.updated = rules
+                .update(record)
+                .and_then(|update| update.signature.clone());
             story.silent = self.is_silent(service.key(), record, owner);
             story.overrides = rules.about(record).cloned().collect();
             story.owner_member_id = keeper.run.member;

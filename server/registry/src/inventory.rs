@@ -138,7 +138,10 @@ impl Registry {
             let freshness = slot.freshness(key, self.plane.lease.now());
             (slot.overrides.clone(), freshness.complete)
         };
-        let (all, rules) = (self.candidates(key), Rules::of(&overrides, key));
+        let (mut all, rules) = (self.candidates(key), Rules::of(&overrides, key));
+        for one in &mut all {
+            one.record = rules.updated(&one.record);
+        }
         let search = query.search.to_ascii_lowercase();
         let words: Vec<_> = search.split_whitespace().collect();
         let (mut zones, mut versions) = (BTreeSet::new(), BTreeSet::new());

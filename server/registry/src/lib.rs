@@ -85,6 +85,7 @@ mod subscription;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod updates;
 mod users;
 mod view;
 mod warm_up;

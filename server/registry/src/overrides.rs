@@ -5,12 +5,13 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use quorate_proto::v1::r#override::Effect;
-use quorate_proto::v1::{Override, OverrideTarget, RegistryPreview};
-use quorate_types::{SLOTS, ServiceKey, input, origin};
+use quorate_proto::v1::{AddressUpdate, Override, OverrideTarget, RegistryPreview};
+use quorate_types::{InstanceStatus, SLOTS, ServiceKey, input, origin};
 
 use crate::plane::{Plane, publish};
 use crate::record::Record;
 use crate::service::What;
+use crate::updates::{self, ServiceUpdates, Updates};
 
 /// The overrides in force, indexed so that a lookup visits only those that can match.
 #[derive(Default)]
@@ -19,6 +20,8 @@ pub(crate) struct Overrides {
     all: Vec<Override>,
     /// By the service's name in the target; the empty name matches every service.
     by_service: HashMap<String, Matches>,
+    /// They apply before the overrides.
+    pub(crate) updates: Arc<Updates>,
 }
 
 /// Indexes into [`Overrides::all`], in ascending order.
@@ -34,6 +37,7 @@ pub(crate) struct Rules<'a> {
     all: &'a [Override],
     namespace: &'a str,
     matches: [Option<&'a Matches>; 2],
+    updates: Option<&'a ServiceUpdates>,
 }
 
 fn fits(wanted: &str, found: &[u8]) -> bool {
@@ -96,7 +100,15 @@ impl Overrides {
                 }
             }
         }
-        Self { all, by_service }
+        Self {
+            all,
+            by_service,
+            updates: Arc::default(),
+        }
+    }
+
+    fn with_updates(self, updates: Arc<Updates>) -> Self {
+        Self { updates, ..self }
     }
 
     /// One override with this target, to find the instances that it matches.
@@ -110,7 +122,7 @@ impl Overrides {
     /// The overrides as they would be after a change.
     pub(crate) fn changed(&self, change: &RegistryPreview) -> Self {
         let kept = self.all.iter().filter(|one| !change.remove.contains(one));
-        Self::new(kept.chain(&change.add).cloned().collect())
+        Self::new(kept.chain(&change.add).cloned().collect()).with_updates(self.updates.clone())
     }
 
     fn without(&self, others: &Self) -> Self {
@@ -139,6 +151,7 @@ impl<'a> Rules<'a> {
             all: &overrides.all,
             namespace: key.namespace(),
             matches: ["", key.name()].map(|name| overrides.by_service.get(name)),
+            updates: overrides.updates.get(key),
         }
     }
 
@@ -154,7 +167,25 @@ impl<'a> Rules<'a> {
 
     /// Whether it is certain that none applies to any instance.
     pub(crate) fn is_empty(&self) -> bool {
-        self.matches().all(|matches| matches.by_instance.is_empty())
+        self.updates.is_none() && self.matches().all(|matches| matches.by_instance.is_empty())
+    }
+
+    pub(crate) fn update(&self, record: &Record) -> Option<&'a AddressUpdate> {
+        self.updates?.of(record)
+    }
+
+    /// An instance after its update, and before overrides.
+    pub(crate) fn updated(&self, record: &Arc<Record>) -> Arc<Record> {
+        self.update(record).map_or_else(
+            || record.clone(),
+            |update| updates::apply(update, record).into(),
+        )
+    }
+
+    /// An instance's status after its update.
+    pub(crate) fn status(&self, record: &Record) -> InstanceStatus {
+        self.update(record)
+            .map_or(record.status(), |update| updates::status(update, record))
     }
 
     /// Those for one instance, the oldest first.
@@ -202,18 +233,51 @@ impl<'a> Rules<'a> {
                 _ => {}
             }
         }
-        Some(weight.map_or_else(|| record.clone(), |weight| record.weighing(weight).into()))
+        let record = self.updated(record);
+        Some(match weight {
+            Some(weight) => record.weighing(weight).into(),
+            None => record,
+        })
     }
 }
 
 impl Plane {
+    pub(crate) fn set_updates(&self, updates: Updates) {
+        let before = self.slots.lock_number(0).overrides.clone();
+        if *before.updates == updates {
+            return;
+        }
+        let now = Arc::new(Overrides::new(before.all.clone()).with_updates(updates.into()));
+        let mut changed: HashMap<u16, HashSet<&ServiceKey>> = HashMap::new();
+        for key in before.updates.keys().chain(now.updates.keys()) {
+            if before.updates.get(key) != now.updates.get(key) {
+                changed.entry(key.slot().number()).or_default().insert(key);
+            }
+        }
+        let moment = self.lease.moment();
+        for number in 0..SLOTS {
+            let mut slot = self.slots.lock_number(number);
+            slot.overrides = now.clone();
+            let mut subscribers = Vec::new();
+            for key in changed.remove(&number).into_iter().flatten() {
+                if let Some(service) = slot.get_mut(key) {
+                    service.restart_history(moment);
+                    self.regions.exports.note_change(service.key());
+                    subscribers.push(service.subscribers());
+                }
+            }
+            drop(slot);
+            publish(subscribers);
+        }
+    }
+
     /// These hold from now on, and no others.
     pub(crate) fn set_overrides(&self, all: Vec<Override>) {
         let before = self.slots.lock_number(0).overrides.clone();
         if before.all == all {
             return;
         }
-        let all = Arc::new(Overrides::new(all));
+        let all = Arc::new(Overrides::new(all).with_updates(before.updates.clone()));
         let changes = [
             (before.without(&all), What::Restored),
             (all.without(&before), What::Overridden),

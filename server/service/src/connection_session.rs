@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, HashMap};
 
 use futures::FutureExt as _;
-use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
+use quorate_proto::{convert, v1};
 use quorate_registry::{Session, SessionEnd};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
@@ -100,9 +100,42 @@ impl ConnectionSession {
             .handle(v1::SessionRequest::default())
             .map_err(ended)?;
         while let Some(unread) = self.session.next().now_or_never() {
-            unread.map_err(ended)?;
+            self.note_removals(&unread.map_err(ended)?);
         }
         Ok(())
+    }
+
+    /// Waits for an event, such as the loss of an instance. Safe to cancel.
+    pub async fn changed(&mut self) -> Result<(), Error> {
+        let response = self.session.next().await.map_err(ended)?;
+        self.note_removals(&response);
+        Ok(())
+    }
+
+    /// Whether an instance is still wanted: nobody has deregistered it.
+    pub fn wants(&self, service: &ServiceKey, id: &str) -> bool {
+        self.held.get(service).is_some_and(|ids| ids.contains(id))
+    }
+
+    /// Whether an instance is registered, and no other client has taken its id.
+    pub fn owns(&self, service: &ServiceKey, id: &str) -> bool {
+        self.session.owns(service, id)
+    }
+
+    fn note_removals(&mut self, response: &v1::SessionResponse) {
+        for event in &response.events {
+            if let Some(Event::Evicted(evicted)) = &event.body
+                && let Some(removal) = &evicted.removal
+                && matches!(
+                    removal.reason(),
+                    v1::RemovalReason::Deregistered | v1::RemovalReason::Operator
+                )
+                && let Ok(service) = convert::service_key(evicted.service.as_ref())
+                && let Some(ids) = self.held.get_mut(&service)
+            {
+                ids.remove(&removal.id);
+            }
+        }
     }
 
     /// Returns the first failure, once all commands are acknowledged.
@@ -123,7 +156,9 @@ impl ConnectionSession {
             .handle(v1::SessionRequest { commands })
             .map_err(ended)?;
         while pending > 0 {
-            for event in self.session.next().await.map_err(ended)?.events {
+            let response = self.session.next().await.map_err(ended)?;
+            self.note_removals(&response);
+            for event in response.events {
                 if let Some(Event::Ack(ack)) = event.body
                     && ack.request_id >= first
                 {

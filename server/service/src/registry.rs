@@ -1,5 +1,6 @@
 //! The registry's single requests. They never wait for a quorum; their rules live in `quorate_registry`.
 
+mod nacos;
 mod reachable;
 
 use std::time::Duration;

@@ -76,7 +76,7 @@ impl Kind {
         match author {
             _ if is_any(&KEY_ACTIONS) => Self::Keys,
             Some(SYNC_AUTHOR | CONSUL_AUTHOR | NACOS_AUTHOR)
-                if is_any(&[instances::ADD, instances::REMOVE]) =>
+                if is_any(&[instances::ADD, instances::REMOVE, super::updates::ACTION]) =>
             {
                 Self::Registrations
             }

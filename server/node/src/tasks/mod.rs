@@ -26,5 +26,6 @@ pub mod rollouts;
 pub mod silence_expiry;
 pub mod slot_placement;
 pub mod traffic;
+mod update_expiry;
 pub mod v2_upkeep;
 pub mod voter_warning;

@@ -21,11 +21,17 @@ pub fn hand_over(catalog: &Catalog, registry: &Registry) {
         registry.adopt(table);
     }
     registry.set_overrides(catalog::overrides(catalog));
+    registry.set_updates(catalog::updates::all(catalog));
     registry.set_region(links::region(catalog), links::imported_regions(catalog));
 }
 
-/// Does that with every change, until this future is dropped.
+/// Does that with every change, and removes the updates of departed instances, until this future is dropped.
 pub async fn follow(member: Member, registry: Registry) {
+    let expiring = Box::pin(super::update_expiry::run(member.clone(), registry.clone()));
+    tokio::join!(expiring, follow_changes(member, registry));
+}
+
+async fn follow_changes(member: Member, registry: Registry) {
     let mut changes = member.store().catalog();
     changes.mark_changed();
     let mut before = None;

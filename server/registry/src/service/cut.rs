@@ -17,7 +17,7 @@ use std::sync::{Arc, Weak};
 
 use quorate_proto::v1::ServiceCapacity;
 use quorate_types::origin::ORIGIN_METADATA;
-use quorate_types::{ContentHash, Error, ErrorCode, RemovalReason, Selector};
+use quorate_types::{ContentHash, Error, ErrorCode, InstanceStatus, RemovalReason, Selector};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Service;
@@ -157,7 +157,7 @@ impl Service {
     /// The instances that some rules are about.
     pub(crate) fn touched_by(&self, rules: &Rules<'_>) -> impl Iterator<Item = &Arc<Record>> {
         let all = self.by_order.values().take_while(|_| !rules.is_empty());
-        all.filter(|record| rules.about(record).next().is_some())
+        all.filter(|record| rules.update(record).is_some() || rules.about(record).next().is_some())
     }
 
     /// Counts the endpoints under the overrides in force, once per version of the service.
@@ -176,7 +176,9 @@ impl Service {
         let mut endpoints = HashMap::new();
         for record in self.by_order.values().filter(|one| one.region().is_none()) {
             let best = endpoints.entry(record.endpoint_id()).or_default();
-            *best = (!rules.hides(record)).then(|| record.is_up()).max(*best);
+            *best = (!rules.hides(record))
+                .then(|| rules.status(record) == InstanceStatus::Up)
+                .max(*best);
         }
         let count = |state| endpoints.values().filter(|one| **one == state).count();
         let counts = Counts {
@@ -359,8 +361,12 @@ impl Service {
             let all = Vec::from_iter(self.by_order.values().filter_map(show));
             it.failover.decide(&all, conditions.freshness.complete)
         });
-        let passed = (self.by_order.values())
-            .filter(|record| selector.is_none_or(|selector| record.passes(selector)));
+        let passed = (self.by_order.values()).filter(|record| {
+            selector.is_none_or(|selector| match conditions.rules.update(record) {
+                Some(_) => conditions.rules.updated(record).passes(selector),
+                None => record.passes(selector),
+            })
+        });
         let mut records = Vec::from_iter(passed.filter_map(show));
         if let Some(shares) = &shares {
             records.retain(|record| shares.includes(record, kind.1));

@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::{Error, ServiceKey};
 
-use super::SessionEnd;
+use super::{Session, SessionEnd};
 use crate::audience::{Connection, Roles};
 use crate::plane::Plane;
 use crate::service::Reading;
@@ -86,6 +86,14 @@ impl Registry {
             consumer.connection.source.get_or_init(|| source);
         }
         consumer
+    }
+}
+
+impl Session {
+    /// Whether an instance is this session's. No event tells it that a client of another node has taken one.
+    #[must_use]
+    pub fn owns(&self, service: &ServiceKey, id: &str) -> bool {
+        self.plane.is_owner(service, id.as_bytes(), &self.state)
     }
 }
 

@@ -1,0 +1,77 @@
+//! Nacos's updates of instances: `instance-update/NAMESPACE SERVICE ADDRESS ZONE` holds an `AddressUpdate`.
+
+use prost::Message as _;
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::AddressUpdate;
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode};
+
+use super::{decode, document, unchanged};
+use crate::holder::{Holder, namespace_in};
+use crate::pool::Pool;
+
+pub(crate) const UPDATES: &str = "instance-update/";
+/// How the actions in the audit log start.
+pub const ACTION: &str = "update instance ";
+const POOL: Pool = Pool {
+    directory: UPDATES,
+    max_count: 20_000,
+    max_bytes: 16 << 20,
+    holder: |name, content| {
+        let one = AddressUpdate::decode(content).unwrap_or_default();
+        Holder::signer(one.signature, namespace_in(name))
+    },
+};
+
+pub fn name(update: &AddressUpdate) -> String {
+    let service = update.service.clone().unwrap_or_default();
+    format!(
+        "{UPDATES}{} {} {} {}",
+        service.namespace, service.name, update.address, update.zone
+    )
+}
+
+pub fn all(catalog: &Catalog) -> Vec<AddressUpdate> {
+    super::all(catalog, UPDATES)
+}
+
+/// The stored update with the service, address and zone of `like`.
+pub fn get(catalog: &Catalog, like: &AddressUpdate) -> Option<AddressUpdate> {
+    let name = name(like);
+    decode(&name, catalog.get(&name)?)
+}
+
+/// # Errors
+/// `ResourceExhausted`.
+pub fn put(catalog: &Catalog, updates: &[AddressUpdate]) -> Result<Amendment, Error> {
+    let amendment = Amendment {
+        put: updates.iter().map(|one| document(name(one), one)).collect(),
+        ..unchanged(catalog)
+    };
+    POOL.check(catalog, &amendment).map_err(|_| {
+        let why = format!(
+            "instance update limit reached ({} updates or {} MiB); register the instance with these values instead",
+            POOL.max_count, POOL.max_bytes >> 20
+        );
+        Error::new(ErrorCode::ResourceExhausted, why)
+    })?;
+    Ok(amendment)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_update_is_read() {
+        let stored = b"\x0a\x06\x0a\x01n\x12\x01s\x12\x03h:1\x1a\x01z\x20\x00\x28\x07\x32\x012\x3a\x08\x0a\x06\x0a\x01k\x12\x01v\x42\x02\x18\x09";
+        let one = AddressUpdate::decode(&stored[..]).unwrap();
+        assert_eq!(name(&one), "instance-update/n s h:1 z");
+        assert_eq!(
+            (one.enabled, one.weight, one.version()),
+            (Some(false), Some(7), "2")
+        );
+        assert_eq!(one.metadata.unwrap().entries["k"], "v");
+        assert_eq!(one.signature.unwrap().at_ms, 9);
+    }
+}

@@ -1,0 +1,99 @@
+//! Nacos's updates of instances. Like overrides, they change only what consumers are shown.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use quorate_proto::convert;
+use quorate_proto::v1::AddressUpdate;
+use quorate_types::instance::check_metadata;
+use quorate_types::{InstanceStatus, ServiceKey};
+
+use crate::Registry;
+use crate::record::{Draft, Record};
+use crate::service::Service;
+
+/// See [`AddressUpdate::enabled`].
+const STATUS_IF_ENABLED: &str = "nacos.disabled";
+
+pub(crate) type Updates = HashMap<ServiceKey, ServiceUpdates>;
+
+/// By address; one for each zone.
+#[derive(Default, PartialEq)]
+pub(crate) struct ServiceUpdates(HashMap<Vec<u8>, Vec<AddressUpdate>>);
+
+impl ServiceUpdates {
+    pub(crate) fn of(&self, record: &Record) -> Option<&AddressUpdate> {
+        let mut all = self.0.get(record.address())?.iter();
+        all.find(|one| one.zone.as_bytes() == record.place().1 && record.region().is_none())
+    }
+}
+
+pub(crate) fn status(update: &AddressUpdate, record: &Record) -> InstanceStatus {
+    let if_enabled =
+        || InstanceStatus::from_name(str::from_utf8(record.label(STATUS_IF_ENABLED)?).ok()?);
+    match (update.enabled, record.status()) {
+        (Some(false), _) => InstanceStatus::Draining,
+        (Some(true), own @ InstanceStatus::Draining) => if_enabled().unwrap_or(own),
+        (_, own) => own,
+    }
+}
+
+pub(crate) fn apply(update: &AddressUpdate, record: &Record) -> Record {
+    let mut instance = record.to_instance();
+    instance.status = status(update, record);
+    if let Some(weight) = update.weight {
+        instance.weight = weight.try_into().unwrap_or(u16::MAX);
+    }
+    if let Some(version) = &update.version {
+        instance.version.clone_from(version);
+    }
+    if let Some(added) = &update.metadata {
+        instance.metadata.extend(added.entries.clone());
+        if check_metadata(&instance.metadata).is_err() {
+            instance.metadata = record.to_wire().metadata;
+        }
+    }
+    Draft::new(instance).into_record(record.revision())
+}
+
+impl Registry {
+    /// Replaces the updates in force.
+    pub fn set_updates(&self, all: Vec<AddressUpdate>) {
+        let mut updates = Updates::new();
+        for one in all {
+            if let Ok(key) = convert::service_key(one.service.as_ref()) {
+                let by_address = &mut updates.entry(key).or_default().0;
+                by_address
+                    .entry(one.address.clone().into())
+                    .or_default()
+                    .push(one);
+            }
+        }
+        self.plane.set_updates(updates);
+    }
+
+    /// The updates that apply to no instance, of the complete slots that this node leads.
+    #[must_use]
+    pub fn unused_updates(&self) -> Vec<AddressUpdate> {
+        let all = Arc::clone(&self.plane.slots.lock_number(0).overrides.updates);
+        let mut unused = Vec::new();
+        for (key, updates) in all.iter().filter(|(key, _)| self.leads(key)) {
+            let mut left = HashMap::<_, _>::from_iter(
+                updates
+                    .0
+                    .values()
+                    .flatten()
+                    .map(|one| ((&one.address, &one.zone), one)),
+            );
+            let slot = self.plane.slots.lock(key);
+            let entries = slot.get(key).into_iter().flat_map(Service::entries);
+            for used in entries.filter_map(|(record, _)| updates.of(record)) {
+                left.remove(&(&used.address, &used.zone));
+            }
+            if slot.is_whole() {
+                unused.extend(left.into_values().cloned());
+            }
+        }
+        unused
+    }
+}
