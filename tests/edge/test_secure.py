@@ -112,7 +112,7 @@ def test_clients_keep_their_certificates_rights_until_they_or_the_token_are_revo
 def test_a_rejected_certificate_gets_no_empty_list_and_its_connection_ends(servers):
     ports = servers.address(), servers.address()
     cluster = Cluster(servers, "--listen-consul", ports[0])
-    cluster.edge(cluster.run("token create --role edge"), "--listen-consul", ports[1]).wait()
+    node = cluster.edge(cluster.run("token create --role edge"), "--listen-consul", ports[1]).wait()
     web = cluster.issue("web")
     cluster.run(f"cert revoke --file {web}")
     for port in ports:
@@ -122,8 +122,10 @@ def test_a_rejected_certificate_gets_no_empty_list_and_its_connection_ends(serve
         until(f"the CA's {step} succeeds", lambda: cluster.run(f"cert ca {step}"), ignoring=AssertionError)
 
     rotate("add")
-    old = tls(cluster.issue("cart"))
+    old = node.context = tls(cluster.issue("cart"))
+    issuer = certificate(node)["issuer"]
     rotate("switch")
+    until("the edge node has the new CA's certificate", lambda: certificate(node)["issuer"] != issuer)
     # The members first see this connection's certificate after its CA is dropped.
     connection = http.client.HTTPSConnection(ports[1], context=old, timeout=10)
     connection.send(b"GET /v1/catalog/nodes HTTP/1.1\r\nHost: localhost\r\n")
