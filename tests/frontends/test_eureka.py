@@ -2,6 +2,7 @@
 
 import sys
 import xml.etree.ElementTree as ElementTree
+from urllib.parse import quote
 
 import pytest
 import quorate
@@ -85,6 +86,21 @@ def test_an_instance_comes_back_as_it_was_sent_and_its_text_stays_text(api):
     assert api.instances()["SHOP", 2]["homePageUrl"] == "http://a/?b&c"
     assert api.http("PUT", "apps/shop/copy/metadata?a=b")[0] == 200
     assert api.instances()["SHOP", 2]["metadata"]["a"] == "b"
+
+
+def test_any_name_lease_and_weight_comes_back(api, member, request):
+    app = 'mail <"é">'
+    path, lease = f"apps/{quote(app)}", {"durationInSecs": 60, "renewalIntervalInSecs": 60}
+    for port, weight in (1, "1000"), (2, "9000"):
+        instance = described(app, port, metadata={"weight": weight}, leaseInfo=lease)
+        assert api.http("POST", path, {"instance": instance})[0] == 204
+    assert ElementTree.fromstring(fetch(f"{api.url}/{path}")[1]).findtext("name") == app.upper()
+    assert lease.items() <= api.instances()[app.upper(), 1]["leaseInfo"].items()
+    with quorate.Client(member.client, namespace=request.node.name) as client:
+        client.register("mail+x203c22c3a9223e+", "127.0.0.1:3", weight=50, keep=True)
+        until("it is listed", lambda: 3 in api.statuses(app))
+        weights = {port: one["metadata"]["weight"] for (_, port), one in api.instances(f"vips/{quote(app)}").items()}
+        assert weights == {1: "100000", 2: "900000", 3: "50"}
 
 
 def test_bad_input_is_rejected(api):

@@ -134,7 +134,7 @@ class Eureka(Leased):
     def register(self):
         fields = {"instanceId": self.one.address, "app": self.one.service.upper(), "vipAddress": self.one.service}
         fields |= {"hostName": self.host, "ipAddr": self.host, "port": {"$": self.one.port, "@enabled": "true"}}
-        fields |= {"dataCenterInfo": {"name": "MyOwn"}, "leaseInfo": {"durationInSecs": 15}}
+        fields |= {"dataCenterInfo": {"name": "MyOwn"}, "leaseInfo": {"durationInSecs": 15, "renewalIntervalInSecs": 5}}
         self.call("POST", "", {"instance": fields | {"metadata": {"zone": self.one.zone}}})
 
     def heartbeat(self):

@@ -12,6 +12,7 @@ use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderName, StatusCode};
 use percent_encoding::percent_decode_str;
+use quorate_mapping::eureka::{Status, VIPS, app_name, service_name};
 use quorate_server_api::caller;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::{BrowserPolicy, LARGEST_BODY, basic, for_browsers};
@@ -21,8 +22,7 @@ use serde_json::Value;
 use crate::changes::{Change, Writer};
 use crate::directory::Directory;
 use crate::lists::{self, Format, Query};
-use crate::registration::{Status, VIPS};
-use crate::{invalid, xml};
+use crate::{PORT, invalid, xml};
 
 const MAX_BATCH_BYTES: usize = 8 << 20;
 const JSON: &str = "application/json";
@@ -49,6 +49,7 @@ async fn handle(directory: &Directory, request: Request) -> Result<Response, Htt
     let segments =
         Vec::from_iter(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy()));
     let segments = Vec::from_iter(segments.iter().map(AsRef::<str>::as_ref));
+    let no_route = || unserved(directory, &parts, &segments);
     let (namespace, path) = match &segments[..] {
         [namespace, "eureka", path @ ..] => (*namespace, path),
         ["eureka", path @ ..] => (DEFAULT_NAMESPACE, path),
@@ -179,8 +180,8 @@ fn query_of(path: &[&str]) -> Option<Query> {
     Some(match *path {
         ["apps"] => Query::All,
         ["apps", "delta"] => Query::Delta,
-        ["apps", app] => Query::Application(app.to_ascii_uppercase()),
-        ["apps", app, id] => Query::Instance(Some(app.to_ascii_uppercase()), id.to_owned()),
+        ["apps", app] => Query::Application(app_name(&service_name(app))),
+        ["apps", app, id] => Query::Instance(Some(app_name(&service_name(app))), id.to_owned()),
         ["instances", id] => Query::Instance(None, id.to_owned()),
         ["vips", vip] => Query::Vip(VIPS[0], vip.to_owned()),
         ["svips", vip] => Query::Vip(VIPS[1], vip.to_owned()),
@@ -225,7 +226,19 @@ async fn document(parts: &Parts, body: Body, max_bytes: usize) -> Result<Value, 
     serde_json::from_str(text).map_err(|error| invalid(format!("invalid JSON: {error}")))
 }
 
-fn no_route() -> Error {
+fn unserved(directory: &Directory, parts: &Parts, segments: &[&str]) -> Error {
+    // Names and ids follow the first segment below the prefix.
+    let prefix = segments
+        .iter()
+        .take(3)
+        .rposition(|one| matches!(*one, "eureka" | "v2"));
+    let path = segments
+        .get(..prefix.unwrap_or(0) + 2)
+        .unwrap_or(segments)
+        .join("/");
+    directory
+        .service
+        .count_unserved(PORT, &format!("{} /{path}", parts.method));
     let why = "no such route; Eureka's API is below /eureka or /NAMESPACE/eureka, and has apps, instances, vips and svips";
     Error::new(ErrorCode::NotFound, why)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use http::StatusCode;
 use quorate_auth::ServiceRight::Register;
+use quorate_mapping::eureka::{Registration, Status, number, service_name, text};
 use quorate_proto::{convert, v1};
 use quorate_server_base::clock::now_ms;
 use quorate_server_service::{Caller, Permitted};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 
 use crate::directory::Directory;
 use crate::invalid;
-use crate::registration::{Registration, Status, number, text};
 
 /// Eureka sends 250.
 const MAX_BATCH: usize = 1_000;
@@ -37,14 +37,14 @@ pub(crate) struct Writer<'a> {
 
 impl Writer<'_> {
     fn service(&self, app: &str) -> Result<ServiceKey, Error> {
-        let service = ServiceKey::new(self.namespace, &app.to_ascii_lowercase())?;
+        let service = ServiceKey::new(self.namespace, &service_name(app))?;
         self.user.require(&service, Register)?;
         Ok(service)
     }
 
     async fn stored(&self, service: &ServiceKey, id: &str) -> Option<Registration> {
         let instance = convert::instance(self.user.instance(service, id).await).ok()?;
-        Some(Registration::of(service, &instance))
+        Some(Registration::of(service.name(), &instance))
     }
 
     async fn store(&self, service: &ServiceKey, registration: Registration) -> Result<(), Error> {
@@ -66,9 +66,9 @@ impl Writer<'_> {
 
     pub(crate) async fn register(&self, app: &str, instance: &Value) -> Result<(), Error> {
         let service = self.service(app)?;
-        let new = Registration::read(&service, instance, now_ms())?;
+        let new = Registration::read(service.name(), instance, now_ms())?;
         if let Some(field) = new
-            .borrowed_vip(&service)
+            .borrowed_vip(service.name())
             .filter(|_| self.directory.service.is_auth_enabled())
         {
             return Err(invalid(format!(
@@ -112,7 +112,7 @@ impl Writer<'_> {
             }
             Change::Heartbeat => {
                 let newer = (self.is_peer && dirty_ms < stored_ms)
-                    .then(|| stored.document(&service, "ADDED"));
+                    .then(|| stored.document(service.name(), "ADDED"));
                 if stored.record.is_from_peer == self.is_peer || newer.is_some() {
                     Box::pin(
                         registry.heartbeat(self.caller, v1::HeartbeatRequest { service: key, id }),

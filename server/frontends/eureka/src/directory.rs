@@ -6,12 +6,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_mapping::eureka::{Registration, Status, app_name, stated_weight};
 use quorate_server_service::{Service, ServiceVersion, Trusted};
 use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::lists::{Format, Responses};
-use crate::registration::{Registration, Status, stated_weight};
 use crate::xml;
 
 /// A snapshot is compared with the registry after this time, and after a write through this member.
@@ -193,11 +193,19 @@ impl Listed {
     fn new(
         key: ServiceKey,
         version: (ServiceVersion, bool),
-        instances: Vec<(Instance, f64)>,
+        mut instances: Vec<(Instance, f64)>,
         old: Option<&Self>,
     ) -> Self {
         let (key, now, is_secured) = (Arc::new(key), Instant::now(), version.1);
         let is_up = |instance: &Instance| instance.status == InstanceStatus::Up;
+        // An instance's own weight saturates, and its metadata has the exact one.
+        for (one, weight) in instances
+            .iter_mut()
+            .filter(|(one, _)| one.weight == u16::MAX)
+        {
+            let exact = stated_weight(&one.metadata).max(one.weight.into());
+            *weight = *weight / f64::from(one.weight) * f64::from(exact);
+        }
         let needs_weights = instances.iter().any(|(one, weight)| {
             is_up(one) && *weight > 0.0 && *weight != f64::from(stated_weight(&one.metadata))
         });
@@ -205,14 +213,15 @@ impl Listed {
         let mut before = HashMap::<_, _>::from_iter(before.map(|one| (&*one.instance.id, one)));
         let live = Vec::from_iter(instances.into_iter().map(|(instance, weight)| {
             let is_unused = is_up(&instance) && weight == 0.0;
-            let weight = (needs_weights || is_unused).then(|| weight.ceil() as u32);
+            let weight =
+                (needs_weights || is_unused).then(|| weight.ceil().min(i32::MAX.into()) as u32);
             let is_same = |old: &&Arc<Entry>| {
                 (old.weight, old.is_secured) == (weight, is_secured) && old.instance == instance
             };
             if let Some(old) = before.remove(&*instance.id).filter(is_same) {
                 return Arc::clone(old);
             }
-            let registration = Registration::of(&key, &instance);
+            let registration = Registration::of(key.name(), &instance);
             Arc::new(Entry {
                 service: Arc::clone(&key),
                 // Most clients ignore weights, and Spring takes 0 for 1.
@@ -238,7 +247,7 @@ impl Listed {
             .map(|one| (now, Arc::clone(one)))
             .chain(earlier.cloned());
         Self {
-            app: key.name().to_ascii_uppercase(),
+            app: app_name(key.name()),
             removed: removed.take(MAX_REMOVED).collect(),
             key,
             version,
@@ -249,13 +258,13 @@ impl Listed {
 
 impl Entry {
     pub(crate) fn registration(&self) -> Registration {
-        let mut registration = Registration::of(&self.service, &self.instance);
+        let mut registration = Registration::of(self.service.name(), &self.instance);
         registration.status = self.status;
         if let Some(weight) = self.weight {
             registration.set_weight(weight);
         }
         if self.is_secured {
-            registration.return_vips(&self.service);
+            registration.return_vips(self.service.name());
         }
         registration
     }
@@ -267,7 +276,7 @@ impl Entry {
 
     pub(crate) fn encode(&self, format: Format, action: &str) -> String {
         let (document, mut text) = (
-            self.registration().document(&self.service, action),
+            self.registration().document(self.service.name(), action),
             String::new(),
         );
         match format {

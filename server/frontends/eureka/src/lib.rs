@@ -1,6 +1,6 @@
 //! Eureka's REST API and its peer protocol, on the addresses of `--listen-eureka`.
 //!
-//! - `registration`: an instance as Eureka describes it, and the rules of its status; `xml`: its other format. Both are pure;
+//! - `xml`: the other format of the JSON in `quorate_mapping::eureka`. Pure;
 //! - `api`: the routes; `changes`: the writes, also in a peer's batch; `lists`: the reads;
 //! - `directory`: the instances of a namespace, shared by all readers; `peers`: replication to Eureka servers.
 
@@ -9,13 +9,13 @@ mod changes;
 mod directory;
 mod lists;
 mod peers;
-mod registration;
 mod xml;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use clap::{Arg, Args};
+use quorate_mapping::invalid;
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::{Exit, Failure};
@@ -23,7 +23,6 @@ use quorate_server_config::{
     Config, FrontEndPort, FrontEndSettings, ListenAddress, OutsideSetting,
 };
 use quorate_server_service::list_clients;
-use quorate_types::{Error, ErrorCode};
 
 use self::directory::Directory;
 use self::peers::Peer;
@@ -154,8 +153,4 @@ impl FrontEnd for Eureka {
         }
         Ok(())
     }
-}
-
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }

@@ -11,14 +11,16 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use parking_lot::Mutex;
 use quorate_auth::ServiceRight::Discover;
+use quorate_mapping::eureka::Status;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, to_error};
 use quorate_server_service::Permitted;
 use quorate_types::{Error, ErrorCode};
+use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use crate::directory::{DELTA_RETENTION, Entry, Listed, Snapshot};
-use crate::registration::Status;
+use crate::xml;
 
 /// Of one snapshot: their number and their size.
 const MAX_RESPONSES: usize = 1_024;
@@ -167,13 +169,13 @@ fn text(services: &[&Listed], query: &Query, format: Format) -> Option<String> {
                 instances.push(entry.encoded(format).into());
             }
         }
-        // No character of a service's name needs an escape.
-        let name = &same[0].app;
+        let mut name = String::new();
+        match format {
+            Format::Json => name = Value::from(&*same[0].app).to_string(),
+            Format::Xml => xml::escape(&same[0].app, &mut name),
+        }
         applications.extend((!instances.is_empty()).then(|| match format {
-            Format::Json => format!(
-                "{{\"name\":\"{name}\",\"instance\":[{}]}}",
-                instances.join(",")
-            ),
+            Format::Json => format!("{{\"name\":{name},\"instance\":[{}]}}", instances.join(",")),
             Format::Xml => format!(
                 "<application><name>{name}</name>{}</application>",
                 instances.concat()

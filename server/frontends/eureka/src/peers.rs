@@ -12,6 +12,7 @@ use anyhow::{Context as _, ensure};
 use http::Method;
 use http::header::ACCEPT;
 use quorate_http::{Client, Request, Route, Target};
+use quorate_mapping::eureka::{Status, app_name};
 use quorate_server_base::probe;
 use quorate_tls::Connector;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::directory::{Directory, Entry, Snapshot};
-use crate::registration::Status;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const BATCH: usize = 250;
@@ -167,13 +167,13 @@ fn replication(action: Action, entry: &Entry) -> (Value, Duration) {
     registration.record.overridden = Status::Unknown;
     let mut replication = json!({
         "action": format!("{action:?}"),
-        "appName": entry.service.name().to_ascii_uppercase(),
+        "appName": app_name(entry.service.name()),
         "id": registration.id,
         "lastDirtyTimestamp": registration.record.dirty_ms.min(i64::MAX as u64),
         "status": registration.status,
     });
     if action == Action::Register {
-        replication["instanceInfo"] = registration.document(&entry.service, "ADDED");
+        replication["instanceInfo"] = registration.document(entry.service.name(), "ADDED");
     }
     (replication, Duration::from_secs(registration.duration_s))
 }

@@ -1,11 +1,11 @@
 //! Eureka's XML. Its JSON is the same tree, with an attribute as `@NAME` and the text beside attributes as `$`.
 
+use quorate_mapping::eureka::{element_name, text};
 use quorate_types::Error;
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value, json};
 
 use crate::invalid;
-use crate::registration::text;
 
 /// This also bounds the depth.
 const MAX_NODES: u32 = 500;
@@ -64,17 +64,7 @@ pub(crate) fn write(name: &str, value: &Value, to: &mut String) {
     to.extend(["</", name, ">"]);
 }
 
-fn element_name(key: &str) -> String {
-    let is_start = |c: char| c.is_ascii_alphabetic() || c == '_';
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-    let start = (!key.starts_with(is_start)).then_some('_');
-    start
-        .into_iter()
-        .chain(key.chars().map(|c| if is_valid(c) { c } else { '_' }))
-        .collect()
-}
-
-fn escape(text: &str, to: &mut String) {
+pub(crate) fn escape(text: &str, to: &mut String) {
     for c in text.chars() {
         match c {
             '&' => to.push_str("&amp;"),

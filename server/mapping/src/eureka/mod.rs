@@ -1,23 +1,29 @@
 //! An instance as Eureka describes it. What a registry instance has no field for is kept in one metadata entry.
 
-use std::collections::BTreeMap;
+mod names;
+#[cfg(test)]
+mod tests;
 
-use quorate_server_base::address;
-use quorate_server_service::list_clients::is_record;
-use quorate_types::instance::{DEFAULT_WEIGHT, MAX_LABEL};
-use quorate_types::{Error, Instance, InstanceStatus, ServiceKey, Ttl};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_types::instance::DEFAULT_WEIGHT;
+use quorate_types::{Error, Instance, InstanceStatus, Ttl};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub use self::names::{app_name, element_name, service_name};
+use self::names::{is_own_vip, vip_name};
+use crate::instance::{address, host_and_port, is_record, label};
 use crate::invalid;
 
 /// A [`Record`] in JSON.
-const RECORD: &str = "eureka.instance";
+pub const RECORD: &str = "eureka.instance";
 /// Spring's weighted balancer reads it, and takes 1 without it.
 const WEIGHT: &str = "weight";
 const DEFAULT_DURATION_S: u64 = 90;
 const DEFAULT_RENEWAL_S: u64 = 30;
-pub(crate) const VIPS: [&str; 2] = ["vipAddress", "secureVipAddress"];
+pub const VIPS: [&str; 2] = ["vipAddress", "secureVipAddress"];
 /// The texts that are returned as they were given.
 const KEPT: [&str; 8] = [
     VIPS[0],
@@ -33,7 +39,7 @@ const KEPT: [&str; 8] = [
 /// In the order of a list's hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub(crate) enum Status {
+pub enum Status {
     Down,
     OutOfService,
     Starting,
@@ -43,9 +49,9 @@ pub(crate) enum Status {
 }
 
 impl Status {
-    pub(crate) const NAMES: [&str; 5] = ["DOWN", "OUT_OF_SERVICE", "STARTING", "UNKNOWN", "UP"];
+    pub const NAMES: [&str; 5] = ["DOWN", "OUT_OF_SERVICE", "STARTING", "UNKNOWN", "UP"];
 
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub fn named(name: &str) -> Option<Self> {
         serde_json::from_value(name.trim().to_ascii_uppercase().into()).ok()
     }
 
@@ -57,42 +63,45 @@ impl Status {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Record {
+pub struct Record {
     host: String,
     /// The plain and the secure one, each with whether it is enabled.
     ports: [(u16, bool); 2],
     /// Distinguishes `UNKNOWN` from `DOWN`.
     is_unknown: bool,
     /// `Unknown`: none.
-    pub(crate) overridden: Status,
+    pub overridden: Status,
     /// The client's `lastDirtyTimestamp`.
-    pub(crate) dirty_ms: u64,
+    pub dirty_ms: u64,
     renewal_s: u64,
+    /// The stated `durationInSecs`, unless that is the instance's TTL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duration_s: Option<u64>,
     country: u64,
     /// The metadata of a data centre named `Amazon`.
     #[serde(skip_serializing_if = "Option::is_none")]
     amazon: Option<BTreeMap<String, String>>,
     /// Whether its heartbeats arrive through a Eureka server, which then must not get it back.
-    pub(crate) is_from_peer: bool,
+    pub is_from_peer: bool,
     texts: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Registration {
-    pub(crate) id: String,
+pub struct Registration {
+    pub id: String,
     ip: String,
-    pub(crate) status: Status,
-    pub(crate) metadata: BTreeMap<String, String>,
-    pub(crate) duration_s: u64,
+    pub status: Status,
+    pub metadata: BTreeMap<String, String>,
+    pub duration_s: u64,
     /// Unix time.
     changed_ms: u64,
     /// Whether it has not come through Eureka's API, so that its record is made up.
-    pub(crate) is_foreign: bool,
-    pub(crate) record: Record,
+    pub is_foreign: bool,
+    pub record: Record,
 }
 
 /// A scalar as text. XML has no other kind, and JSON clients differ in which they send.
-pub(crate) fn text(value: &Value) -> Option<String> {
+pub fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
@@ -101,7 +110,7 @@ pub(crate) fn text(value: &Value) -> Option<String> {
     }
 }
 
-pub(crate) fn number(value: &Value) -> Option<u64> {
+pub fn number(value: &Value) -> Option<u64> {
     text(value)?.trim().parse().ok()
 }
 
@@ -117,36 +126,28 @@ fn texts(value: &Value) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The weight that Spring derives from metadata, on the registry's scale.
-pub(crate) fn stated_weight(metadata: &BTreeMap<String, String>) -> u16 {
+/// The weight that Spring derives from metadata, on the registry's scale. It may exceed what an instance can hold.
+pub fn stated_weight(metadata: &BTreeMap<String, String>) -> u32 {
     let stated = metadata
         .get(WEIGHT)
-        .and_then(|text| text.trim().parse::<u16>().ok());
-    stated.unwrap_or(1).max(1).saturating_mul(DEFAULT_WEIGHT)
-}
-
-/// Consumers look instances up by these names. With users, one service must not be able to take another's calls.
-fn is_own_vip(service: &ServiceKey, vips: &str) -> bool {
-    let is_own = |vip: &str| {
-        let rest = vip
-            .split_at_checked(service.name().len())
-            .filter(|(name, _)| name.eq_ignore_ascii_case(service.name()));
-        rest.is_some_and(|(_, rest)| rest.is_empty() || rest.starts_with(['.', ':']))
-    };
-    vips.split(',').map(str::trim).all(is_own)
+        .and_then(|text| text.trim().parse::<u32>().ok());
+    stated
+        .unwrap_or(1)
+        .max(1)
+        .saturating_mul(DEFAULT_WEIGHT.into())
 }
 
 impl Registration {
     /// Reads the element `instance` of a request.
-    pub(crate) fn read(service: &ServiceKey, given: &Value, now_ms: u64) -> Result<Self, Error> {
+    pub fn read(service: &str, given: &Value, now_ms: u64) -> Result<Self, Error> {
         let field = |name: &str| text(&given[name]).filter(|text| !text.trim().is_empty());
         let required =
             |name| field(name).ok_or_else(|| invalid(format!("the instance has no {name}")));
         let (host, ip, app) = (required("hostName")?, required("ipAddr")?, required("app")?);
-        if !app.eq_ignore_ascii_case(service.name()) {
+        if service_name(&app) != service {
             return Err(invalid(format!(
                 "the instance's app is not {}, as in the path",
-                service.name()
+                vip_name(service)
             )));
         }
         let centre = &given["dataCenterInfo"];
@@ -190,6 +191,7 @@ impl Registration {
                     .unwrap_or_default(),
                 dirty_ms: number(&given["lastDirtyTimestamp"]).unwrap_or(now_ms),
                 renewal_s: seconds("renewalIntervalInSecs").unwrap_or(DEFAULT_RENEWAL_S),
+                duration_s: None,
                 country: number(&given["countryId"]).unwrap_or(1),
                 amazon,
                 is_from_peer: false,
@@ -202,12 +204,9 @@ impl Registration {
     }
 
     /// Any instance of the registry.
-    pub(crate) fn of(service: &ServiceKey, instance: &Instance) -> Self {
-        let (host, port) = address::split(&instance.address);
-        let (ip, changed_ms) = (
-            host.trim_matches(['[', ']']).to_owned(),
-            instance.revision / 1_000,
-        );
+    pub fn of(service: &str, instance: &Instance) -> Self {
+        let (host, port) = host_and_port(instance);
+        let (ip, changed_ms) = (host.to_owned(), instance.revision / 1_000);
         let stored = instance
             .metadata
             .get(RECORD)
@@ -215,12 +214,12 @@ impl Registration {
         let is_foreign = stored.is_none();
         let record = stored.unwrap_or_else(|| Record {
             host: ip.clone(),
-            ports: [(port.parse().unwrap_or(0), true), (443, false)],
+            ports: [(port, true), (443, false)],
             dirty_ms: changed_ms,
             renewal_s: DEFAULT_RENEWAL_S,
             country: 1,
             texts: VIPS
-                .map(|name| (name.to_owned(), service.name().to_owned()))
+                .map(|name| (name.to_owned(), vip_name(service).into_owned()))
                 .into(),
             ..Record::default()
         });
@@ -251,7 +250,9 @@ impl Registration {
             duration_s: if is_foreign {
                 DEFAULT_DURATION_S
             } else {
-                instance.ttl.as_duration().as_secs()
+                record
+                    .duration_s
+                    .unwrap_or(instance.ttl.as_duration().as_secs())
             },
             changed_ms,
             is_foreign,
@@ -260,7 +261,7 @@ impl Registration {
     }
 
     /// Applies Eureka's rules to a registration of an id that may exist already.
-    pub(crate) fn after(self, old: Option<Self>, is_from_peer: bool) -> Self {
+    pub fn after(self, old: Option<Self>, is_from_peer: bool) -> Self {
         let old = old.filter(|old| !old.is_foreign);
         let (old_status, old_override) = old
             .as_ref()
@@ -282,7 +283,7 @@ impl Registration {
     }
 
     /// The first field of [`VIPS`] that has the name of another service.
-    pub(crate) fn borrowed_vip(&self, service: &ServiceKey) -> Option<&'static str> {
+    pub fn borrowed_vip(&self, service: &str) -> Option<&'static str> {
         VIPS.into_iter().find(|field| {
             self.record
                 .texts
@@ -292,7 +293,7 @@ impl Registration {
     }
 
     /// For an instance that was registered while authentication was off, or whose record another API has written.
-    pub(crate) fn return_vips(&mut self, service: &ServiceKey) {
+    pub fn return_vips(&mut self, service: &str) {
         for field in VIPS {
             if let Some(vips) = self
                 .record
@@ -300,40 +301,43 @@ impl Registration {
                 .get_mut(field)
                 .filter(|vips| !is_own_vip(service, vips))
             {
-                service.name().clone_into(vips);
+                *vips = vip_name(service).into_owned();
             }
         }
     }
 
-    pub(crate) fn has_vip(&self, field: &str, vip: &str) -> bool {
+    pub fn has_vip(&self, field: &str, vip: &str) -> bool {
         self.record
             .texts
             .get(field)
             .is_some_and(|vips| vips.split(',').any(|one| one == vip))
     }
 
-    pub(crate) fn set_weight(&mut self, weight: u32) {
+    pub fn set_weight(&mut self, weight: u32) {
         self.metadata.insert(WEIGHT.to_owned(), weight.to_string());
     }
 
-    pub(crate) fn into_instance(mut self) -> Instance {
+    /// Eureka waits for twice the stated duration, and clients whose heartbeats are rare for their lease rely on that.
+    /// The others get what they have stated, so that a dead instance leaves sooner.
+    fn ttl(&self) -> Ttl {
+        let three_heartbeats = self.record.renewal_s.saturating_mul(3);
+        let seconds = three_heartbeats.clamp(self.duration_s, self.duration_s.saturating_mul(2));
+        Ttl::from_duration(Duration::from_secs(seconds)).unwrap_or(Ttl::MAX)
+    }
+
+    pub fn into_instance(mut self) -> Instance {
         let port = match self.record.ports {
             [(_, false), (secure, true)] => secure,
             [(plain, _), _] => plain,
         };
-        let ip = self.ip.trim_matches(['[', ']']);
-        let label = |key: &str| {
-            self.metadata
-                .get(key)
-                .filter(|text| text.len() <= MAX_LABEL)
-                .cloned()
-                .unwrap_or_default()
-        };
-        let (zone, version, weight) = (
-            label("zone"),
-            label("version"),
-            stated_weight(&self.metadata),
+        let (zone, version) = (
+            label(&self.metadata, "zone"),
+            label(&self.metadata, "version"),
         );
+        let weight = u16::try_from(stated_weight(&self.metadata)).unwrap_or(u16::MAX);
+        let ttl = self.ttl();
+        self.record.duration_s =
+            Some(self.duration_s).filter(|stated| *stated != ttl.as_duration().as_secs());
         self.record.is_unknown = self.status == Status::Unknown;
         self.metadata.retain(|key, _| !is_record(key));
         self.metadata.insert(
@@ -342,11 +346,7 @@ impl Registration {
         );
         Instance {
             id: self.id,
-            address: if ip.contains(':') {
-                format!("[{ip}]:{port}")
-            } else {
-                format!("{ip}:{port}")
-            },
+            address: address(&self.ip, port),
             weight,
             zone,
             version,
@@ -357,14 +357,13 @@ impl Registration {
                 Status::OutOfService => InstanceStatus::Draining,
                 Status::Down | Status::Unknown => InstanceStatus::Down,
             },
-            ttl: Ttl::from_duration(std::time::Duration::from_secs(self.duration_s))
-                .unwrap_or(Ttl::MAX),
+            ttl,
             revision: 0,
         }
     }
 
     /// The element `instance` of a response. A number that Java cannot read would cost its clients the whole list.
-    pub(crate) fn document(&self, service: &ServiceKey, action: &str) -> Value {
+    pub fn document(&self, service: &str, action: &str) -> Value {
         let (record, changed_ms) = (&self.record, self.changed_ms);
         let [port, secure_port] = record
             .ports
@@ -373,7 +372,7 @@ impl Registration {
         let mut document = json!({
             "instanceId": self.id,
             "hostName": record.host,
-            "app": service.name().to_ascii_uppercase(),
+            "app": app_name(service),
             "ipAddr": self.ip,
             "status": self.status,
             "overriddenStatus": record.overridden,
@@ -386,7 +385,7 @@ impl Registration {
             },
             "leaseInfo": {
                 "renewalIntervalInSecs": int(record.renewal_s),
-                "durationInSecs": self.duration_s,
+                "durationInSecs": int(self.duration_s),
                 "registrationTimestamp": changed_ms,
                 "lastRenewalTimestamp": changed_ms,
                 "evictionTimestamp": 0,
