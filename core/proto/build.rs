@@ -90,6 +90,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ])
         .btree_map(".quorate.log.v1.ConsulEndDelays.revisions")
         .btree_map(".quorate.v1.Alert.labels")
+        .btree_map(".quorate.v1.ConfigBody.attributes")
+        .btree_map(".quorate.v1.ConfigForeign.attributes")
         .btree_map(".quorate.v1.ConfigListener.labels")
         .btree_map(".quorate.v1.ConfigPublication.secrets")
         .btree_map(".quorate.v1.TrafficCounts.statuses")

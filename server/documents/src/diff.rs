@@ -47,6 +47,11 @@ pub fn diff(from: &ConfigVersion, to: &ConfigVersion, stacks: Option<&[Stack<'_>
         };
         out += &format!("secret {name}: {change}\n");
     }
+    for name in BTreeSet::from_iter(old.attributes.keys().chain(new.attributes.keys())) {
+        if from.number > 0 && old.attributes.get(name) != new.attributes.get(name) {
+            out += &format!("attribute {}: changed\n", name.escape_debug());
+        }
+    }
     let is_reread = from.rules != to.rules && from.number > 0 && old.content == new.content;
     if is_reread {
         out += "rules: the content is read by other rules; see 'quorate doctor'\n";

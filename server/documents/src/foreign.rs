@@ -4,11 +4,21 @@ use quorate_proto::v1::{ConfigBody, ConfigFormat, ConfigRules, ConfigVersion};
 use serde_json::Value;
 
 use crate::syntax::{Text, parse};
-use crate::{MAX_CONTENT_BYTES, Stack};
+use crate::{MAX_CONTENT_BYTES, Problem, Stack};
+
+/// The attribute that names the content's syntax, in Nacos's terms.
+pub const TYPE: &str = "type";
+/// The attribute with the key by which a client has encrypted the content.
+pub const DATA_KEY: &str = "encryptedDataKey";
 
 /// Whether a document without parents or a schema could have it.
 pub fn is_valid(format: ConfigFormat, content: &str, rules: ConfigRules) -> bool {
-    let version = || ConfigVersion {
+    content.len() <= MAX_CONTENT_BYTES && mistake(format, content, rules).is_none()
+}
+
+/// The first reason why it could not.
+pub fn mistake(format: ConfigFormat, content: &str, rules: ConfigRules) -> Option<Problem> {
+    let version = ConfigVersion {
         format: format.into(),
         rules: rules.into(),
         body: Some(ConfigBody {
@@ -17,7 +27,11 @@ pub fn is_valid(format: ConfigFormat, content: &str, rules: ConfigRules) -> bool
         }),
         ..ConfigVersion::default()
     };
-    content.len() <= MAX_CONTENT_BYTES && Stack::unchecked([&version()]).check(None).is_ok()
+    Stack::unchecked([&version])
+        .check(None)
+        .err()?
+        .into_iter()
+        .next()
 }
 
 /// Whether it is several YAML documents that cannot be sections: by these rules, or by their values.

@@ -67,7 +67,7 @@ pub fn secrets_key(document: &v1::ConfigDocument) -> Option<&'static str> {
 #[schema(as = ConfigVersion)]
 pub struct Version {
     version: u64,
-    /// `draft`, `releasing`, `current`, `replaced`, or `withdrawn` if its release was rolled back or aborted.
+    /// `draft`, `releasing`, `current`, `replaced`, `gray` for a beta or a tag of Nacos, or `withdrawn` if its release was rolled back or aborted.
     state: String,
     /// `yaml`, `json`, `toml`, `properties` or `text`.
     format: &'static str,

@@ -47,6 +47,22 @@ pub fn names(version: &ConfigVersion) -> Result<BTreeMap<String, Problem>, Probl
     Ok(names)
 }
 
+/// Whether `old` has placeholders as plain text, and an edit of it adds none.
+pub fn stay_literal(old: &ConfigVersion, edited: &str) -> bool {
+    fn placeholders(content: &str) -> HashSet<&str> {
+        let rests = content.split(START).skip(1);
+        rests
+            .filter_map(|rest| rest.split(['}', '\n']).next())
+            .collect()
+    }
+    let known = placeholders(Text::of(old).content);
+    old.secret_names.is_empty()
+        && !known.is_empty()
+        && placeholders(edited).is_subset(&known)
+        // Those in comments do not count.
+        && !names(old).is_ok_and(|names| names.is_empty())
+}
+
 /// The name, and the text after the closing brace.
 fn placeholder(rest: &str) -> Option<(&str, &str)> {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_proto::v1::{ConfigListener, ConfigTarget};
+use quorate_proto::v1::{ConfigGray, ConfigListener, ConfigTarget};
 use quorate_rollout::releases::{WITHIN_ADDRESS, WITHIN_HOST};
 use quorate_types::{Error, ErrorCode, Selector, ServiceKey, input, worker};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -82,6 +82,32 @@ impl Target {
             && (admits(&listener.zone, "", &listener.labels)
                 || instances().any(|one| admits(&one.zone, &one.version, &one.metadata)))
             && (self.addresses.is_empty() || self.addresses.iter().any(is_at))
+    }
+}
+
+/// The listeners that get a gray version.
+#[derive(Debug, PartialEq, Eq)]
+pub enum GrayRule {
+    Beta(Target),
+    Tag(String),
+}
+
+impl GrayRule {
+    pub fn of(gray: &ConfigGray) -> Self {
+        match &*gray.tag {
+            "" => Self::Beta(Target {
+                selector: Selector::default(),
+                addresses: gray.addresses.clone(),
+            }),
+            tag => Self::Tag(tag.to_owned()),
+        }
+    }
+
+    pub fn includes(&self, listener: &ConfigListener, source: Option<IpAddr>) -> bool {
+        match self {
+            Self::Beta(target) => target.includes(listener, source),
+            Self::Tag(tag) => listener.labels.get("tag") == Some(tag),
+        }
     }
 }
 

@@ -18,6 +18,14 @@ pub fn candidate(document: &ConfigDocument) -> Option<&ConfigVersion> {
     active_release(document)?.version.as_ref()
 }
 
+/// The numbers of its gray versions.
+pub fn grays(document: &ConfigDocument) -> impl Iterator<Item = u64> {
+    document
+        .grays
+        .iter()
+        .map(|gray| number(gray.version.as_ref()))
+}
+
 /// Its number, or 0.
 pub fn number(version: Option<&ConfigVersion>) -> u64 {
     version.map_or(0, |version| version.number)
@@ -28,6 +36,7 @@ pub fn state_of(document: &ConfigDocument, version: u64) -> ConfigVersionState {
         _ if version == number(document.current.as_ref()) => ConfigVersionState::Current,
         _ if version == number(document.draft.as_ref()) => ConfigVersionState::Draft,
         _ if version == number(candidate(document)) => ConfigVersionState::Releasing,
+        _ if grays(document).any(|gray| gray == version) => ConfigVersionState::Gray,
         _ if document.history.contains(&version) => ConfigVersionState::Replaced,
         _ => ConfigVersionState::Withdrawn,
     }

@@ -88,7 +88,7 @@ pub use self::admission::Service;
 pub use self::audit_log::{AuditFilter, AuditPage};
 pub use self::caller::{Caller, read_only_edge};
 pub use self::complete::ServiceVersion;
-pub use self::configs::{ChosenConfig, ConfigWatch};
+pub use self::configs::{ChosenConfig, ConfigWatch, NamespaceAction};
 pub use self::connection_session::ConnectionSession;
 pub use self::edges::{EdgeNodeFilter, EdgeNodePage, list_edges};
 pub use self::inventory::{

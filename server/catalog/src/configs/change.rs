@@ -1,6 +1,6 @@
 //! The actions on a document other than a publication.
 
-use quorate_documents::state::{active_release, number};
+use quorate_documents::state::{active_release, grays, number};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ChangeConfigRequest, ConfigAction as Action, ConfigDocument, ConfigVersion, RolloutAction,
@@ -13,7 +13,7 @@ use super::check::check;
 use super::publish::is_identical;
 use super::review::was_taken_back;
 use super::store::{self, Editor, without_body};
-use super::{Request, invalid, rejected, release};
+use super::{Request, gray, invalid, rejected, release};
 use crate::catalog::audited;
 
 /// The amendment is `None` if the action has been taken already.
@@ -46,6 +46,7 @@ pub fn change(
         Action::Resume => change.steer(RolloutAction::Resume),
         Action::Promote => change.steer(RolloutAction::Promote),
         Action::PromoteFull => change.steer(RolloutAction::PromoteFull),
+        Action::Abort if !change.document.grays.is_empty() => change.stop_gray(),
         Action::Abort => change.steer(RolloutAction::Abort),
         Action::Revert => change.revert(),
         Action::Delete | Action::Purge => change.delete(),
@@ -63,6 +64,12 @@ pub fn change(
     } = change;
     match action {
         Action::Purge => editor.purge(key),
+        // It has only had gray versions.
+        Action::Abort
+            if !document.requires_approval && store::versions(&editor.after, key).is_empty() =>
+        {
+            editor.purge(key)
+        }
         _ => editor.put_document(key, &mut document),
     }
     let verb = action
@@ -208,6 +215,17 @@ impl Change<'_> {
         Ok(version)
     }
 
+    fn stop_gray(&mut self) -> Result<u64, Error> {
+        let (key, wanted) = (self.key, self.given.version);
+        let is_meant = |number| wanted == 0 || number == wanted;
+        if !grays(&self.document).any(is_meant) {
+            let why = format!("{key} has no gray version {wanted}; see 'quorate config status'");
+            return Err(Error::new(ErrorCode::Conflict, why));
+        }
+        gray::stop(&mut self.editor, key, &mut self.document, is_meant);
+        Ok(wanted)
+    }
+
     fn revert(&mut self) -> Result<u64, Error> {
         let (key, catalog) = (self.key, &self.editor.after);
         release::require_no_release(key, &self.document)?;
@@ -279,6 +297,7 @@ impl Change<'_> {
         if let Some(draft) = self.document.draft.take() {
             self.editor.delete_version(self.key, draft.number);
         }
+        gray::stop(&mut self.editor, self.key, &mut self.document, |_| true);
         self.document.current = None;
         self.document
             .deleted

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use quorate_documents::Profiles;
-use quorate_documents::selection::{Target, bucket};
+use quorate_documents::selection::{GrayRule, Target, bucket};
 use quorate_documents::state::active_release;
 use quorate_proto::convert;
-use quorate_proto::v1::{ConfigListener, ConfigVersion};
+use quorate_proto::v1::{ConfigDocument, ConfigListener, ConfigVersion};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -20,6 +20,8 @@ pub struct Lineage {
     key: ServiceKey,
     /// The document and its parents, or why one cannot be read.
     documents: HashMap<ServiceKey, Result<Offer, Error>>,
+    /// The document's own. They inherit nothing, and need no current version.
+    grays: Vec<(Head, GrayRule)>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -62,7 +64,8 @@ impl Choice {
 
 impl Lineage {
     pub fn of(catalog: &Catalog, key: &ServiceKey) -> Self {
-        let own = Offer::of(catalog, key);
+        let document = store::existing(catalog, key);
+        let own = Offer::of(key, &document);
         let heads = own.iter().flat_map(|own| {
             [
                 Some(&own.current),
@@ -70,12 +73,20 @@ impl Lineage {
             ]
         });
         let parents = heads.flatten().flat_map(|head| &head.inherits);
-        let mut documents =
-            HashMap::from_iter(parents.map(|parent| (parent.clone(), Offer::of(catalog, parent))));
+        let mut documents = HashMap::from_iter(parents.map(|parent| {
+            (
+                parent.clone(),
+                Offer::of(parent, &store::existing(catalog, parent)),
+            )
+        }));
         documents.insert(key.clone(), own);
+        let grays = document.into_iter().flat_map(|own| own.grays);
+        let grays = grays
+            .filter_map(|gray| Some((Head::of(key, gray.version.as_ref()?), GrayRule::of(&gray))));
         Self {
             key: key.clone(),
             documents,
+            grays: grays.collect(),
         }
     }
 
@@ -93,7 +104,12 @@ impl Lineage {
         listener: Option<&ConfigListener>,
         source: Option<IpAddr>,
     ) -> Result<Choice, Error> {
+        let mut grays = self.grays.iter();
+        let gray = listener.and_then(|one| grays.find(|(_, rule)| rule.includes(one, source)));
         let head = |key: &ServiceKey| {
+            if let Some((head, _)) = gray {
+                return Ok(head);
+            }
             let Offer { current, release } = self.documents[key].as_ref().map_err(Error::clone)?;
             let chosen = release
                 .as_ref()
@@ -122,8 +138,8 @@ impl Lineage {
 }
 
 impl Offer {
-    fn of(catalog: &Catalog, key: &ServiceKey) -> Result<Self, Error> {
-        let document = store::existing(catalog, key)?;
+    fn of(key: &ServiceKey, document: &Result<ConfigDocument, Error>) -> Result<Self, Error> {
+        let document = document.as_ref().map_err(Error::clone)?;
         let current = document.current.as_ref().ok_or_else(|| {
             let why = match document.deleted {
                 Some(_) => {
@@ -135,7 +151,7 @@ impl Offer {
             };
             Error::new(ErrorCode::NotFound, why)
         })?;
-        let release = active_release(&document).and_then(|release| {
+        let release = active_release(document).and_then(|release| {
             let target = Target::new(release.target.as_ref()).unwrap_or_default();
             Some((
                 Head::of(key, release.version.as_ref()?),

@@ -2,11 +2,15 @@
 //!
 //! - `store`: their records, limits and history; `check`: what a version must pass;
 //! - `publish`: new versions; `change`: all other actions; `release`: the steps of a release;
+//! - `foreign`: unchecked contents from Nacos; `gray`: its betas and tags; `namespaces`: its descriptions of those;
 //! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings.
 
 mod change;
 mod check;
+mod foreign;
+mod gray;
 mod lineage;
+pub mod namespaces;
 mod publish;
 mod release;
 mod resolve;

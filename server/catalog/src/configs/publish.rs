@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use quorate_auth::ServiceRight;
 use quorate_documents::secrets::{self, MAX_SECRET_BYTES, MAX_SECRETS_BYTES};
 use quorate_documents::state::{candidate, number, state_of};
-use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES, format_of_file};
+use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES};
 use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
@@ -16,10 +16,11 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::check::check;
+use super::foreign::Edit;
 use super::resolve::{context, unreadable};
 use super::review::{diff, drift, was_taken_back};
 use super::store::{self, Editor, without_body};
-use super::{Request, invalid, rejected, release, rules};
+use super::{Request, gray, invalid, rejected, release, rules};
 use crate::catalog::audited;
 
 /// Of one publication.
@@ -60,6 +61,9 @@ pub fn publish(
         let version = store::version(&editor.after, key, change.version)?;
         let before = store::document(catalog, key).unwrap_or_default();
         if change.is_new {
+            // No heir gets a gray version.
+            let force = request.force || change.state() == ConfigVersionState::Gray;
+            let request = &Request { force, ..*request };
             change
                 .warnings
                 .extend(was_taken_back(catalog, key, &before, &version));
@@ -111,6 +115,18 @@ fn add(
         key: Some(key.into()),
         ..Default::default()
     });
+    if let Some(rule) = publication
+        .foreign
+        .as_ref()
+        .and_then(|one| one.gray.as_ref())
+    {
+        if given.draft || given.plan.is_some() {
+            return Err(invalid(
+                "a gray version is no draft, and has no steps".to_owned(),
+            ));
+        }
+        return gray::publish(editor, (key, document), (publication, rule), request);
+    }
     let whole = |version: Option<&ConfigVersion>| {
         version
             .map(|one| store::version(&editor.after, key, one.number))
@@ -133,6 +149,14 @@ fn add(
         given.is_directory,
         request,
     )?;
+    // Repeating a content succeeds also where the document can take no new version for its attributes.
+    if let (Some(new), Some(old)) = (&mut version.body, edited.and_then(|old| old.body.as_ref()))
+        && (document.requires_approval || pending.is_some())
+        && !given.draft
+        && new.content == old.content
+    {
+        new.attributes.clone_from(&old.attributes);
+    }
     let mut change = ConfigChange {
         document: Some(key.into()),
         ..ConfigChange::default()
@@ -162,7 +186,11 @@ fn add(
         let is_unedited = is_several
             && publication.if_version != Some(releasing)
             && current.as_ref().is_some_and(|current| {
-                next_version(key, current, publication, true, request)
+                let plain = ConfigPublication {
+                    foreign: None,
+                    ..publication.clone()
+                };
+                next_version(key, current, &plain, true, request)
                     .is_ok_and(|same| is_identical(current, &same))
             });
         if is_unedited {
@@ -272,24 +300,29 @@ pub(super) fn is_identical(a: &ConfigVersion, b: &ConfigVersion) -> bool {
 }
 
 /// The version `old` with the publication's fields. A file of a directory may be any text.
-fn next_version(
+pub(super) fn next_version(
     key: &ServiceKey,
     old: &ConfigVersion,
     publication: &ConfigPublication,
     is_file: bool,
     request: &Request<'_>,
 ) -> Result<ConfigVersion, Error> {
-    let formats = [publication.format(), old.format()].into_iter();
-    let format = formats
-        .chain(format_of_file(key.name()))
-        .chain(is_file.then_some(ConfigFormat::Text))
-        .find(|format| *format != ConfigFormat::Unspecified);
+    let body = old.body.clone().unwrap_or_default();
+    let edit = Edit {
+        key,
+        old,
+        body: &body,
+        given: publication,
+        request,
+    };
+    let (format, lapsed_format) = edit.formats();
+    let format = format.or(is_file.then_some(ConfigFormat::Text));
     let format = format.ok_or_else(|| {
         invalid(format!(
             "the name {key} does not show its format; give one, as with --format text"
         ))
     })?;
-    let body = old.body.clone().unwrap_or_default();
+    let (attributes, is_unchecked) = (edit.attributes(format)?, edit.is_unchecked());
     // A file that was emptied by accident must not empty its document.
     let may_be_empty = is_file && format != ConfigFormat::Json && body.content.trim().is_empty();
     let content = publication.content.clone().unwrap_or(body.content);
@@ -315,6 +348,8 @@ fn next_version(
             "the content of {key} is empty; to remove the document, use 'quorate config delete'"
         )));
     }
+    let is_literal =
+        is_unchecked || (publication.secrets.is_empty() && secrets::stay_literal(old, &content));
     let located = |problem| invalid(format!("{key}: {problem}"));
     let mut version = ConfigVersion {
         format: format.into(),
@@ -326,9 +361,14 @@ fn next_version(
             content,
             schema,
             secrets: Vec::new(),
+            attributes,
+            lapsed_format: lapsed_format.into(),
         }),
         ..ConfigVersion::default()
     };
+    if is_literal {
+        return Ok(version);
+    }
     let names = secrets::names(&version).map_err(located)?;
     if let Some(unused) = publication
         .secrets

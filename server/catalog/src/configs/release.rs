@@ -49,6 +49,11 @@ pub(super) fn start(
         make_current(document, version);
         return Ok(());
     }
+    if !document.grays.is_empty() {
+        return Err(rejected(format!(
+            "{key} has a gray version from Nacos's API, whose listeners no step would reach; stop it with 'quorate config abort'"
+        )));
+    }
     if all == 0 {
         return Err(rejected(format!(
             "{key} has no listener, so no step could be judged; start a program that reads it, or use --steps 100"

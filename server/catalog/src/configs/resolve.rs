@@ -13,7 +13,7 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
 use super::check::{check_parents, described, schema_of, versions};
-use super::{Choice, rejected, store};
+use super::{Choice, foreign, rejected, store};
 
 pub struct Resolved {
     pub update: ConfigUpdate,
@@ -103,6 +103,9 @@ pub fn resolve(
         .map(|(key, version)| open_secrets(key, version, keys));
     let opened = opened.collect::<Result<Vec<_>, Error>>()?;
     let (stack, (key, own)) = (Stack::stored(versions(&layers)), &layers[layers.len() - 1]);
+    if form != ConfigForm::Content {
+        foreign::require_values(key, own)?;
+    }
     let has_schema = own
         .body
         .as_ref()

@@ -2,7 +2,7 @@
 //! `ConfigVersion` with its body.
 
 use prost::Message;
-use quorate_documents::state::{candidate, number};
+use quorate_documents::state::{candidate, grays, number};
 use quorate_proto::convert;
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{ConfigDocument, ConfigVersion};
@@ -175,6 +175,7 @@ impl<'a> Editor<'a> {
             candidate(document),
         ]
         .map(number);
+        let in_use = Vec::from_iter(grays(document).chain(in_use));
         // So that a revert, or the undoing of a deletion, is always possible.
         let last_two = Vec::from_iter(document.history.iter().rev().take(2).copied());
         let prefix = history(key);

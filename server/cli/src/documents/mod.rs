@@ -70,7 +70,7 @@ pub(super) enum Command {
         #[arg(long)]
         full: bool,
     },
-    /// End a release, and give its listeners the current version again
+    /// End a release, or Nacos's gray versions, and give their listeners the current version again
     Abort(Action),
     /// Make a copy of an earlier version current; also undoes a deletion
     Revert(actions::Revert),

@@ -144,6 +144,7 @@ pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
             .collect::<Result<BTreeMap<_, _>, _>>()?,
         if_version: given.if_version,
         document: Some(document),
+        foreign: None,
     };
     submit(
         context,

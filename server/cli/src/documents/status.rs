@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_documents::json::{self, full_name};
-use quorate_documents::state::{active_release, state_of};
+use quorate_documents::state::{active_release, number, state_of};
 use quorate_proto::v1::{
     ConfigDocument, ConfigStatusRequest, ConfigStatusResponse, ConfigVersionState, RolloutState,
     ServiceKey,
@@ -85,6 +85,16 @@ pub(super) fn summary(document: &ConfigDocument) -> String {
             rollout::summary(rollout)
         ));
     }
+    parts.extend(document.grays.iter().map(|gray| {
+        let version = number(gray.version.as_ref());
+        match &*gray.tag {
+            "" => format!(
+                "version {version} is a beta for {}",
+                gray.addresses.join(", ")
+            ),
+            tag => format!("version {version} is for the tag {tag}"),
+        }
+    }));
     parts.extend(document.draft.as_ref().map(|draft| match draft.approval {
         Some(_) => format!("version {} is an approved draft", draft.number),
         None => format!("version {} is a draft", draft.number),
@@ -308,7 +318,7 @@ fn own_rollout(document: &ConfigDocument, version: u64) -> Option<&quorate_proto
 
 /// Whether every listener has given its verdict.
 fn is_settled(status: &ConfigStatusResponse) -> bool {
-    status.in_force + status.rejected >= status.total
+    status.in_force + status.rejected + status.gray >= status.total
 }
 
 /// Polls until the version's release has an event after `last`, or nothing is left to wait for.

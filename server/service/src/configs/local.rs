@@ -3,9 +3,11 @@
 
 use quorate_auth::ServiceRight::{ReadConfig, Secrets};
 use quorate_documents::Profiles;
+use quorate_documents::state::number;
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::to_error;
+use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::configs::{self, Choice, Lineage};
 use quorate_server_node::member::Member;
 use quorate_types::{Error, ServiceKey};
@@ -26,9 +28,34 @@ pub struct ConfigWatch {
 }
 
 impl Service {
-    /// Those of a version that is published now.
-    pub fn config_rules(&self) -> v1::ConfigRules {
-        configs::rules(self.site().cluster_version())
+    /// Whether the cluster's version has gray versions, attributes and descriptions of namespaces.
+    pub fn has_config_extensions(&self) -> bool {
+        self.site().cluster_version() >= PROTOCOL_EXTENSIONS
+    }
+
+    /// A document's record, also a deleted one's.
+    pub fn local_config(
+        &self,
+        caller: &Caller,
+        key: &ServiceKey,
+    ) -> Result<Option<v1::ConfigDocument>, Error> {
+        let (admin, user) = self.admit_operator(caller)?;
+        user.require_on_document(key, ReadConfig)?;
+        Ok(configs::document(&admin.member.catalog(), key))
+    }
+
+    /// A version as its author wrote it, without its secrets.
+    pub fn local_config_version(
+        &self,
+        caller: &Caller,
+        key: &ServiceKey,
+        number: u64,
+    ) -> Result<v1::ConfigVersion, Error> {
+        let (admin, user) = self.admit_operator(caller)?;
+        user.require_on_document(key, ReadConfig)?;
+        let mut version = configs::version(&admin.member.catalog(), key, number)?;
+        version.body.get_or_insert_default().secrets.clear();
+        Ok(version)
     }
 
     /// What a listener with this description gets, or without one the current versions.
@@ -78,8 +105,21 @@ impl ChosenConfig {
         self.choice.index
     }
 
-    /// The text with inherited values and secrets, and the Unix time in ms of the document's own version.
-    pub async fn content(&self) -> Result<(v1::ConfigUpdate, u64), Error> {
+    /// If it is a gray version: its tag, which is empty for the beta.
+    pub fn gray_tag(&self) -> Option<String> {
+        let (key, own) = self.choice.versions.last()?;
+        let mut grays = configs::document(&self.member.catalog(), key)?
+            .grays
+            .into_iter();
+        Some(
+            grays
+                .find(|gray| number(gray.version.as_ref()) == *own)?
+                .tag,
+        )
+    }
+
+    /// The text with inherited values and secrets, and the document's own version.
+    pub async fn content(&self) -> Result<(v1::ConfigUpdate, v1::ConfigVersion), Error> {
         let (member, choice) = (self.member.clone(), self.choice.clone());
         let read = move || {
             let (catalog, keys) = (member.catalog(), &member.options().secret_keys);
@@ -92,8 +132,8 @@ impl ChosenConfig {
             let own = choice
                 .versions
                 .last()
-                .and_then(|(key, number)| configs::version(&catalog, key, *number).ok()?.signature);
-            Ok((resolved.update, own.map_or(0, |signature| signature.at_ms)))
+                .and_then(|(key, number)| configs::version(&catalog, key, *number).ok());
+            Ok((resolved.update, own.unwrap_or_default()))
         };
         away(read).await.map_err(|error| to_error(&error))
     }

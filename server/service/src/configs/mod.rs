@@ -1,9 +1,10 @@
 //! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` and
-//! `local` what programs get, and `cut_off` what they get from an edge node without a member.
+//! `local` what programs get, and `cut_off` what they get from an edge node without a member; `namespaces` describes those.
 
 mod cut_off;
 mod listen;
 mod local;
+mod namespaces;
 mod read;
 
 use std::collections::HashMap;
@@ -24,6 +25,8 @@ use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 use tokio::sync::Semaphore;
+
+pub use quorate_server_catalog::configs::namespaces::NamespaceAction;
 
 pub use self::local::{ChosenConfig, ConfigWatch};
 use super::admin::Admin;

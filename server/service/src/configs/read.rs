@@ -1,7 +1,7 @@
 //! A document's versions, and who has which. None of these needs a quorum.
 
 use quorate_auth::ServiceRight::ReadConfig;
-use quorate_documents::state::{active_release, candidate, number};
+use quorate_documents::state::{active_release, candidate, grays, number};
 use quorate_proto::{convert, v1};
 use quorate_rollout::Outcome;
 use quorate_rollout::releases::Judge;
@@ -179,6 +179,7 @@ impl Service {
         let total = count(&|one| !one.is_gone);
         let in_force = count(&|one| !one.is_gone && one.version == version && one.is_in_force);
         let rejected = count(&|one| one.version == version && one.rejection.is_some());
+        let gray = count(&|one| !one.is_gone && grays(&document).any(|gray| gray == one.version));
         listeners.sort_by_cached_key(|one| {
             (
                 one.rejection.is_none(),
@@ -218,6 +219,7 @@ impl Service {
             rejected,
             listeners,
             unreachable,
+            gray,
         })
     }
 }

@@ -102,7 +102,8 @@ impl Writing<'_> {
                     .iter()
                     .map(|one| &one.name)
                     .chain(&amendment.delete);
-                let right = match names.any(|name| name.starts_with(crate::kinds::CONFIGS)) {
+                let kinds = [crate::kinds::CONFIGS, crate::kinds::CONFIG_NAMESPACES];
+                let right = match names.any(|name| kinds.iter().any(|one| name.starts_with(one))) {
                     true => ServiceRight::WriteConfig,
                     false => ServiceRight::Operate,
                 };

@@ -2,8 +2,9 @@
 
 use std::str::FromStr;
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use quorate_server_api::caller;
@@ -14,53 +15,115 @@ use serde_json::Value;
 
 use super::{JSON, envelope, set_token};
 use crate::names::{self, Name};
-use crate::{Api, invalid, unidentified};
+use crate::{Api, Rules, invalid, unidentified};
 
 /// A document's largest content, URL-encoded.
 const MAX_FORM_BYTES: usize = 4 << 20;
 const MAX_PARAMETERS: usize = 100;
 
-pub(super) struct Request<'a> {
+pub(crate) struct Request<'a> {
     parts: &'a Parts,
     parameters: Vec<(String, String)>,
-    pub(super) caller: Caller,
-    /// Unless it was a form. In a mutex, because a body is not `Sync`.
-    pub(super) body: parking_lot::Mutex<Body>,
-    pub(super) is_v3: bool,
+    pub(crate) caller: Caller,
+    /// Until it is read. In a mutex, because a body is not `Sync`.
+    body: parking_lot::Mutex<Option<Body>>,
+    /// The field `file` of a multipart form.
+    pub(crate) file: Option<Bytes>,
+    /// Of the API: 1, 2 or 3.
+    pub(crate) version: u8,
+    rules: Rules,
 }
 
 impl<'a> Request<'a> {
-    pub(super) async fn read(parts: &'a Parts, mut body: Body, is_v3: bool) -> Result<Self, Error> {
-        let kind = parts.headers.get(CONTENT_TYPE);
-        let mut form = bytes::Bytes::new();
-        if kind.is_some_and(|kind| {
-            kind.as_bytes()
-                .starts_with(b"application/x-www-form-urlencoded")
-        }) {
-            let read = to_bytes(std::mem::take(&mut body), MAX_FORM_BYTES).await;
-            form = read
-                .map_err(|_| invalid(format!("a form has at most {} MiB", MAX_FORM_BYTES >> 20)))?;
-        }
-        let pairs = [parts.uri.query().unwrap_or_default().as_bytes(), &form]
-            .map(url::form_urlencoded::parse);
-        let parameters = pairs
-            .into_iter()
-            .flat_map(|pairs| pairs.into_owned())
-            .take(MAX_PARAMETERS)
-            .collect();
-        Ok(Self {
+    pub(crate) async fn read(
+        parts: &'a Parts,
+        body: Body,
+        version: u8,
+        rules: Rules,
+    ) -> Result<Self, Error> {
+        let mut request = Self {
             parts,
-            parameters,
+            parameters: Vec::new(),
             caller: caller::from_headers(&parts.headers),
-            body: body.into(),
-            is_v3,
-        })
+            body: Some(body).into(),
+            file: None,
+            version,
+            rules,
+        };
+        request.add_parameters(parts.uri.query().unwrap_or_default().as_bytes());
+        let kind = request.header(CONTENT_TYPE.as_str());
+        // An import is larger, so it is read only once its caller is known.
+        let is_import = request.get(&["import"]) == "true" || parts.uri.path().contains("/import");
+        if kind.starts_with("application/x-www-form-urlencoded") {
+            let form = request.read_body().await?;
+            request.add_parameters(&form);
+        } else if kind.starts_with("multipart/form-data") && !is_import {
+            Box::pin(request.read_multipart(MAX_FORM_BYTES)).await?;
+        }
+        Ok(request)
     }
 
-    pub(super) async fn identify(&mut self, api: &Api, is_beat: bool) -> Result<(), Error> {
+    fn add_parameters(&mut self, encoded: &[u8]) {
+        let room = MAX_PARAMETERS - self.parameters.len();
+        self.parameters
+            .extend(url::form_urlencoded::parse(encoded).into_owned().take(room));
+    }
+
+    pub(crate) async fn read_body(&mut self) -> Result<Bytes, Error> {
+        let read = to_bytes(
+            self.body.get_mut().take().unwrap_or_default(),
+            MAX_FORM_BYTES,
+        )
+        .await;
+        read.map_err(|_| invalid(format!("a form has at most {} MiB", MAX_FORM_BYTES >> 20)))
+    }
+
+    /// Its fields take precedence over the query. Does nothing if there is no such form.
+    pub(crate) async fn read_multipart(&mut self, max_bytes: usize) -> Result<(), Error> {
+        let boundary = multer::parse_boundary(self.header(CONTENT_TYPE.as_str())).ok();
+        let body = self
+            .body
+            .get_mut()
+            .take()
+            .filter(|body| !body.is_end_stream());
+        let Some((boundary, body)) = boundary.zip(body) else {
+            return Ok(());
+        };
+        let unreadable = |error: multer::Error| {
+            invalid(format!(
+                "send a multipart form of up to {} MiB: {error}",
+                max_bytes >> 20
+            ))
+        };
+        let limits = multer::Constraints::new()
+            .size_limit(multer::SizeLimit::new().whole_stream(max_bytes as u64));
+        let mut form =
+            multer::Multipart::with_constraints(body.into_data_stream(), boundary, limits);
+        while let Some(field) = form.next_field().await.map_err(unreadable)? {
+            let name = field.name().unwrap_or_default().to_owned();
+            let bytes = field.bytes().await.map_err(unreadable)?;
+            if name == "file" {
+                self.file = Some(bytes);
+            } else if self.parameters.len() < MAX_PARAMETERS {
+                let text = String::from_utf8(bytes.into()).map_err(|_| {
+                    invalid(format!(
+                        "the field '{name:.64}' is not UTF-8 text; convert it"
+                    ))
+                })?;
+                self.parameters.insert(0, (name, text));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn identify(&mut self, api: &Api, is_beat: bool) -> Result<(), Error> {
         let mut caller = std::mem::take(&mut self.caller);
         set_token(&mut caller, Some(self.get_or_header("accessToken")));
-        caller.namespace = Some(names::namespace(self.namespace()).into());
+        caller.namespace = Some(
+            names::namespace(self.rules, self.namespace())
+                .as_ref()
+                .into(),
+        );
         if is_beat {
             caller.exempt();
         }
@@ -77,7 +140,7 @@ impl<'a> Request<'a> {
     }
 
     /// The user and the password among the parameters.
-    pub(super) fn login(&self) -> (String, String) {
+    pub(crate) fn login(&self) -> (String, String) {
         (
             self.get(&["username"]).to_owned(),
             self.get(&["password"]).to_owned(),
@@ -85,7 +148,7 @@ impl<'a> Request<'a> {
     }
 
     /// The first of these parameters that has a value; empty if none has.
-    pub(super) fn get(&self, names: &[&str]) -> &str {
+    pub(crate) fn get(&self, names: &[&str]) -> &str {
         let given = self
             .parameters
             .iter()
@@ -93,7 +156,19 @@ impl<'a> Request<'a> {
         given.map_or("", |(_, value)| value)
     }
 
-    pub(super) fn header(&self, name: &str) -> &str {
+    /// Also an empty value.
+    pub(crate) fn given(&self, name: &str) -> Option<&str> {
+        let given = self.parameters.iter().find(|(own, _)| own == name);
+        given.map(|(_, value)| value.as_str())
+    }
+
+    /// Of a parameter that may be repeated.
+    pub(crate) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        let given = self.parameters.iter().filter(move |(own, _)| own == name);
+        given.map(|(_, value)| value.as_str())
+    }
+
+    pub(crate) fn header(&self, name: &str) -> &str {
         self.parts
             .headers
             .get(name)
@@ -101,13 +176,13 @@ impl<'a> Request<'a> {
             .unwrap_or_default()
     }
 
-    pub(super) fn get_or_header(&self, name: &str) -> &str {
+    pub(crate) fn get_or_header(&self, name: &str) -> &str {
         Some(self.get(&[name]))
             .filter(|value| !value.is_empty())
             .unwrap_or_else(|| self.header(name))
     }
 
-    pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Error> {
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Error> {
         let text = Some(self.get(&[name]).trim()).filter(|text| !text.is_empty());
         text.map(|text| {
             text.parse()
@@ -116,7 +191,7 @@ impl<'a> Request<'a> {
         .transpose()
     }
 
-    pub(super) fn flag(&self, names: &[&str]) -> Result<Option<bool>, Error> {
+    pub(crate) fn flag(&self, names: &[&str]) -> Result<Option<bool>, Error> {
         let text = Some(self.get(names)).filter(|text| !text.is_empty());
         text.map(|text| {
             input::boolean(text)
@@ -125,32 +200,41 @@ impl<'a> Request<'a> {
         .transpose()
     }
 
-    pub(super) fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         self.get(&["namespaceId", "tenant", "namespace"])
     }
 
-    pub(super) fn group(&self) -> &str {
+    pub(crate) fn group(&self) -> &str {
         self.get(&["groupName", "group"])
     }
 
     /// `parameter` is `serviceName` or `dataId`.
-    pub(super) fn name(&self, parameter: &str) -> Name {
-        Name::new(self.namespace(), self.group(), self.get(&[parameter]))
+    pub(crate) fn name(&self, parameter: &str) -> Name {
+        Name::new(
+            self.rules,
+            self.namespace(),
+            self.group(),
+            self.get(&[parameter]),
+        )
     }
 
     /// The number, from 1, and the size.
-    pub(super) fn page(&self, max_size: usize) -> Result<(usize, usize), Error> {
+    pub(crate) fn page(&self, max_size: usize) -> Result<(usize, usize), Error> {
         Ok((
             self.number("pageNo")?.unwrap_or(1),
             self.number("pageSize")?.unwrap_or(100).clamp(1, max_size),
         ))
     }
 
+    pub(crate) fn has_envelope(&self) -> bool {
+        self.version > 1
+    }
+
     /// A response with this JSON.
-    pub(super) fn json(&self, data: String) -> Response {
+    pub(crate) fn json(&self, data: String) -> Response {
         (
             JSON,
-            if self.is_v3 {
+            if self.has_envelope() {
                 envelope(0, "success", &data)
             } else {
                 data
@@ -159,13 +243,13 @@ impl<'a> Request<'a> {
             .into_response()
     }
 
-    pub(super) fn data(&self, data: Value) -> Response {
+    pub(crate) fn data(&self, data: Value) -> Response {
         self.json(data.to_string())
     }
 
     /// A response that is one word in v1.
-    pub(super) fn done(&self, word: &'static str) -> Response {
-        if self.is_v3 {
+    pub(crate) fn done(&self, word: &'static str) -> Response {
+        if self.has_envelope() {
             self.data(word.into())
         } else {
             word.into_response()
@@ -174,6 +258,6 @@ impl<'a> Request<'a> {
 }
 
 /// Nacos's `Page`, for one of `total` items.
-pub(super) fn paged(items: Vec<Value>, total: usize, (number, size): (usize, usize)) -> Value {
+pub(crate) fn paged(items: Vec<Value>, total: usize, (number, size): (usize, usize)) -> Value {
     serde_json::json!({"totalCount": total, "pageNumber": number, "pagesAvailable": total.div_ceil(size), "pageItems": items})
 }

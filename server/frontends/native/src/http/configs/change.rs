@@ -219,6 +219,7 @@ async fn publish(
             schema: given.schema,
             secrets: given.secrets,
             if_version: given.if_version,
+            foreign: None,
         });
     }
     Ok(Box::pin(service.publish_config(caller, request))

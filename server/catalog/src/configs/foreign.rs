@@ -1,0 +1,140 @@
+//! The format and the attributes of a version whose content, or an earlier one, has come unchecked from Nacos.
+
+use std::collections::BTreeMap;
+
+use quorate_documents::foreign::{DATA_KEY, TYPE, is_only_text, is_valid, mistake};
+use quorate_documents::{format_name, format_of_file};
+use quorate_proto::v1::ConfigFormat::{Text, Unspecified, Yaml};
+use quorate_proto::v1::{ConfigBody, ConfigFormat, ConfigPublication, ConfigVersion};
+use quorate_server_base::version::PROTOCOL_EXTENSIONS;
+use quorate_types::{Error, ServiceKey};
+
+use super::{Request, invalid, rules};
+
+const MAX_ATTRIBUTES: usize = 32;
+const MAX_ATTRIBUTE_BYTES: usize = 128 << 10;
+
+/// A publication, and the version that it edits.
+pub(super) struct Edit<'a> {
+    pub(super) key: &'a ServiceKey,
+    pub(super) old: &'a ConfigVersion,
+    /// That of `old`.
+    pub(super) body: &'a ConfigBody,
+    pub(super) given: &'a ConfigPublication,
+    pub(super) request: &'a Request<'a>,
+}
+
+impl Edit<'_> {
+    fn content(&self) -> &str {
+        self.given.content.as_ref().unwrap_or(&self.body.content)
+    }
+
+    /// Whether any content is accepted as it is.
+    pub(super) fn is_unchecked(&self) -> bool {
+        let Self { old, given, .. } = self;
+        given.foreign.is_some()
+            && given
+                .schema
+                .as_ref()
+                .unwrap_or(&self.body.schema)
+                .is_empty()
+            && (given.secrets.is_empty() && old.secret_names.is_empty())
+            && (given.inherits.is_none() && old.inherits.is_empty())
+    }
+
+    /// The format, if anything shows it, and the lapsed one.
+    pub(super) fn formats(&self) -> (Option<ConfigFormat>, ConfigFormat) {
+        let known = |format: ConfigFormat| (format != Unspecified).then_some(format);
+        let (stated, lapsed) = (known(self.given.format()), self.body.lapsed_format());
+        let own = known(lapsed).or(known(self.old.format()));
+        let implied = own.or(format_of_file(self.key.name()));
+        let (content, rules) = (self.content(), rules(self.request.cluster_version));
+        if self.given.foreign.is_none() {
+            let stays = lapsed != Unspecified
+                && content == self.body.content
+                && stated.is_none_or(|format| format == Text);
+            return match stays {
+                true => (Some(Text), lapsed),
+                false => (stated.or(implied), Unspecified),
+            };
+        }
+        let mut candidates = stated
+            .into_iter()
+            .chain(implied.filter(|one| Some(*one) != stated));
+        let valid = candidates.find(|format| is_valid(*format, content, rules));
+        if valid.is_some() || !self.is_unchecked() {
+            return (valid.or(stated).or(implied), Unspecified);
+        }
+        match own.filter(|own| *own != Text) {
+            Some(own) if self.request.cluster_version >= PROTOCOL_EXTENSIONS => (Some(Text), own),
+            // An older member would take the values from their readers.
+            Some(own) if own != Yaml || !is_only_text(content, rules) => (Some(own), Unspecified),
+            _ => (Some(Text), Unspecified),
+        }
+    }
+
+    pub(super) fn attributes(
+        &self,
+        format: ConfigFormat,
+    ) -> Result<BTreeMap<String, String>, Error> {
+        let (key, mut all) = (self.key, self.body.attributes.clone());
+        if self.content() != self.body.content {
+            all.remove(DATA_KEY);
+        }
+        if ![self.old.format(), self.body.lapsed_format()].contains(&format) {
+            all.remove(TYPE);
+        }
+        all.extend(
+            self.given
+                .foreign
+                .iter()
+                .flat_map(|one| one.attributes.clone()),
+        );
+        all.retain(|_, value| !value.is_empty());
+        if self.request.cluster_version < PROTOCOL_EXTENSIONS {
+            // No client could read the content without its key.
+            if all.contains_key(DATA_KEY) {
+                require_version(self.request, "an encrypted content")?;
+            }
+            all.clear();
+        }
+        let bytes: usize = all
+            .iter()
+            .map(|(name, value)| name.len() + value.len())
+            .sum();
+        if all.len() > MAX_ATTRIBUTES || bytes > MAX_ATTRIBUTE_BYTES {
+            return Err(invalid(format!(
+                "{key} can have {MAX_ATTRIBUTES} fields beside its content, of {} KiB in all; shorten them",
+                MAX_ATTRIBUTE_BYTES >> 10
+            )));
+        }
+        Ok(all)
+    }
+}
+
+pub(super) fn require_version(request: &Request<'_>, feature: &str) -> Result<(), Error> {
+    if request.cluster_version >= PROTOCOL_EXTENSIONS {
+        return Ok(());
+    }
+    Err(super::rejected(format!(
+        "{feature} needs cluster version {PROTOCOL_EXTENSIONS}; see 'quorate cluster-version'"
+    )))
+}
+
+/// Fails for a version whose format has lapsed, so that the readers of values keep those that they have.
+pub(super) fn require_values(key: &ServiceKey, version: &ConfigVersion) -> Result<(), Error> {
+    let Some(body) = version
+        .body
+        .as_ref()
+        .filter(|body| body.lapsed_format() != Unspecified)
+    else {
+        return Ok(());
+    };
+    let why = mistake(body.lapsed_format(), &body.content, version.rules());
+    Err(invalid(format!(
+        "version {} of {key} came from Nacos, and is not valid {}{}; publish a correction",
+        version.number,
+        format_name(body.lapsed_format()),
+        why.map(|why| format!(": {why}")).unwrap_or_default(),
+    )))
+}

@@ -1,0 +1,124 @@
+//! Betas and tags are gray versions. Under legacy rules, and before cluster version 6, they are paused releases.
+
+use axum::response::Response;
+use quorate_documents::state::{active_release, number};
+use quorate_proto::v1::{self, ConfigAction, ConfigGray};
+use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode, input};
+use serde_json::{Value, json};
+
+use super::history;
+use super::routes::result;
+use crate::http::request::Request;
+use crate::names::Name;
+use crate::{Api, invalid};
+
+/// In a gray version's signature, by which its release is recognized.
+pub(super) const REASON: &str = "gray version";
+/// Nacos's name for the beta among the gray versions. A tag's is `tag_TAG`.
+const BETA: &str = "beta";
+
+/// Addresses take precedence over a tag.
+pub(super) fn rule(beta_ips: &str, tag: &str) -> Option<ConfigGray> {
+    let addresses = Vec::from_iter(input::list(beta_ips).map(|one| input::address(one).to_owned()));
+    let tag = if addresses.is_empty() { tag.trim() } else { "" };
+    (!addresses.is_empty() || !tag.is_empty()).then(|| ConfigGray {
+        tag: tag.to_owned(),
+        addresses,
+        version: None,
+    })
+}
+
+/// The paused release that stands for a gray version.
+pub(super) fn plan(
+    rule: ConfigGray,
+    document: &v1::ConfigDocument,
+) -> Result<v1::ConfigPlan, Error> {
+    if document.current.is_none() {
+        return Err(invalid(
+            "a gray version needs a configuration to differ from; publish that first",
+        ));
+    }
+    let selector = match &*rule.tag {
+        "" => String::new(),
+        tag if tag.contains([',', '=']) => return Err(invalid("a tag must not have ',' or '='")),
+        tag => format!("metadata.tag={tag}"),
+    };
+    Ok(v1::ConfigPlan {
+        target: Some(v1::ConfigTarget {
+            selector,
+            addresses: rule.addresses,
+        }),
+        paused: true,
+        ..Default::default()
+    })
+}
+
+/// The active release, if Nacos's API has started it.
+pub(super) fn release(document: &v1::ConfigDocument) -> Option<ConfigGray> {
+    let release = active_release(document)?;
+    (release.version.as_ref()?.signature.as_ref()?.why == REASON).then(|| ConfigGray {
+        tag: String::new(),
+        addresses: release.target.clone().unwrap_or_default().addresses,
+        version: release.version.clone(),
+    })
+}
+
+/// An empty tag finds the beta, and any tag a release.
+pub(super) fn find(document: &v1::ConfigDocument, tag: &str) -> Option<ConfigGray> {
+    let gray = document.grays.iter().find(|gray| gray.tag == tag);
+    gray.cloned().or_else(|| release(document))
+}
+
+impl Api {
+    /// Takes a tag, or Nacos's name of a gray version. Succeeds also if there is none.
+    pub(super) async fn stop_gray(
+        &self,
+        caller: &Caller,
+        name: &Name,
+        tag: &str,
+    ) -> Result<(), Error> {
+        let key = self.config_key(name)?;
+        let document = self.document(caller, &key).await?;
+        let named = if tag == BETA {
+            Some("")
+        } else {
+            tag.strip_prefix("tag_")
+        };
+        match find(&document, tag).or_else(|| find(&document, named?)) {
+            Some(gray) => {
+                self.act(
+                    caller,
+                    &key,
+                    ConfigAction::Abort,
+                    number(gray.version.as_ref()),
+                )
+                .await
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+pub(super) async fn beta(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+    let (caller, name) = (&request.caller, request.name("dataId"));
+    let key = api.config_key(&name)?;
+    let Some(gray) = find(&api.document(caller, &key).await?, "") else {
+        return match request.has_envelope() {
+            true => Err(Error::new(
+                ErrorCode::NotFound,
+                "the configuration has no gray version",
+            )),
+            false => Ok(result(request, Value::Null)),
+        };
+    };
+    let head = gray.version.unwrap_or_default();
+    let mut beta = history::described(api, request, &(&head).into(), true)?;
+    let addresses = gray.addresses.join(",");
+    let rule = json!({"type": BETA, "version": "1.0.0", "expr": addresses, "priority": i32::MAX});
+    beta["betaIps"] = addresses.into();
+    beta["grayName"] = BETA.into();
+    beta["grayRule"] = rule.to_string().into();
+    beta["publishType"] = "gray".into();
+    Ok(result(request, beta))
+}

@@ -1,0 +1,177 @@
+//! The routes of namespaces. One is listed while it has a description, a document or a service.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use quorate_proto::v1::ConfigNamespace;
+use quorate_server_service::{ALL_NAMESPACES, NamespaceAction};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
+use serde_json::{Value, json};
+
+use super::routes::result;
+use crate::http::request::Request;
+use crate::http::unsupported;
+use crate::{Api, failed, invalid, names, signature};
+
+/// Nacos reports this number of configurations, and by default does not enforce it either.
+const QUOTA: u32 = 200;
+
+pub(super) async fn route(
+    api: &Api,
+    method: &str,
+    path: &[&str],
+    request: &Request<'_>,
+) -> Result<Response, Error> {
+    let id = request
+        .get(&["customNamespaceId", "namespaceId", "namespace"])
+        .trim();
+    let stored = names::namespace(api.rules(), id);
+    let data = match (method, path) {
+        ("GET", ["check"]) => u8::from(is_described(api, request, &stored).await?).into(),
+        ("GET", []) if request.get(&["checkNamespaceIdExist"]) == "true" => {
+            is_described(api, request, &stored).await?.into()
+        }
+        ("GET", [])
+            if request.get(&["show"]) == "all"
+                || (request.has_envelope() && request.given("namespaceId").is_some()) =>
+        {
+            let none = || {
+                Error::new(
+                    ErrorCode::NotFound,
+                    format!("there is no namespace {id:.200}; create it"),
+                )
+            };
+            all(api, request).await?.remove(&*stored).ok_or_else(none)?
+        }
+        ("GET", [] | ["list"]) => {
+            let mut all = all(api, request).await?;
+            let public = all.remove(DEFAULT_NAMESPACE);
+            return Ok(result(
+                request,
+                public.into_iter().chain(all.into_values()).collect(),
+            ));
+        }
+        ("POST", [] | ["list"]) => {
+            create(api, request, id).await?;
+            true.into()
+        }
+        ("PUT" | "DELETE", []) if id.is_empty() => return Err(invalid("give the namespace's id")),
+        ("PUT", []) => {
+            if all(api, request).await?.contains_key(&*stored) {
+                change(api, request, NamespaceAction::Put, id).await?;
+            }
+            true.into()
+        }
+        ("DELETE", []) => {
+            change(api, request, NamespaceAction::Delete, id).await?;
+            true.into()
+        }
+        _ => return Err(unsupported()),
+    };
+    Ok(request.data(data))
+}
+
+async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<(), Error> {
+    if id.is_empty() {
+        if request.get(&["namespaceName"]).is_empty() {
+            return Err(invalid("give the namespace's id or its namespaceName"));
+        }
+        let mut id = format!("{:032x}", fastrand::u128(..));
+        [20, 16, 12, 8]
+            .into_iter()
+            .for_each(|at| id.insert(at, '-'));
+        return change(api, request, NamespaceAction::Create, &id)
+            .await
+            .map(drop);
+    }
+    // A namespace is usable without a description, and pipelines rely on the success of v1 and v3 for any valid id.
+    let is_optional = request.version != 2;
+    if is_optional && !api.service.has_config_extensions() {
+        return ServiceKey::new(&names::namespace(api.rules(), id), "any").map(drop);
+    }
+    match change(api, request, NamespaceAction::Create, id).await {
+        Ok(false) if !is_optional => Err(invalid(format!(
+            "the namespace {id} exists; edit it with PUT"
+        ))),
+        Err(error) if is_optional && error.code() == ErrorCode::PermissionDenied => Ok(()),
+        result => result.map(drop),
+    }
+}
+
+async fn change(
+    api: &Api,
+    request: &Request<'_>,
+    action: NamespaceAction,
+    id: &str,
+) -> Result<bool, Error> {
+    let given = ConfigNamespace {
+        namespace: names::namespace(api.rules(), id).into_owned(),
+        display_name: request
+            .get(&["namespaceName", "namespaceShowName"])
+            .to_owned(),
+        description: request.get(&["namespaceDesc"]).to_owned(),
+    };
+    Box::pin(
+        api.service
+            .change_namespace(&request.caller, action, given, signature("")),
+    )
+    .await
+    .map_err(failed)
+}
+
+async fn is_described(api: &Api, request: &Request<'_>, stored: &str) -> Result<bool, Error> {
+    let all = Box::pin(api.service.described_namespaces(&request.caller)).await;
+    Ok(all
+        .map_err(failed)?
+        .iter()
+        .any(|one| one.namespace == stored))
+}
+
+/// By their names in Quorate.
+async fn all(api: &Api, request: &Request<'_>) -> Result<BTreeMap<String, Value>, Error> {
+    let caller = &request.caller;
+    let (documents, _) = api.current_documents(caller, ALL_NAMESPACES).await?;
+    let described = Box::pin(api.service.described_namespaces(caller))
+        .await
+        .map_err(failed)?;
+    let services = match Box::pin(
+        api.service
+            .registry()
+            .complete_services(caller, ALL_NAMESPACES),
+    )
+    .await
+    {
+        Err(error) if error.code() == ErrorCode::PermissionDenied => Vec::new(),
+        services => services?,
+    };
+    let mut all = BTreeMap::<&str, (usize, &str, &str)>::new();
+    for one in &described {
+        all.insert(&one.namespace, (0, &one.display_name, &one.description));
+    }
+    for namespace in services
+        .iter()
+        .map(ServiceKey::namespace)
+        .chain([DEFAULT_NAMESPACE])
+    {
+        all.entry(namespace).or_default();
+    }
+    for (key, _) in &documents {
+        all.entry(key.namespace()).or_default().0 += 1;
+    }
+    let shown = all.into_iter().map(|(stored, (count, name, description))| {
+        let (id, is_public) = (
+            names::namespace_id(api.rules(), stored),
+            stored == DEFAULT_NAMESPACE,
+        );
+        let one = json!({
+            "namespace": if is_public && request.version < 3 { "" } else { &*id },
+            "namespaceShowName": if name.is_empty() { &*id } else { name },
+            "namespaceDesc": description,
+            "quota": QUOTA,
+            "configCount": count,
+            "type": if is_public { 0 } else { 2 },
+        });
+        (stored.to_owned(), one)
+    });
+    Ok(shown.collect())
+}

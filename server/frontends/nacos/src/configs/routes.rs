@@ -1,0 +1,184 @@
+//! The HTTP routes of configurations, and the reads and changes of one.
+
+use std::sync::Arc;
+
+use axum::response::{IntoResponse, Response};
+use http::HeaderValue;
+use quorate_mapping::nacos::config::{self, DATA_KEY, TYPE};
+use quorate_types::{Error, ErrorCode};
+use serde_json::{Value, json};
+
+use super::publish::Publication;
+use super::{gray, history, listeners, namespaces, search, transfer};
+use crate::http::request::Request;
+use crate::http::{JSON, unsupported, within_budget};
+use crate::{Api, Rules, invalid};
+
+/// `path` begins with the API's version.
+pub(crate) async fn route(
+    api: &Arc<Api>,
+    method: &str,
+    path: &[&str],
+    request: Request<'_>,
+) -> Result<Response, Error> {
+    match path {
+        ["v1", "cs", "configs", rest @ ..]
+        | ["v2", "cs", "config", rest @ ..]
+        | ["v3", "client" | "admin", "cs", "config", rest @ ..] => {
+            Box::pin(configs(api, method, rest, request, path[1] == "admin")).await
+        }
+        ["v1" | "v2", "cs", "history", rest @ ..] | ["v3", "admin", "cs", "history", rest @ ..]
+            if method == "GET" =>
+        {
+            Box::pin(history::route(api, rest, &request)).await
+        }
+        ["v1", "console", "namespaces", rest @ ..]
+        | ["v2", "console", "namespace", rest @ ..]
+        | ["v3", "admin", "core", "namespace", rest @ ..] => {
+            Box::pin(namespaces::route(api, method, rest, &request)).await
+        }
+        _ => Err(unsupported()),
+    }
+}
+
+/// Some routes of v1 have an envelope of their own.
+pub(super) fn result(request: &Request<'_>, data: Value) -> Response {
+    request.data(match request.has_envelope() {
+        true => data,
+        false => json!({"code": 200, "message": "success", "data": data}),
+    })
+}
+
+async fn configs(
+    api: &Arc<Api>,
+    method: &str,
+    path: &[&str],
+    request: Request<'_>,
+    is_admin: bool,
+) -> Result<Response, Error> {
+    let (caller, name) = (&request.caller, request.name("dataId"));
+    // v1 names these by parameters.
+    let has = |name: &str| request.get(&[name]) == "true";
+    let operation = match path {
+        [] if !request.get(&["search"]).is_empty() => "list",
+        [] if has("export") || has("exportV2") => "export",
+        [] if has("import") => "import",
+        [] if has("beta") && method != "POST" => "beta",
+        [] if has("clone") => "clone",
+        [] if request.get(&["delType"]) == "ids" => "batch",
+        [] => "",
+        [one] => one,
+        _ => return Err(unsupported()),
+    };
+    match (method, operation) {
+        ("GET", "") => read(api, &request, is_admin).await,
+        ("POST", "") => {
+            let publication = Publication {
+                content: request.get(&["content"]),
+                fields: config::fields(|name| request.given(name)),
+                cas_md5: request.get_or_header("casMd5"),
+                beta_ips: request.get_or_header("betaIps"),
+                tag: request.get(&["tag"]),
+            };
+            Box::pin(api.publish(caller, &name, publication)).await?;
+            Ok(request.data(true.into()))
+        }
+        ("DELETE", "") => {
+            Box::pin(api.remove(caller, &name, request.get(&["tag"]))).await?;
+            Ok(request.data(true.into()))
+        }
+        ("DELETE", "beta") => {
+            Box::pin(api.stop_gray(caller, &name, "")).await?;
+            Ok(result(&request, true.into()))
+        }
+        ("DELETE", "batch") => Box::pin(remove_all(api, &request)).await,
+        ("GET", "catalog") => {
+            let content = Box::pin(api.read(caller, &name, None)).await?;
+            Ok(result(
+                &request,
+                json!(content.as_ref().map(|content| &content.fields)),
+            ))
+        }
+        ("POST", "listener") => Box::pin(listeners::poll(api, &request)).await,
+        ("GET", "listener") => Box::pin(listeners::list(api, &request)).await,
+        ("GET", "beta") => Box::pin(gray::beta(api, &request)).await,
+        ("GET", "list") => Ok(request.data(Box::pin(search::search(api, &request)).await?)),
+        // The one route of v2 without an envelope.
+        ("GET", "searchDetail") => {
+            let page = Box::pin(search::search(api, &request)).await?;
+            Ok((JSON, page.to_string()).into_response())
+        }
+        ("GET", "export") => Box::pin(transfer::export(api, &request)).await,
+        ("POST", "import") => Box::pin(transfer::import(api, request)).await,
+        ("POST", "clone") => Box::pin(transfer::clone(api, request)).await,
+        _ => Err(unsupported()),
+    }
+}
+
+async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Response, Error> {
+    let (name, shows_all) = (request.name("dataId"), request.get(&["show"]) == "all");
+    let (listener, tag) = match is_admin || shows_all {
+        true => (None, ""),
+        false => (listeners::listener(api, request), request.get(&["tag"])),
+    };
+    let Some(content) = api
+        .read_tagged(&request.caller, &name, listener.as_ref(), tag)
+        .await?
+    else {
+        return match shows_all && request.version == 1 && api.rules() == Rules::Current {
+            true => Ok(().into_response()),
+            false => Err(Error::new(ErrorCode::NotFound, "config data not exist")),
+        };
+    };
+    if shows_all || request.version == 3 {
+        let key = api.config_key(&name)?;
+        return Ok(
+            request.json(within_budget(|| search::detail(&name, &key, &content).to_string()).await)
+        );
+    }
+    let mut response = match request.has_envelope() {
+        true => request.json(within_budget(|| content.json.clone()).await),
+        false => within_budget(|| content.text.clone()).await.into_response(),
+    };
+    let (field, gray) = (
+        |name| content.fields.get(name).map(String::as_str),
+        content.gray.as_deref(),
+    );
+    for (name, value) in [
+        ("content-md5", Some(&*content.md5)),
+        ("config-type", field(TYPE)),
+        ("cache-control", Some("no-store")),
+        ("encrypted-data-key", field(DATA_KEY)),
+        ("isbeta", (gray == Some("")).then_some("true")),
+        ("tag", gray.filter(|tag| !tag.is_empty())),
+    ] {
+        if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
+            response.headers_mut().insert(name, value);
+        }
+    }
+    Ok(response)
+}
+
+async fn remove_all(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+    let (caller, ids) = (&request.caller, search::ids(request)?);
+    if ids.is_empty() {
+        return Err(invalid("give the configurations' 'ids' from a search"));
+    }
+    let all = api.configs_by_id(caller, &ids).await?;
+    all.iter()
+        .try_for_each(|one| api.require_write(caller, &one.key))?;
+    for (done, one) in all.iter().enumerate() {
+        let stopped = |error: Error| {
+            Error::new(
+                error.code(),
+                format!(
+                    "after {done} of {} deletions: {}",
+                    all.len(),
+                    error.message()
+                ),
+            )
+        };
+        api.remove(caller, &one.name, "").await.map_err(stopped)?;
+    }
+    Ok(result(request, true.into()))
+}

@@ -1,0 +1,190 @@
+//! Finds configurations by their names, fields, contents or ids, and describes them.
+
+use std::collections::HashSet;
+
+use axum::response::Response;
+use quorate_mapping::nacos::config::{self, APP, Fields, TAGS, TYPE};
+use quorate_proto::{convert, v1};
+use quorate_server_service::{ALL_NAMESPACES, Caller};
+use quorate_types::{Error, ErrorCode, ServiceKey, input};
+use serde_json::{Value, json};
+
+use super::content::Content;
+use crate::http::request::{Request, paged};
+use crate::lists::page;
+use crate::names::{self, Name, matches};
+use crate::{Api, failed, invalid};
+
+pub(super) const MAX_PAGE: usize = 500;
+const MAX_PAGE_BYTES: usize = 16 << 20;
+
+pub(super) struct Found {
+    pub(super) name: Name,
+    pub(super) key: ServiceKey,
+    /// Only the type and the application.
+    fields: Fields,
+}
+
+/// With the names of all versions of the API.
+pub(super) fn summary(name: &Name, id: u64, fields: &Fields) -> Value {
+    let Name {
+        namespace,
+        group,
+        name,
+        ..
+    } = name;
+    let mut one = json!({"id": id.to_string(), "dataId": name, "group": group, "groupName": group, "tenant": namespace, "namespaceId": namespace, APP: ""});
+    for (field, value) in fields {
+        one[*field] = value.as_str().into();
+    }
+    one
+}
+
+pub(super) fn detail(name: &Name, key: &ServiceKey, content: &Content) -> Value {
+    let mut one = summary(name, config::id(key), &content.fields);
+    one["content"] = content.text.as_str().into();
+    one["md5"] = content.md5.as_str().into();
+    one["contentType"] = one[TYPE].clone();
+    for field in ["lastModified", "modifyTime"] {
+        one[field] = content.changed_ms.into();
+    }
+    one
+}
+
+impl Api {
+    /// The documents that the caller may read, with their current versions, and whether there may be others.
+    pub(super) async fn current_documents(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+    ) -> Result<(Vec<(ServiceKey, u64)>, bool), Error> {
+        let request = v1::ListConfigsRequest {
+            namespace: namespace.to_owned(),
+            compare_rules: false,
+        };
+        let listed = Box::pin(self.service.list_configs(caller, request))
+            .await
+            .map_err(failed)?;
+        let current = |one: v1::ConfigDocument| {
+            Some((
+                convert::service_key(one.key.as_ref()).ok()?,
+                one.current?.number,
+            ))
+        };
+        Ok((
+            listed.documents.into_iter().filter_map(current).collect(),
+            listed.filtered,
+        ))
+    }
+
+    /// `namespace` is the client's spelling of that of all the documents.
+    async fn filter_documents(
+        &self,
+        caller: &Caller,
+        namespace: Option<&str>,
+        documents: Vec<(ServiceKey, u64)>,
+        is_wanted: impl Fn(&Name, &Fields, &str) -> bool,
+    ) -> Result<Vec<Found>, Error> {
+        let (rules, mut found) = (self.rules(), Vec::new());
+        for (key, number) in documents {
+            tokio::task::coop::consume_budget().await;
+            let version = match self.service.local_config_version(caller, &key, number) {
+                // It has been purged meanwhile.
+                Err(error) if error.code() == ErrorCode::NotFound => continue,
+                version => version?,
+            };
+            let own = names::namespace_id(rules, key.namespace());
+            let name = config::name_of(rules, namespace.unwrap_or(&own), &key, &version);
+            let mut fields = config::fields_of(&version);
+            if !key.name().contains('/')
+                && is_wanted(&name, &fields, &version.body.unwrap_or_default().content)
+            {
+                fields.retain(|field, _| [TYPE, APP].contains(field));
+                found.push(Found { name, key, fields });
+            }
+        }
+        Ok(found)
+    }
+
+    /// In any namespace.
+    pub(super) async fn configs_by_id(
+        &self,
+        caller: &Caller,
+        ids: &HashSet<u64>,
+    ) -> Result<Vec<Found>, Error> {
+        let (mut documents, _) = self.current_documents(caller, ALL_NAMESPACES).await?;
+        documents.retain(|(key, _)| ids.contains(&config::id(key)));
+        self.filter_documents(caller, None, documents, |_, _, _| true)
+            .await
+    }
+}
+
+/// The parameter `ids`, which may be repeated.
+pub(super) fn ids(request: &Request<'_>) -> Result<HashSet<u64>, Error> {
+    let ids = request.all("ids").flat_map(input::list).map(str::parse);
+    ids.collect::<Result<_, _>>()
+        .map_err(|_| invalid("'ids' takes the ids from a search, with commas between them"))
+}
+
+/// The configurations that pass the request's filters, and whether the caller's rights may hide others.
+pub(super) async fn selected(
+    api: &Api,
+    request: &Request<'_>,
+) -> Result<(Vec<Found>, bool), Error> {
+    let (caller, namespace) = (&request.caller, request.namespace());
+    let (documents, is_partial) = api
+        .current_documents(caller, &names::namespace(api.rules(), namespace))
+        .await?;
+    let [tags, types] = [["config_tags", TAGS], ["types", TYPE]]
+        .map(|names| HashSet::<&str>::from_iter(input::list(request.get(&names))));
+    let [data_id, app] = ["dataId", APP].map(|name| request.get(&[name]));
+    let (group, text) = (
+        request.group(),
+        request.get(&["config_detail", "configDetail"]),
+    );
+    let is_wanted = |name: &Name, fields: &Fields, content: &str| {
+        let field = |name: &str| fields.get(name).map_or("", String::as_str);
+        matches(group, &name.group)
+            && matches(data_id, &name.name)
+            && (app.is_empty() || app == field(APP))
+            && (types.is_empty() || types.contains(field(TYPE)))
+            && (tags.is_empty() || input::list(field(TAGS)).any(|tag| tags.contains(tag)))
+            && matches(text, content)
+    };
+    Ok((
+        api.filter_documents(caller, Some(namespace), documents, is_wanted)
+            .await?,
+        is_partial,
+    ))
+}
+
+/// Without their contents.
+pub(super) async fn all(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+    let (all, _) = selected(api, request).await?;
+    Ok(request.data(
+        all.iter()
+            .map(|one| summary(&one.name, config::id(&one.key), &one.fields))
+            .collect(),
+    ))
+}
+
+pub(super) async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
+    let (all, _) = selected(api, request).await?;
+    let (total, (number, size)) = (all.len(), request.page(MAX_PAGE)?);
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for Found { name, key, fields } in page(all, number, size) {
+        // One whose secrets the caller may not read is listed without its content.
+        let Ok(Some(content)) = Box::pin(api.read(&request.caller, &name, None)).await else {
+            items.push(summary(&name, config::id(&key), &fields));
+            continue;
+        };
+        bytes += content.size();
+        if bytes > MAX_PAGE_BYTES {
+            return Err(invalid(
+                "the page's contents are too large; pass a smaller pageSize",
+            ));
+        }
+        items.push(detail(&name, &key, &content));
+    }
+    Ok(paged(items, total, (number, size)))
+}

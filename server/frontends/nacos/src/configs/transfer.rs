@@ -1,0 +1,270 @@
+//! Exports, imports and clones configurations.
+
+use std::collections::HashMap;
+
+use axum::response::{IntoResponse, Response};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use prost::Message as _;
+use quorate_mapping::nacos::config::export::{self, Item};
+use quorate_mapping::nacos::config::{self, APP, DATA_KEY, DESCRIPTION, TYPE};
+use quorate_proto::v1;
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::routes::result;
+use super::search::Found;
+use super::{archive, search};
+use crate::http::request::Request;
+use crate::names::Name;
+use crate::{Api, Rules, failed, invalid, signature};
+
+const MAX_ZIP_BYTES: usize = 32 << 20;
+/// Of one publication, which is one Raft entry.
+const BATCH_DOCUMENTS: usize = 200;
+const BATCH_BYTES: usize = 512 << 10;
+
+/// One configuration to clone, with the names of v1 and v3.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Source {
+    /// A number, or a string with one.
+    #[serde(alias = "configId")]
+    cfg_id: Value,
+    #[serde(alias = "targetDataId")]
+    data_id: Option<String>,
+    #[serde(alias = "targetGroupName")]
+    group: Option<String>,
+}
+
+/// What Nacos's clients get, so with inherited values, and each one's id.
+async fn items(
+    api: &Api,
+    caller: &Caller,
+    all: Vec<Found>,
+    allows_secrets: bool,
+) -> Result<Vec<(u64, Item)>, Error> {
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for Found { name, key, .. } in all {
+        let Some(content) = Box::pin(api.read(caller, &name, None)).await? else {
+            continue;
+        };
+        if content.has_secrets && !allows_secrets {
+            return Err(invalid(format!(
+                "a clone of {key} would reveal its secrets; copy it with 'quorate config publish'"
+            )));
+        }
+        bytes += content.size();
+        if bytes > archive::MAX_BYTES {
+            return Err(invalid(format!(
+                "the configurations have more than {} MiB; take one group at a time",
+                archive::MAX_BYTES >> 20
+            )));
+        }
+        let item = Item {
+            group: name.group,
+            data_id: name.name,
+            content: content.text.clone(),
+            fields: content.fields.clone(),
+        };
+        items.push((config::id(&key), item));
+    }
+    Ok(items)
+}
+
+pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+    let (ids, is_legacy) = (search::ids(request)?, api.rules() == Rules::Legacy);
+    let (found, is_partial) = match ids.is_empty() {
+        true => search::selected(api, request).await?,
+        false => (api.configs_by_id(&request.caller, &ids).await?, true),
+    };
+    if found.is_empty() && (is_partial || is_legacy) {
+        let why = "no configuration matches; check the namespace, and the user's right read-config";
+        return Err(Error::new(ErrorCode::NotFound, why));
+    }
+    if found
+        .iter()
+        .any(|one| one.name.namespace != found[0].name.namespace)
+    {
+        return Err(invalid(
+            "the ids are of several namespaces; export one at a time",
+        ));
+    }
+    let items = items(api, &request.caller, found, true).await?;
+    let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true" && !is_legacy;
+    let zip = away(move || {
+        let files = export::write(
+            items.into_iter().map(|(_, item)| item).collect(),
+            is_older_form,
+        );
+        archive::write(files).map_err(|error| ServiceError::internal(error.to_string()))
+    });
+    let headers = [
+        (CONTENT_TYPE, "application/zip"),
+        (
+            CONTENT_DISPOSITION,
+            "attachment; filename=nacos_config_export.zip",
+        ),
+    ];
+    Ok((headers, zip.await.map_err(failed)?).into_response())
+}
+
+pub(super) async fn import(api: &Api, mut request: Request<'_>) -> Result<Response, Error> {
+    request.read_multipart(MAX_ZIP_BYTES).await?;
+    let zip = request
+        .file
+        .take()
+        .ok_or_else(|| invalid("send the zip file as the form field 'file'"))?;
+    let read = away(move || {
+        let files = archive::read(&zip)
+            .map_err(|why| invalid(format!("cannot read the zip file: {why}")))?;
+        Ok(export::read(files))
+    });
+    let (items, unrecognized) = read.await.map_err(failed)?;
+    if items.is_empty() {
+        return Err(invalid(
+            "the zip file has no entry that is named GROUP/DATA_ID",
+        ));
+    }
+    let mut report = store(api, &request, items, "import").await?;
+    if !unrecognized.is_empty() {
+        report["unrecognizedCount"] = unrecognized.len().into();
+        report["unrecognizedData"] = unrecognized
+            .iter()
+            .map(|name| json!({"itemName": name}))
+            .collect();
+    }
+    Ok(result(&request, report))
+}
+
+pub(super) async fn clone(api: &Api, mut request: Request<'_>) -> Result<Response, Error> {
+    let unreadable =
+        || invalid(r#"send a JSON list such as [{"cfgId": ID}], with ids from a search"#);
+    let given: Vec<Option<Source>> =
+        serde_json::from_slice(&request.read_body().await?).map_err(|_| unreadable())?;
+    let mut sources = HashMap::new();
+    for one in given.into_iter().flatten() {
+        let id = one
+            .cfg_id
+            .as_u64()
+            .or_else(|| one.cfg_id.as_str()?.parse().ok());
+        sources.entry(id.ok_or_else(unreadable)?).or_insert(one);
+    }
+    let ids = sources.keys().copied().collect();
+    let found = api.configs_by_id(&request.caller, &ids).await?;
+    let mut copies = Vec::new();
+    for (id, mut item) in items(api, &request.caller, found, false).await? {
+        let given = |name: &Option<String>| name.clone().filter(|name| !name.trim().is_empty());
+        item.group = given(&sources[&id].group).unwrap_or(item.group);
+        item.data_id = given(&sources[&id].data_id).unwrap_or(item.data_id);
+        item.fields
+            .retain(|field, _| [TYPE, APP, DESCRIPTION, DATA_KEY].contains(field));
+        copies.push(item);
+    }
+    if copies.is_empty() {
+        return Err(unreadable());
+    }
+    Ok(result(
+        &request,
+        store(api, &request, copies, "clone").await?,
+    ))
+}
+
+/// Applies the request's policy for configurations that exist, and returns Nacos's report.
+async fn store(
+    api: &Api,
+    request: &Request<'_>,
+    items: Vec<Item>,
+    reason: &str,
+) -> Result<Value, Error> {
+    let (caller, rules) = (&request.caller, api.rules());
+    let policy = request.get(&["policy"]).to_ascii_uppercase();
+    if !["", "ABORT", "SKIP", "OVERWRITE"].contains(&&*policy) {
+        return Err(invalid("the policy must be ABORT, SKIP or OVERWRITE"));
+    }
+    Box::pin(api.service.catch_up()).await;
+    let (mut publications, mut skipped, mut conflict) = (Vec::new(), Vec::new(), None);
+    for item in items {
+        tokio::task::coop::consume_budget().await;
+        let name = Name::new(rules, request.namespace(), &item.group, &item.data_id);
+        let key = api.config_key(&name).map_err(|error| {
+            invalid(format!(
+                "{:.200}/{:.300}: {}",
+                item.group,
+                item.data_id,
+                error.message()
+            ))
+        })?;
+        let document = api.service.local_config(caller, &key)?.unwrap_or_default();
+        let (exists, named) = (
+            document.current.is_some(),
+            json!({"dataId": name.name, "group": name.group}),
+        );
+        if conflict.is_some() || (exists && policy == "SKIP") {
+            skipped.push(named);
+        } else if exists && policy != "OVERWRITE" {
+            if rules == Rules::Legacy {
+                let why = format!(
+                    "{key} exists, so nothing is imported; pass the policy SKIP or OVERWRITE"
+                );
+                return Err(Error::new(ErrorCode::Conflict, why));
+            }
+            conflict = Some(named);
+        } else if api
+            .is_served_already(caller, &name, &document, &item.content)
+            .await?
+        {
+            skipped.push(named);
+        } else {
+            api.require_write(caller, &key)?;
+            publications.push(v1::ConfigPublication {
+                if_version: (policy != "OVERWRITE").then_some(0),
+                ..config::publication(rules, &name, item.content, item.fields)?
+            });
+        }
+    }
+    let mut report =
+        json!({"succCount": publications.len(), "skipCount": skipped.len(), "skipData": skipped});
+    if let Some(conflict) = conflict {
+        report["failData"] = json!([conflict]);
+    }
+    publish_all(api, caller, publications, reason).await?;
+    Ok(report)
+}
+
+/// Checks all before it publishes any.
+async fn publish_all(
+    api: &Api,
+    caller: &Caller,
+    publications: Vec<v1::ConfigPublication>,
+    reason: &str,
+) -> Result<(), Error> {
+    let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), 0);
+    for one in publications {
+        bytes += one.encoded_len();
+        match batches.last_mut() {
+            Some(batch) if batch.len() < BATCH_DOCUMENTS && bytes <= BATCH_BYTES => batch.push(one),
+            _ => {
+                bytes = one.encoded_len();
+                batches.push(vec![one]);
+            }
+        }
+    }
+    for dry_run in [true, false] {
+        for documents in batches.iter().cloned() {
+            let request = v1::PublishConfigRequest {
+                documents,
+                dry_run,
+                signature: signature(reason),
+                ..Default::default()
+            };
+            Box::pin(api.service.publish_config(caller, request))
+                .await
+                .map_err(failed)?;
+        }
+    }
+    Ok(())
+}
