@@ -1,19 +1,14 @@
 //! Nacos's naming and configuration, on the addresses of `--listen-nacos`: HTTP, and gRPC 1,000 ports higher.
 //!
-//! - `names`, `host`: Nacos's names and instances as the registry's; `archive`: its zip files. All three are pure;
-//! - `lists`: the instances that consumers get; `naming`: changes of instances without a connection;
-//! - `configs`: reads, publications and listeners of documents; `transfer`: import and export;
+//! - `lists`: the instances that consumers get; `naming`: changes of services, and of instances without a connection;
+//! - `configs`: configurations and namespaces, with their routes;
 //! - `grpc`, `http`: the two protocols.
 
-mod archive;
 mod configs;
 mod grpc;
-mod host;
 mod http;
 mod lists;
-mod names;
 mod naming;
-mod transfer;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,14 +16,20 @@ use std::time::Duration;
 
 use axum::Router;
 use clap::{Arg, Args};
+use quorate_mapping::invalid;
+use quorate_mapping::nacos::{Rules, host, names};
+use quorate_proto::v1;
 use quorate_server_api::http::for_browsers;
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{ServiceError, to_error};
+use quorate_server_catalog::Catalog;
+use quorate_server_catalog::catalog::NACOS_AUTHOR;
 use quorate_server_config::{Config, FrontEndPort, FrontEndSettings, ListenAddress};
 use quorate_server_service::{Service, Trusted, list_clients};
 use quorate_types::{Error, ErrorCode};
+use tokio::sync::watch;
 
 /// In the ready file and the banner. The first is also the stage in `policy explain`.
 const HTTP_PORT: &str = "nacos";
@@ -65,8 +66,19 @@ pub struct Nacos {
 struct Api {
     service: Service,
     server: Trusted,
+    catalog: watch::Receiver<Catalog>,
+    settings_changes: watch::Sender<()>,
     lists: lists::Cache,
     contents: configs::Cache,
+}
+
+impl Api {
+    fn rules(&self) -> Rules {
+        match self.service.has_legacy_protocol_rules() {
+            true => Rules::Legacy,
+            false => Rules::Current,
+        }
+    }
 }
 
 impl FrontEnd for Nacos {
@@ -92,6 +104,7 @@ impl FrontEnd for Nacos {
                 "POST /nacos/{version}/auth/{*login}",
                 "POST /nacos/{*change}",
                 "PUT /nacos/{*change}",
+                "PATCH /nacos/{*change}",
                 "DELETE /nacos/{*change}",
             ],
             transcoded: None,
@@ -154,6 +167,8 @@ impl FrontEnd for Nacos {
         let api = Arc::new(Api {
             service: host.service.clone(),
             server: host.server.clone(),
+            catalog: host.server.catalog_changes(),
+            settings_changes: watch::Sender::new(()),
             lists: lists::Cache::default(),
             contents: configs::Cache::default(),
         });
@@ -164,6 +179,9 @@ impl FrontEnd for Nacos {
             .push((HTTP_PORT, for_browsers(http, &host.browsers).into()));
         host.port_routes
             .push((GRPC_PORT, grpc::routes(Arc::clone(&api)).into()));
+        let announcer = Arc::clone(&api);
+        host.tasks
+            .spawn(async move { announcer.announce_settings().await });
         host.tasks.spawn(async move {
             loop {
                 tokio::time::sleep(CACHE_RETENTION).await;
@@ -175,8 +193,12 @@ impl FrontEnd for Nacos {
     }
 }
 
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
+fn signature(why: &str) -> Option<v1::Signature> {
+    Some(v1::Signature {
+        by: NACOS_AUTHOR.to_owned(),
+        why: why.to_owned(),
+        ..Default::default()
+    })
 }
 
 fn failed(error: ServiceError) -> Error {

@@ -4,12 +4,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_server_service::{Caller, Permitted, ServiceVersion};
-use quorate_types::{Error, ServiceKey, input};
+use quorate_mapping::nacos::settings::Settings;
+use quorate_proto::{convert, v1};
+use quorate_server_catalog::catalog::nacos_services;
+use quorate_server_service::{Permitted, ServiceVersion};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey, input, origin};
 use serde_json::{Value, json};
 
-use crate::host::Shown;
-use crate::names::{self, Name};
+use crate::host::{self, Shown};
+use crate::names::Name;
 use crate::{Api, MAX_CACHE_BYTES, absent_if_probe};
 
 /// HTTP clients poll again after this time. Nacos has 10 s, but also pushes over UDP.
@@ -23,6 +26,9 @@ pub(crate) struct Cache(Mutex<(HashMap<ServiceKey, Arc<List>>, usize)>);
 #[derive(Default)]
 pub(crate) struct List {
     version: Option<ServiceVersion>,
+    /// As stored, and as read.
+    stored_settings: Option<String>,
+    settings: Option<Settings>,
     bytes: usize,
     hosts: Vec<(Shown, String)>,
 }
@@ -64,23 +70,15 @@ impl Api {
         let Some(version) = absent_if_probe(user.version(&key).await.map(Some), &name.name)? else {
             return Ok(Arc::default());
         };
-        if let Some(list) = self
-            .lists
-            .0
-            .lock()
-            .0
-            .get(&key)
-            .filter(|list| list.version == Some(version))
+        let stored_settings = nacos_services::get(&self.catalog.borrow(), &key);
+        if let Some(list) =
+            self.lists.0.lock().0.get(&key).filter(|list| {
+                list.version == Some(version) && list.stored_settings == stored_settings
+            })
         {
             return Ok(Arc::clone(list));
         }
-        let (instances, service) = (
-            Box::pin(user.weighted_instances(&key)).await?,
-            name.grouped(),
-        );
-        let hosts = instances
-            .into_iter()
-            .map(|(instance, weight)| Shown::new(&service, instance, weight));
+        let hosts = Box::pin(hosts(user, name, false)).await?.into_iter();
         let hosts = Vec::from_iter(
             hosts
                 .map(|host| (host.json(), host))
@@ -89,6 +87,8 @@ impl Api {
         let bytes = hosts.iter().map(|(_, json)| 3 * json.len()).sum();
         let list = Arc::new(List {
             version: Some(version),
+            settings: stored_settings.as_deref().and_then(Settings::read),
+            stored_settings,
             bytes,
             hosts,
         });
@@ -98,24 +98,57 @@ impl Api {
         Ok(list)
     }
 
-    /// The names of a group's services, sorted.
-    pub(crate) async fn service_names(
-        &self,
-        caller: &Caller,
-        of: &Name,
-    ) -> Result<Vec<String>, Error> {
-        let all = Box::pin(
-            self.service
-                .registry()
-                .complete_services(caller, names::namespace(&of.namespace)),
-        )
-        .await?;
-        let all = all.iter().map(|key| names::split(key.name()));
-        Ok(all
-            .filter(|(group, _)| *group == of.group)
-            .map(|(_, name)| name.to_owned())
-            .collect())
+    /// This region's instances that no override hides, even if the view is incomplete. Check the caller's right first.
+    pub(crate) async fn registered(&self, key: &ServiceKey) -> Result<Vec<Instance>, Error> {
+        instances(Box::pin(self.server.select(key, origin::selector(origin::LOCAL))).await?)
     }
+}
+
+fn instances(snapshot: Option<v1::ServiceSnapshot>) -> Result<Vec<Instance>, Error> {
+    let all = snapshot.unwrap_or_default().instances.into_iter();
+    all.map(|one| convert::instance(Some(one))).collect()
+}
+
+/// A service's instances, with the weights that its policy's routes give them.
+pub(crate) async fn hosts(
+    user: &Permitted,
+    name: &Name,
+    is_local_only: bool,
+) -> Result<Vec<Shown>, Error> {
+    let (key, service) = (name.key()?, name.grouped());
+    let selector = if is_local_only {
+        origin::selector(origin::LOCAL)
+    } else {
+        String::new()
+    };
+    let snapshot = Box::pin(user.select(&key, selector)).await?;
+    if !snapshot.as_ref().is_some_and(|snapshot| snapshot.complete) {
+        let why =
+            format!("this member's view of service {key} is incomplete; try again, or use another");
+        return Err(Error::new(ErrorCode::Unavailable, why));
+    }
+    let mut routed = match (user.policy(&key), is_local_only) {
+        (None, _) => Vec::new(),
+        (_, true) => Box::pin(user.weighted_local_instances(&key)).await?,
+        (_, false) => Box::pin(user.weighted_instances(&key)).await?,
+    };
+    let has_routes = user
+        .policy(&key)
+        .is_some_and(|current| !current.policy.routes.is_empty());
+    routed.retain(|(one, weight)| has_routes || *weight != f64::from(one.weight));
+    let routed = HashMap::<_, _>::from_iter(
+        routed
+            .iter()
+            .map(|(one, weight)| (host::endpoint(one), *weight)),
+    );
+    let show = |one: Instance| {
+        let weight = routed.get(&host::endpoint(&one)).copied();
+        Shown::new(&service, one, weight)
+    };
+    Ok(host::endpoints(instances(snapshot)?)
+        .into_iter()
+        .map(show)
+        .collect())
 }
 
 /// One page, counted from 1.
@@ -136,8 +169,28 @@ impl Selection {
         })
     }
 
+    /// Whether the selected instances have reached the service's protect threshold. Operators see them as they are.
+    pub(crate) fn is_protected(&self, list: &List) -> bool {
+        list.settings.as_ref().is_some_and(|settings| {
+            let healthy = self.of(list).filter(|(host, _)| host.healthy);
+            !self.has_disabled && settings.protects(healthy.count(), self.of(list).count())
+        })
+    }
+
+    /// A JSON array in which all have this health.
+    pub(crate) fn hosts_with_health(&self, list: &List, healthy: bool) -> String {
+        let hosts = self.of(list).map(|(host, _)| Shown {
+            healthy,
+            ..host.clone()
+        });
+        serde_json::to_string(&Vec::from_iter(hosts)).unwrap_or_default()
+    }
+
     /// A JSON array.
     pub(crate) fn hosts(&self, list: &List) -> String {
+        if self.is_protected(list) {
+            return self.hosts_with_health(list, true);
+        }
         let mut text = String::with_capacity(list.bytes / 3 + list.hosts.len() + 2);
         text.push('[');
         for (_, json) in self.of(list) {
@@ -147,12 +200,18 @@ impl Selection {
     }
 
     /// Nacos's `ServiceInfo`. `name` is bare over gRPC, and has the group over HTTP.
-    pub(crate) fn service_info(&self, name: &str, hosts: &str, time_ms: u64) -> String {
+    pub(crate) fn service_info(
+        &self,
+        name: &str,
+        hosts: &str,
+        is_protected: bool,
+        time_ms: u64,
+    ) -> String {
         let [name, group, clusters]: [Value; 3] =
             [name, &self.name.group, &self.clusters].map(|text| json!(text));
         format!(
             "{{\"name\":{name},\"groupName\":{group},\"clusters\":{clusters},\"cacheMillis\":{CACHE_MS},\"lastRefTime\":{time_ms},\
-             \"checksum\":\"\",\"allIPs\":false,\"reachProtectionThreshold\":false,\"valid\":true,\"hosts\":{hosts}}}"
+             \"checksum\":\"\",\"allIPs\":false,\"reachProtectionThreshold\":{is_protected},\"valid\":true,\"hosts\":{hosts}}}"
         )
     }
 }

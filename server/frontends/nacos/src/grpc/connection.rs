@@ -14,13 +14,14 @@ use quorate_proto::v1;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
 use quorate_server_service::list_clients::REGISTRATION_DELAY;
-use quorate_server_service::{Caller, ConnectionSession, Consumer};
+use quorate_server_service::{Caller, Consumer};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey, Ttl};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
 use tonic::{Status, Streaming};
 
 use super::payload::{Fields, Members, Payload};
+use super::registrations::Registrations;
 use super::{CONNECTIONS, Server};
 use crate::names::Name;
 
@@ -32,54 +33,54 @@ const TICK: Duration = Duration::from_secs(3);
 const PROBE_AFTER: Duration = Duration::from_secs(11);
 const CLOSE_AFTER: Duration = Duration::from_secs(20);
 /// The services and configurations that one connection follows.
-pub(super) const MAX_TOPICS: usize = 10_000;
+pub(crate) const MAX_TOPICS: usize = 10_000;
 const MAX_LABELS: usize = 32;
 const MAX_LABEL_BYTES: usize = 128;
 
 /// By the number of their TCP connection.
 #[derive(Default)]
-pub(super) struct Connections(Mutex<HashMap<usize, Arc<Connection>>>);
+pub(crate) struct Connections(Mutex<HashMap<usize, Arc<Connection>>>);
 
 /// The pushes about one topic.
-pub(super) type Pushes = BoxStream<'static, Result<Payload, Error>>;
+pub(crate) type Pushes = BoxStream<'static, Result<Payload, Error>>;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) enum Topic {
+pub(crate) enum Topic {
     /// With the clusters.
     Service(Name, String),
     Config(Name),
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     /// For operators.
-    pub(super) name: String,
-    pub(super) application: Option<String>,
-    pub(super) is_java: bool,
+    pub(crate) name: String,
+    pub(crate) application: Option<String>,
+    pub(crate) is_java: bool,
     /// Of its instances: longer than it takes the client to reconnect and register them again.
-    pub(super) ttl: Ttl,
-    pub(super) listener: v1::ConfigListener,
-    pub(super) clock: Arc<Clock>,
-    pub(super) consumer: Arc<Mutex<Option<Consumer>>>,
+    pub(crate) ttl: Ttl,
+    pub(crate) listener: v1::ConfigListener,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) consumer: Arc<Mutex<Option<Consumer>>>,
     heard: Mutex<Instant>,
     /// From the first registration on.
-    session: tokio::sync::Mutex<Option<ConnectionSession>>,
+    registrations: Mutex<Option<Registrations>>,
     topics: Mutex<HashMap<Topic, AbortHandle>>,
     new_topics: mpsc::Sender<Pushes>,
 }
 
 /// The `lastRefTime` of a connection's lists. Clients drop a list whose time is not above the last one's.
 #[derive(Default)]
-pub(super) struct Clock(AtomicU64);
+pub(crate) struct Clock(AtomicU64);
 
 impl Clock {
-    pub(super) fn next(&self) -> u64 {
+    pub(crate) fn next(&self) -> u64 {
         self.0.fetch_max(now_ms(), Ordering::Relaxed);
         self.0.fetch_add(1, Ordering::Relaxed)
     }
 }
 
 impl Connections {
-    pub(super) async fn find(&self, number: usize) -> Option<Arc<Connection>> {
+    pub(crate) async fn find(&self, number: usize) -> Option<Arc<Connection>> {
         let began = Instant::now();
         loop {
             if let Some(connection) = self.0.lock().get(&number) {
@@ -146,35 +147,35 @@ impl Connection {
             clock: Arc::default(),
             consumer: Arc::default(),
             heard: Mutex::new(Instant::now()),
-            session: tokio::sync::Mutex::default(),
+            registrations: Mutex::default(),
             topics: Mutex::default(),
             new_topics,
         }
     }
 
     /// Makes these the connection's only instances of a service.
-    pub(super) async fn replace(
+    pub(crate) async fn replace(
         &self,
         server: &Server,
         caller: &Caller,
-        service: &ServiceKey,
-        instances: &[Instance],
+        service: ServiceKey,
+        instances: Vec<Instance>,
     ) -> Result<(), Error> {
-        let mut session = self.session.lock().await;
-        let session = match &mut *session {
-            Some(session) => session,
+        let registrations = match &mut *self.registrations.lock() {
+            Some(registrations) => registrations.clone(),
             None if instances.is_empty() => return Ok(()),
-            none => none.insert(server.api.service.registry().open_session(
-                caller,
-                self.listener.id.clone(),
-                self.name.clone(),
-            )?),
+            none => {
+                let registry = server.api.service.registry();
+                let session =
+                    registry.open_session(caller, self.listener.id.clone(), self.name.clone())?;
+                none.insert(Registrations::new(session)).clone()
+            }
         };
-        session.replace(service, instances).await
+        registrations.replace(service, instances).await
     }
 
     /// Replaces the pushes about a topic.
-    pub(super) fn follow(&self, topic: Topic, pushes: Pushes) -> Result<(), Error> {
+    pub(crate) fn follow(&self, topic: Topic, pushes: Pushes) -> Result<(), Error> {
         let (mut topics, (pushes, handle)) = (self.topics.lock(), stream::abortable(pushes));
         let has_room = topics.len() < MAX_TOPICS || topics.contains_key(&topic);
         if !has_room || self.new_topics.try_send(pushes.boxed()).is_err() {
@@ -187,16 +188,16 @@ impl Connection {
         Ok(())
     }
 
-    pub(super) fn follows(&self, topic: &Topic) -> bool {
+    pub(crate) fn follows(&self, topic: &Topic) -> bool {
         self.topics.lock().contains_key(topic)
     }
 
     /// A client that does not read its pushes finds the change when it next compares everything.
-    pub(super) fn push(&self, push: Payload) {
+    pub(crate) fn push(&self, push: Payload) {
         drop(self.new_topics.try_send(stream::iter([Ok(push)]).boxed()));
     }
 
-    pub(super) fn unfollow(&self, topic: &Topic) {
+    pub(crate) fn unfollow(&self, topic: &Topic) {
         self.topics.lock().remove(topic).inspect(AbortHandle::abort);
     }
 }
@@ -212,7 +213,7 @@ struct Stream {
     ticks: Interval,
 }
 
-pub(super) fn serve(
+pub(crate) fn serve(
     server: Arc<Server>,
     number: usize,
     source: Option<IpAddr>,
@@ -278,10 +279,7 @@ impl Stream {
                     if idle > CLOSE_AFTER {
                         return Err(Status::unavailable("the client has missed its heartbeats"));
                     }
-                    // A registration in flight is a heartbeat itself.
-                    if let Ok(mut session) = self.connection.session.try_lock() {
-                        session.iter_mut().try_for_each(ConnectionSession::heartbeat).map_err(ended)?;
-                    }
+                    self.connection.registrations.lock().iter().try_for_each(Registrations::heartbeat).map_err(ended)?;
                     if idle > PROBE_AFTER {
                         return Ok(Some(Members::default().into_push("ClientDetectionRequest")));
                     }

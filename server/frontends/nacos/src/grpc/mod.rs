@@ -1,11 +1,12 @@
 //! The gRPC protocol of Nacos 2 and 3. Unary requests name no client: they belong to the stream on their TCP connection.
 //!
 //! - `payload`: the envelope around each message's JSON; `connection`: a client's state, and the stream of its pushes;
-//! - `requests`: the unary requests; `subscription`: the lists that one subscriber is sent.
+//! - `requests`: the unary requests; `registrations`: its instances; `subscription`: the lists that one subscriber is sent.
 
-mod connection;
-mod payload;
-mod requests;
+pub(crate) mod connection;
+pub(crate) mod payload;
+mod registrations;
+pub(crate) mod requests;
 mod subscription;
 
 use std::sync::Arc;
@@ -34,8 +35,8 @@ const MAX_STREAM_REQUEST_BYTES: usize = 64 << 10;
 pub(crate) static CONNECTIONS: AtomicI64 = AtomicI64::new(0);
 pub(crate) static FAILURES: AtomicU64 = AtomicU64::new(0);
 
-struct Server {
-    api: Arc<Api>,
+pub(crate) struct Server {
+    pub(crate) api: Arc<Api>,
     connections: Connections,
 }
 

@@ -2,24 +2,22 @@
 
 use std::sync::atomic::Ordering;
 
-use futures::{StreamExt as _, stream};
 use quorate_auth::ServiceRight::Register;
 use quorate_server_base::printable::printable;
 use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode};
 
-use super::connection::{Connection, MAX_TOPICS, Topic};
-use super::payload::{Fields, Members, Payload};
+use super::connection::{Connection, Topic};
+use super::payload::{self, Fields, Members, Payload};
 use super::subscription::Subscription;
 use super::{FAILURES, Server};
-use crate::configs::Publication;
 use crate::host::Kind;
 use crate::http::{MAX_MESSAGE, set_token};
 use crate::lists::{Selection, page};
 use crate::{absent_if_probe, invalid, names, unidentified};
 
 const MAX_BATCH: usize = 1_000;
-const ABSENT: u16 = 300;
+pub(crate) const ABSENT: u16 = 300;
 /// Makes the client connect and register again.
 const UNKNOWN_CONNECTION: u16 = 301;
 const UNKNOWN_REQUEST: u16 = 302;
@@ -44,7 +42,7 @@ const CLASSES: [(&str, &str); 12] = [
 ];
 
 /// Nacos's `errorCode`, and a message.
-struct Failure(u16, String);
+pub(crate) struct Failure(pub(crate) u16, pub(crate) String);
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -74,8 +72,7 @@ impl Server {
         request: Payload,
     ) -> Payload {
         let class = &*request.metadata.kind;
-        let mut fields = serde_json::from_slice::<Fields>(&request.body.value)
-            .map_err(|error| invalid(format!("invalid request: {error}")));
+        let mut fields = payload::parse::<Fields>(&request.body.value);
         let id = fields
             .as_mut()
             .ok()
@@ -87,6 +84,7 @@ impl Server {
             .map(|(_, response)| *response);
         let result = async {
             if response_class.is_none() {
+                self.api.service.count_unserved("nacos", class);
                 return Err(Failure(
                     UNKNOWN_REQUEST,
                     format!("Quorate does not implement {}", printable(class, 100)),
@@ -109,11 +107,13 @@ impl Server {
                 return Ok(Members::default());
             }
             let (fields, is_config) = (fields?, class.starts_with("Config"));
-            let name = if is_config {
-                fields.config()
+            let namespace = if is_config {
+                &fields.tenant
             } else {
-                fields.service()
+                &fields.namespace
             };
+            let namespace =
+                names::namespace(self.api.rules(), namespace.as_deref().unwrap_or_default());
             let mut headers = request.metadata.headers.iter();
             set_token(
                 &mut caller,
@@ -121,7 +121,7 @@ impl Server {
                     .find(|(name, _)| name.eq_ignore_ascii_case("accessToken"))
                     .map(|(_, token)| &**token),
             );
-            caller.namespace = Some(names::namespace(&name.namespace).into());
+            caller.namespace = Some(namespace.as_ref().into());
             let caller = self
                 .api
                 .service
@@ -129,10 +129,17 @@ impl Server {
                 .await
                 .map_err(unidentified)?;
             match is_config {
-                true => Box::pin(self.config(class, &connection, &caller, name, fields)).await,
-                false => {
-                    Ok(Box::pin(self.naming(class, &connection, &caller, name, fields)).await?)
+                true => {
+                    Box::pin(self.config(class, &connection, &caller, &request.body.value)).await
                 }
+                false => Ok(Box::pin(self.naming(
+                    class,
+                    &connection,
+                    &caller,
+                    fields.service(self.api.rules()),
+                    fields,
+                ))
+                .await?),
             }
         };
         let (members, code) = match result.await {
@@ -212,6 +219,7 @@ impl Server {
                     return Ok(info(&selection.service_info(
                         &name.name,
                         "[]",
+                        false,
                         connection.clock.next(),
                     )));
                 };
@@ -221,10 +229,11 @@ impl Server {
                 return Ok(info(&first?.unwrap_or_default()));
             }
             "ServiceQueryRequest" => {
-                let hosts = selection.hosts(&*api.list(&user, name).await?);
+                let list = api.list(&user, name).await?;
                 return Ok(info(&selection.service_info(
                     &name.name,
-                    &hosts,
+                    &selection.hosts(&list),
+                    selection.is_protected(&list),
                     connection.clock.next(),
                 )));
             }
@@ -238,7 +247,7 @@ impl Server {
                 return Ok(Members::default().with("type", kind));
             }
             ("deregisterinstance", Some(host)) if class == "PersistentInstanceRequest" => {
-                Box::pin(api.deregister(caller, &service, host.id()?, Kind::Persistent)).await?;
+                Box::pin(api.deregister(caller, &service, &host, Kind::Persistent)).await?;
                 return Ok(Members::default().with("type", kind));
             }
             ("registerinstance", Some(host)) => vec![host],
@@ -260,127 +269,7 @@ impl Server {
             .into_iter()
             .map(|host| host.into_instance(Kind::Connection(connection.ttl)))
             .collect::<Result<Vec<_>, _>>()?;
-        connection
-            .replace(self, caller, &service, &instances)
-            .await?;
+        connection.replace(self, caller, service, instances).await?;
         Ok(Members::default().with("type", kind))
     }
-
-    async fn config(
-        &self,
-        class: &str,
-        connection: &Connection,
-        caller: &Caller,
-        name: names::Name,
-        fields: Fields,
-    ) -> Result<Members, Failure> {
-        match class {
-            "ConfigQueryRequest" => {
-                // In this response, 400 would mean that the configuration is being modified.
-                let read = self
-                    .api
-                    .read(caller, &name, Some(&connection.listener))
-                    .await
-                    .map_err(|error| match error.into() {
-                        Failure(400, message) => Failure(500, message),
-                        other => other,
-                    });
-                let content =
-                    read?.ok_or_else(|| Failure(ABSENT, "config data not exist".to_owned()))?;
-                // Python's client reports its new MD5 only after 5 minutes, so the read confirms the version.
-                if connection.follows(&Topic::Config(name.clone()))
-                    && Box::pin(self.follow(connection, caller, &name, &content.md5)).await?
-                {
-                    connection.push(notification(&name));
-                }
-                let members = Members::default()
-                    .with_json("content", &content.json)
-                    .with("contentType", content.kind);
-                return Ok(members
-                    .with("md5", &*content.md5)
-                    .with("lastModified", content.changed_ms));
-            }
-            "ConfigPublishRequest" => {
-                let mut additions = fields.addition_map.unwrap_or_default();
-                let mut addition =
-                    |name: &str| additions.remove(name).flatten().unwrap_or_default();
-                let publication = Publication {
-                    content: fields.content.unwrap_or_default(),
-                    cas_md5: fields.cas_md5.unwrap_or_default(),
-                    kind: addition("type"),
-                    beta_ips: addition("betaIps"),
-                    tag: addition("tag"),
-                    encrypted_data_key: addition("encryptedDataKey"),
-                };
-                Box::pin(self.api.publish(caller, &name, publication)).await?;
-            }
-            "ConfigRemoveRequest" if fields.tag.as_ref().is_some_and(|tag| !tag.is_empty()) => {
-                Box::pin(self.api.stop_gray(caller, &name)).await?
-            }
-            "ConfigRemoveRequest" => Box::pin(self.api.remove(caller, &name)).await?,
-            _ => {
-                return Ok(Members::default().with_json(
-                    "changedConfigs",
-                    &Box::pin(self.listen(connection, caller, fields)).await?,
-                ));
-            }
-        }
-        Ok(Members::default())
-    }
-
-    /// Pushes each change after the content with this MD5. Returns whether there is one already.
-    async fn follow(
-        &self,
-        connection: &Connection,
-        caller: &Caller,
-        name: &names::Name,
-        md5: &str,
-    ) -> Result<bool, Error> {
-        let topic = Topic::Config(name.clone());
-        let Some(mut listener) =
-            self.api
-                .listen(caller, name, Some(connection.listener.clone()), md5)?
-        else {
-            connection.unfollow(&topic);
-            return Ok(false);
-        };
-        let has_news = Box::pin(listener.has_news()).await;
-        let pushes = stream::unfold(
-            (Box::new(listener), name.clone()),
-            |(mut listener, name)| async {
-                listener.changed().await;
-                Some((Ok(notification(&name)), (listener, name)))
-            },
-        );
-        connection.follow(topic, pushes.boxed()).map(|()| has_news)
-    }
-
-    /// Returns the configurations that differ from the client's, as a JSON array.
-    async fn listen(
-        &self,
-        connection: &Connection,
-        caller: &Caller,
-        fields: Fields,
-    ) -> Result<String, Error> {
-        let mut changed = Vec::new();
-        for one in fields
-            .config_listen_contexts
-            .into_iter()
-            .flatten()
-            .take(MAX_TOPICS + 1)
-        {
-            tokio::task::coop::consume_budget().await;
-            let (name, md5) = (one.config(), one.md5.unwrap_or_default());
-            if fields.listen == Some(false) {
-                connection.unfollow(&Topic::Config(name));
-            } else if Box::pin(self.follow(connection, caller, &name, &md5)).await? {
-                changed.push(Members::of_config(&name).object());
-            }
-        }
-        Ok(format!("[{}]", changed.join(",")))
-    }
-}
-
-fn notification(name: &names::Name) -> Payload {
-    Members::of_config(name).into_push("ConfigChangeNotifyRequest")
 }

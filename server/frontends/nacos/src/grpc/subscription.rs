@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use quorate_server_service::{Consumer, Feed, Permitted, list_clients};
 use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::connection::{Clock, Connection, Pushes};
@@ -27,6 +28,7 @@ pub(super) struct Subscription {
     key: ServiceKey,
     selection: Selection,
     feed: Feed,
+    settings_changes: watch::Receiver<()>,
     clock: Arc<Clock>,
     consumer: Arc<Mutex<Option<Consumer>>>,
     ignores_empty_lists: bool,
@@ -59,6 +61,7 @@ impl Subscription {
             clock: Arc::clone(&connection.clock),
             consumer: Arc::clone(&connection.consumer),
             ignores_empty_lists: !connection.is_java,
+            settings_changes: api.settings_changes.subscribe(),
             sent: None,
             repeat_at: Some(Instant::now() + REPEAT_AFTER),
             last_known: Arc::default(),
@@ -79,12 +82,14 @@ impl Subscription {
             consumer.confirm(&self.key, &policy, None);
         }
         let selection = &self.selection;
+        let is_protected = selection.is_protected(&list);
         let is_same = |before: Arc<List>| {
             Arc::ptr_eq(&before, &list)
-                || selection
-                    .of(&before)
-                    .map(|(_, json)| json)
-                    .eq(selection.of(&list).map(|(_, json)| json))
+                || selection.is_protected(&before) == is_protected
+                    && selection
+                        .of(&before)
+                        .map(|(_, json)| json)
+                        .eq(selection.of(&list).map(|(_, json)| json))
         };
         self.sent = Some(Arc::clone(&list));
         if before.is_some_and(is_same) {
@@ -95,14 +100,12 @@ impl Subscription {
             selection.hosts(&self.last_known)
         } else {
             // Otherwise the client would keep calling them.
-            let mut hosts =
-                Vec::from_iter(selection.of(&self.last_known).map(|(host, _)| host.clone()));
-            hosts.iter_mut().for_each(|host| host.healthy = false);
-            serde_json::to_string(&hosts).unwrap_or_default()
+            selection.hosts_with_health(&self.last_known, false)
         };
         Ok(Some(selection.service_info(
             &selection.name.name,
             &hosts,
+            is_protected,
             self.clock.next(),
         )))
     }
@@ -125,7 +128,10 @@ impl Subscription {
                     Err(_) => (self.sent, self.repeat_at) = (None, None),
                 }
             } else {
-                self.feed.next().await?;
+                tokio::select! {
+                    event = self.feed.next() => drop(event?),
+                    Ok(()) = self.settings_changes.changed() => {}
+                }
             }
             match Box::pin(self.news()).await {
                 Ok(Some(info)) => {

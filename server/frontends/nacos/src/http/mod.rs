@@ -1,11 +1,12 @@
-//! Nacos's HTTP API, below `/nacos`: v1, and the client and admin routes of v3, whose responses have an envelope.
+//! Nacos's HTTP API, below `/nacos`: v1, and v2 and the client and admin routes of v3, whose responses have an envelope.
 //!
-//! - `request`: the caller and the parameters; `naming`, `configs`: the routes of each subject; `admin`: those of pipelines.
+//! - `request`: the caller and the parameters;
+//! - `naming`: the routes of instances; `services`: changes of services and clusters; `catalog`: operators' reads.
 
-mod admin;
-mod configs;
+mod catalog;
 mod naming;
-mod request;
+pub(crate) mod request;
+mod services;
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -23,10 +24,11 @@ use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use self::request::Request;
-use crate::{Api, unidentified};
+use crate::{Api, configs, unidentified};
 
 pub(crate) const MAX_MESSAGE: usize = 1_024;
-const JSON: [(http::HeaderName, &str); 1] = [(CONTENT_TYPE, "application/json;charset=UTF-8")];
+pub(crate) const JSON: [(http::HeaderName, &str); 1] =
+    [(CONTENT_TYPE, "application/json;charset=UTF-8")];
 /// In seconds. While authentication is off, clients log in this often, and so notice when it is turned on.
 const OPEN_TOKEN_TTL: u64 = 30;
 
@@ -51,19 +53,27 @@ pub(crate) async fn handle(
             .split('/')
             .filter(|segment| !segment.is_empty()),
     );
-    let is_v3 = path.first() == Some(&"v3");
+    let version = match path.first() {
+        Some(&"v3") => 3,
+        Some(&"v2") => 2,
+        _ => 1,
+    };
     let response = async {
         route(
             &api,
             parts.method.as_str(),
             &path,
-            Request::read(&parts, body, is_v3).await?,
+            Request::read(&parts, body, version, api.rules()).await?,
         )
         .await
     };
-    Box::pin(response)
-        .await
-        .unwrap_or_else(|error| failure(&error, is_v3))
+    Box::pin(response).await.unwrap_or_else(|error| {
+        if error.code() == ErrorCode::Unimplemented {
+            let route = format!("{} /nacos/{}", parts.method, path.join("/"));
+            api.service.count_unserved("nacos", &route);
+        }
+        failure(&error, version > 1)
+    })
 }
 
 async fn route(
@@ -83,7 +93,7 @@ async fn route(
         }
         (
             "GET",
-            ["v1", "console", "health", "liveness" | "readiness"]
+            ["v1" | "v2", "console", "health", "liveness" | "readiness"]
             | ["v3", "admin", "core", "state", "liveness" | "readiness"],
         ) => {
             if path.last() == Some(&"readiness") && !api.server.is_listing_complete() {
@@ -92,9 +102,12 @@ async fn route(
                     "this member's view of the instances is incomplete",
                 ));
             }
-            return Ok(request.done("OK"));
+            return Ok(request.done(if request.version == 2 { "ok" } else { "OK" }));
         }
-        ("GET", ["v1", "ns", "operator", "metrics"]) => {
+        (
+            "GET",
+            ["v1" | "v2", "ns", "operator", "metrics"] | ["v3", "admin", "ns", "ops", "metrics"],
+        ) => {
             return Ok(request.data(json!({"status": "UP"})));
         }
         _ => {}
@@ -102,34 +115,13 @@ async fn route(
     let is_beat = path.last() == Some(&"beat") || request.get(&["heartBeat"]) == "true";
     request.identify(api, is_beat).await?;
     match path {
-        ["v1", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
+        ["v1" | "v2", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
             Box::pin(naming::route(api, method, rest, &request, false)).await
         }
         ["v3", "admin", "ns", rest @ ..] => {
             Box::pin(naming::route(api, method, rest, &request, true)).await
         }
-        ["v1", "cs", "configs", rest @ ..]
-        | ["v3", "client" | "admin", "cs", "config", rest @ ..] => {
-            Box::pin(configs::route(
-                api,
-                method,
-                rest,
-                request,
-                path[1] == "admin",
-            ))
-            .await
-        }
-        ["v1", "cs", "history", rest @ ..] | ["v3", "admin", "cs", "history", rest @ ..]
-            if method == "GET" =>
-        {
-            Box::pin(admin::history(api, rest, &request)).await
-        }
-        ["v1", "console", "namespaces"]
-        | ["v3", "admin", "core", "namespace"]
-        | ["v3", "admin", "core", "namespace", "list"] => {
-            Box::pin(admin::namespaces(api, method, &request)).await
-        }
-        _ => Err(unsupported()),
+        _ => Box::pin(configs::routes::route(api, method, path, request)).await,
     }
 }
 
@@ -154,25 +146,25 @@ async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
 }
 
 /// Waits until the server has room for a large response.
-async fn within_budget(encode: impl Fn() -> String) -> String {
+pub(crate) async fn within_budget(encode: impl Fn() -> String) -> String {
     let Ok(held) = budget::read(|| ready(Ok::<_, Infallible>(encode()))).await;
     held.send()
 }
 
 /// Not 404, which clients take for a configuration that does not exist.
-fn unsupported() -> Error {
-    let why = "Quorate does not implement this part of Nacos's API; it has the login, instances and configurations of v1 and v3";
+pub(crate) fn unsupported() -> Error {
+    let why = "Quorate does not implement this part of Nacos's API; the guide 'Moving from Nacos' lists the routes that it has";
     Error::new(ErrorCode::Unimplemented, why)
 }
 
-fn envelope(code: u32, message: &str, data: &str) -> String {
+pub(crate) fn envelope(code: u32, message: &str, data: &str) -> String {
     format!(
         "{{\"code\":{code},\"message\":{},\"data\":{data}}}",
         Value::from(message)
     )
 }
 
-fn failure(error: &Error, is_v3: bool) -> Response {
+fn failure(error: &Error, has_envelope: bool) -> Response {
     let (status, code) = match error.code() {
         ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition => {
             (StatusCode::BAD_REQUEST, 20_002)
@@ -182,12 +174,17 @@ fn failure(error: &Error, is_v3: bool) -> Response {
         ErrorCode::Conflict => (StatusCode::CONFLICT, 20_005),
         code => (quorate_server_api::http::error::status(code), 30_000),
     };
+    failure_with(status, code, error, has_envelope)
+}
+
+/// `code` is Nacos's, for the envelope.
+fn failure_with(status: StatusCode, code: u32, error: &Error, has_envelope: bool) -> Response {
     let message = format!(
         "{}: {}",
         error.code().name(),
         printable(error.message(), MAX_MESSAGE)
     );
-    match is_v3 {
+    match has_envelope {
         true => (
             status,
             retry_after(error),

@@ -1,23 +1,25 @@
-//! The routes of instances and services.
+//! The routes of instances.
 
 use std::collections::BTreeMap;
 
 use axum::response::{IntoResponse, Response};
+use quorate_mapping::instance;
+use quorate_mapping::nacos::update::{Change, Edit};
 use quorate_server_base::clock::now_ms;
-use quorate_types::{Error, ErrorCode, input};
+use quorate_types::{Error, input};
 use serde_json::{Value, json};
 
-use super::request::{Request, paged};
-use super::{JSON, envelope, unsupported, within_budget};
-use crate::host::{Host, Kind};
-use crate::lists::{Selection, page};
+use super::request::Request;
+use super::{JSON, catalog, envelope, services, unsupported, within_budget};
+use crate::host::{self, DEFAULT_BEAT_INTERVAL_MS, Host, Kind, MAX_WEIGHT};
+use crate::lists::{self, Selection};
+use crate::naming::updates::no_instance;
 use crate::{Api, invalid};
 
 const BEAT_ACCEPTED: u32 = 10_200;
 /// These make the client register again, in v1 and in v3.
 const BEAT_UNKNOWN: u32 = 20_404;
 const INSTANCE_NOT_FOUND: u32 = 21_003;
-const DEFAULT_BEAT_INTERVAL_MS: u32 = 5_000;
 
 pub(super) async fn route(
     api: &Api,
@@ -44,43 +46,34 @@ pub(super) async fn route(
                 .list(&api.service.permit(caller)?, &selection.name)
                 .await?;
             let hosts = within_budget(|| selection.hosts(&list)).await;
-            return Ok(request.json(if request.is_v3 {
+            return Ok(request.json(if request.version == 3 {
                 hosts
             } else {
-                selection.service_info(&selection.name.grouped(), &hosts, now_ms())
+                selection.service_info(
+                    &selection.name.grouped(),
+                    &hosts,
+                    selection.is_protected(&list),
+                    now_ms(),
+                )
             }));
         }
         ("GET", ["instance"]) => {
-            let (key, id) = (name.key()?, host(request)?.id()?);
-            let all = Box::pin(api.service.permit(caller)?.weighted_local_instances(&key)).await?;
-            let found = all
-                .into_iter()
-                .find(|(one, _)| one.id == id || one.address == id);
-            let (instance, weight) = found.ok_or_else(|| {
-                Error::new(
-                    ErrorCode::NotFound,
-                    format!("service {key} has no instance {id}"),
-                )
-            })?;
-            return Ok(
-                request.json(crate::host::Shown::new(&name.grouped(), instance, weight).json())
-            );
-        }
-        ("GET", ["service", "list"]) => {
-            let (all, (number, size)) = (
-                api.service_names(caller, &name).await?,
-                request.page(usize::MAX)?,
-            );
-            let (count, names) = (all.len(), page(all, number, size));
-            let items = names
-                .iter()
-                .map(|one| json!({"name": one, "groupName": name.group}))
-                .collect();
-            return Ok(request.data(if request.is_v3 {
-                paged(items, count, (number, size))
-            } else {
-                json!({"count": count, "doms": names})
-            }));
+            let wanted = host(request)?;
+            let (address, cluster) = (wanted.address()?, host::cluster(wanted.zone()));
+            let all = lists::hosts(&api.service.permit(caller)?, &name, true).await?;
+            // A request without a cluster also finds an instance that has a zone.
+            let found = (all.into_iter())
+                .filter(|one| instance::address(&one.ip, one.port) == address)
+                .filter(|one| one.cluster_name == cluster || wanted.zone().is_empty())
+                .min_by_key(|one| one.cluster_name != cluster);
+            let Some(found) = found else {
+                return Err(no_instance(&name.key()?, &wanted.id()?));
+            };
+            let mut detail = json!(found);
+            if request.version == 1 {
+                detail["service"] = name.grouped().into();
+            }
+            return Ok(request.data(detail));
         }
         ("PUT", ["instance", "beat"]) => return Box::pin(beat(api, request)).await,
         ("POST", ["instance"]) if request.flag(&["heartBeat"])? == Some(true) => {
@@ -97,19 +90,80 @@ pub(super) async fn route(
             }
         }
         ("POST", ["instance"]) => drop(
-            api.register(caller, &name.key()?, host(request)?, kind)
+            api.register(caller, &name.key()?, described(request)?, kind)
                 .await?,
         ),
         ("DELETE", ["instance"]) => {
-            api.deregister(caller, &name.key()?, host(request)?.id()?, kind)
+            api.deregister(caller, &name.key()?, &host(request)?, kind)
                 .await?
         }
         ("PUT" | "PATCH", ["instance"]) | ("PUT", ["instance", "partial"]) => {
-            Box::pin(api.update(caller, &name.key()?, host(request)?)).await?
+            let is_partial = method == "PATCH" || path.len() > 1;
+            Box::pin(api.update(caller, &name.key()?, described(request)?, is_partial)).await?;
+            if (method, request.version) == ("PATCH", 2) {
+                return Ok("ok".into_response());
+            }
         }
+        ("PUT", ["instance", "metadata", "batch"]) => {
+            return Box::pin(update_batch(api, request, Edit::Add)).await;
+        }
+        ("DELETE", ["instance", "metadata", "batch"]) => {
+            return Box::pin(update_batch(api, request, Edit::Remove)).await;
+        }
+        ("PUT", ["health"] | ["health", "instance"]) => {
+            let is_healthy = request
+                .flag(&["healthy", "valid"])?
+                .ok_or_else(|| invalid("the request needs healthy=true or healthy=false"))?;
+            Box::pin(api.set_health(caller, &name.key()?, &host(request)?, is_healthy)).await?;
+        }
+        ("POST" | "PUT" | "DELETE", ["service"]) => {
+            return Box::pin(services::change(api, method, request)).await;
+        }
+        ("PUT", ["cluster"]) => return Box::pin(services::change_cluster(api, request)).await,
+        ("GET", _) => return Box::pin(catalog::route(api, path, request)).await,
         _ => return Err(unsupported()),
     }
     Ok(request.done("ok"))
+}
+
+async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Response, Error> {
+    let wanted: Vec<Host> = match request.get(&["instances"]) {
+        "" => Vec::new(),
+        text => serde_json::from_str(text).map_err(|error| {
+            invalid(format!(
+                "'instances' must be a JSON array of instances: {error}"
+            ))
+        })?,
+    };
+    let entries = match request.get(&["metadata"]) {
+        "" => return Err(invalid("the request needs metadata")),
+        text => host::metadata(metadata(text)?),
+    };
+    let change = Change {
+        metadata: Some((edit, entries)),
+        ..Change::default()
+    };
+    let updated = api
+        .update_batch(
+            &request.caller,
+            &request.name("serviceName").key()?,
+            &wanted,
+            &change,
+        )
+        .await?;
+    let updated = Vec::from_iter(updated.iter().map(|one| {
+        let kind = if host::is_persistent(&one.metadata) {
+            "persist"
+        } else {
+            "ephemeral"
+        };
+        format!(
+            "{}:unknown:{}:{kind}",
+            one.address,
+            host::cluster(&one.zone)
+        )
+    }));
+    Ok(request.data(json!({"updated": updated})))
 }
 
 /// A beat that describes its instance registers it if it is unknown.
@@ -118,9 +172,14 @@ async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let described = Some(request.get(&["beat"]))
         .filter(|text| !text.is_empty())
         .map(serde_json::from_str::<Host>);
-    let described = described
+    let mut described = described
         .transpose()
         .map_err(|error| invalid(format!("invalid beat: {error}")))?;
+    if let Some(host) = &mut described
+        && host.cluster.as_ref().is_none_or(String::is_empty)
+    {
+        host.cluster = Some(request.get(&["clusterName"]).to_owned());
+    }
     let id = described
         .as_ref()
         .map_or_else(|| host(request)?.id(), Host::id)?;
@@ -131,11 +190,30 @@ async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
         (ttl_ms, _) => ttl_ms,
     };
     // No light beats: a full one registers the instance at once after a restart.
-    Ok(request.data(json!({
+    let response = json!({
         "code": if ttl_ms.is_some() { BEAT_ACCEPTED } else { BEAT_UNKNOWN },
         "clientBeatInterval": ttl_ms.map_or(DEFAULT_BEAT_INTERVAL_MS, |ttl_ms| (ttl_ms / 3).min(DEFAULT_BEAT_INTERVAL_MS)),
         "lightBeatEnabled": false,
-    })))
+    });
+    // v2 has no envelope here.
+    Ok(match request.version {
+        2 => (JSON, response.to_string()).into_response(),
+        _ => request.data(response),
+    })
+}
+
+/// The instance of a registration or an update.
+fn described(request: &Request<'_>) -> Result<Host, Error> {
+    let host = host(request)?;
+    if host
+        .weight
+        .is_some_and(|weight| !(0.0..=MAX_WEIGHT).contains(&weight))
+    {
+        return Err(invalid(format!(
+            "the weight must be from 0 to {MAX_WEIGHT}"
+        )));
+    }
+    Ok(host)
 }
 
 fn host(request: &Request<'_>) -> Result<Host, Error> {
@@ -154,7 +232,7 @@ fn host(request: &Request<'_>) -> Result<Host, Error> {
 }
 
 /// A JSON object, or `KEY=VALUE,KEY=VALUE`.
-fn metadata(text: &str) -> Result<BTreeMap<String, Value>, Error> {
+pub(super) fn metadata(text: &str) -> Result<BTreeMap<String, Value>, Error> {
     let pair = |item: &str| {
         item.split_once('=')
             .map(|(key, value)| (key.to_owned(), value.into()))

@@ -1,0 +1,119 @@
+//! Changes of instances and services that need no connection. The instances with beats are here.
+//!
+//! - `persistent`: the instances that the servers keep; `services`: the settings of services and clusters;
+//! - `updates`: Nacos's updates of instances; `overrides`: their meaning under legacy rules.
+
+mod overrides;
+mod persistent;
+pub(crate) mod services;
+pub(crate) mod updates;
+
+use quorate_auth::ServiceRight::{self, Operate, Register};
+use quorate_proto::v1;
+use quorate_server_service::Caller;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use crate::host::{self, Host, Kind};
+use crate::{Api, Rules, invalid};
+
+impl Api {
+    /// Nacos has one right to write, which a service's own programs and its operators both use.
+    pub(crate) fn right_to_write(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+    ) -> Result<ServiceRight, Error> {
+        let user = self.service.permit(caller)?;
+        let has = |right| user.require(service, right).map(|()| right);
+        has(Operate).or_else(|_| has(Register))
+    }
+
+    /// Returns the instance's TTL in ms.
+    pub(crate) async fn register(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        host: Host,
+        kind: Kind,
+    ) -> Result<u32, Error> {
+        let instance = host.into_instance(kind)?;
+        if kind == Kind::Persistent {
+            Box::pin(self.define(caller, service, &instance.id, Some(&instance))).await?;
+            return Ok(instance.ttl.as_millis());
+        }
+        let request = v1::RegisterRequest {
+            service: Some(service.into()),
+            instance: Some((&instance).into()),
+            majority: false,
+        };
+        Ok(self
+            .service
+            .registry()
+            .register(caller, request)
+            .await?
+            .ttl_ms)
+    }
+
+    /// Returns the instance's TTL in ms, or `None` if its client must register it again.
+    pub(crate) async fn beat(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        id: String,
+    ) -> Result<Option<u32>, Error> {
+        match self
+            .service
+            .registry()
+            .heartbeat(
+                caller,
+                v1::HeartbeatRequest {
+                    service: Some(service.into()),
+                    id,
+                },
+            )
+            .await
+        {
+            Err(error) if matches!(error.code(), ErrorCode::NotFound | ErrorCode::Conflict) => {
+                Ok(None)
+            }
+            response => Ok(Some(response?.ttl_ms)),
+        }
+    }
+
+    /// Succeeds also if there is no such instance.
+    pub(crate) async fn deregister(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        host: &Host,
+        kind: Kind,
+    ) -> Result<(), Error> {
+        self.service.permit(caller)?.require(service, Register)?;
+        let mut id = host.id()?;
+        // Nacos finds the instance by its address alone, so scripts leave the cluster out.
+        if host.zone().is_empty()
+            && self.rules() == Rules::Current
+            && self.server.instance(service, &id).await.is_none()
+        {
+            let all = Box::pin(self.registered(service)).await.unwrap_or_default();
+            let found = all.into_iter().find(|one| {
+                one.id == host::id(&id, &one.zone)
+                    && host::is_persistent(&one.metadata) == (kind == Kind::Persistent)
+            });
+            id = found.map_or(id, |one| one.id);
+        }
+        if kind == Kind::Persistent {
+            return Box::pin(self.define(caller, service, &id, None)).await;
+        }
+        let request = v1::DeregisterRequest {
+            service: Some(service.into()),
+            id,
+        };
+        match self.service.registry().deregister(caller, request).await {
+            Err(error) if error.code() == ErrorCode::FailedPrecondition => {
+                Err(invalid("the instance is persistent; pass ephemeral=false"))
+            }
+            response => response.map(drop),
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Under legacy rules, an update's `enabled` and `weight` are overrides, which last until another update clears them.
+
+use std::collections::HashSet;
+
+use quorate_auth::ServiceRight::Operate;
+use quorate_mapping::nacos::update::Change;
+use quorate_proto::v1::decision::What;
+use quorate_proto::v1::r#override::Effect;
+use quorate_proto::{convert, v1};
+use quorate_server_base::version::PROTOCOL_EXTENSIONS;
+use quorate_server_catalog::catalog::{self, NACOS_AUTHOR};
+use quorate_server_service::{Caller, RegistryChange};
+use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
+
+use super::updates::no_instance;
+use crate::host::{self, Shown};
+use crate::{Api, failed, signature};
+
+/// The targets that cover some instances. A worker's id is new with each connection, so its target has its address.
+fn targets<'a>(
+    service: &ServiceKey,
+    instances: impl IntoIterator<Item = &'a Instance>,
+) -> HashSet<v1::OverrideTarget> {
+    HashSet::from_iter(instances.into_iter().map(|one| {
+        v1::OverrideTarget {
+            namespace: service.namespace().to_owned(),
+            service: service.name().to_owned(),
+            id: one.endpoint_id().into_owned(),
+            zone: if one.endpoint_id() == one.id {
+                ""
+            } else {
+                &one.zone
+            }
+            .to_owned(),
+            ..Default::default()
+        }
+    }))
+}
+
+/// Also those of the instances that may have left the address since.
+fn possible_targets(
+    service: &ServiceKey,
+    named: &Instance,
+    live: &[Instance],
+) -> HashSet<v1::OverrideTarget> {
+    let worker = Instance {
+        id: format!("{}#{}", named.address, u32::MAX),
+        ..named.clone()
+    };
+    targets(service, live.iter().chain([named, &worker]))
+}
+
+impl Api {
+    /// The instances with the address and zone of `named`, before overrides. Other protocols have ids of their own.
+    pub(super) async fn instances_at(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        named: &Instance,
+    ) -> Result<Vec<Instance>, Error> {
+        let own = convert::instance(self.server.instance(service, &named.id).await).ok();
+        let request = v1::ExplainRequest {
+            namespace: service.namespace().to_owned(),
+            service: service.name().to_owned(),
+            id: named.address.clone(),
+            all_matches: true,
+            ..Default::default()
+        };
+        let stories = match Box::pin(self.service.registry().explain(caller, request)).await {
+            Err(_) if own.is_some() => Vec::new(),
+            response => response?.stories,
+        };
+        let all = stories
+            .into_iter()
+            .filter_map(|story| convert::instance(story.instance).ok());
+        let all = Vec::from_iter(all.filter(|one| {
+            one.address == named.address && one.zone == named.zone && one.region().is_none()
+        }));
+        Ok(if all.is_empty() {
+            Vec::from_iter(own)
+        } else {
+            all
+        })
+    }
+
+    pub(super) async fn update_by_overrides(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        named: &Instance,
+        change: Change,
+    ) -> Result<(), Error> {
+        self.service.permit(caller)?.require(service, Operate)?;
+        let live = self.instances_at(caller, service, named).await?;
+        // An instance that is away can still be enabled.
+        if live.is_empty() && change.enabled != Some(true) {
+            return Err(no_instance(service, &named.id));
+        }
+        // No override can enable an instance or change its metadata.
+        let can_enable = self.server.cluster_version() >= PROTOCOL_EXTENSIONS
+            && live
+                .iter()
+                .any(|one| one.status == InstanceStatus::Draining);
+        let rest = Change {
+            enabled: change.enabled.filter(|enabled| *enabled && can_enable),
+            weight: None,
+            metadata: change.metadata.filter(|(_, given)| {
+                !given.is_empty()
+                    && live
+                        .iter()
+                        .any(|one| Shown::new("", one.clone(), None).metadata != *given)
+            }),
+        };
+        if rest.enabled.is_some() || rest.metadata.is_some() {
+            self.store_updates(caller, service, &live, &rest).await?;
+        }
+        let enabled = change
+            .enabled
+            .map(|enabled| (Effect::OutOfService(true), !enabled));
+        let weight = change.weight.map(host::weight).map(|weight| {
+            (
+                Effect::Weight(weight.into()),
+                live.iter().any(|own| own.weight != weight),
+            )
+        });
+        for (effect, is_set) in enabled.into_iter().chain(weight) {
+            let all = if is_set {
+                targets(service, &live)
+            } else {
+                possible_targets(service, named, &live)
+            };
+            for target in all {
+                let one = v1::Override {
+                    target: Some(target),
+                    effect: Some(effect),
+                    signature: None,
+                };
+                self.set_override(caller, one, is_set).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The overrides that updates have left under legacy rules, and that would outrank this one.
+    pub(super) fn outdated_overrides(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        named: &Instance,
+        live: &[Instance],
+        change: &Change,
+    ) -> Result<Vec<v1::Override>, Error> {
+        let (mut all, targets) = (
+            catalog::overrides(&self.server.catalog()),
+            possible_targets(service, named, live),
+        );
+        all.retain(|one| {
+            let is_changed = match one.effect {
+                Some(Effect::Weight(_)) => change.weight.is_some(),
+                _ => change.enabled.is_some(),
+            };
+            is_changed
+                && one
+                    .signature
+                    .as_ref()
+                    .is_some_and(|signature| signature.by == NACOS_AUTHOR)
+                && one
+                    .target
+                    .as_ref()
+                    .is_some_and(|target| targets.contains(target))
+        });
+        if !all.is_empty() {
+            self.service.permit(caller)?.require(service, Operate)?;
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn set_override(
+        &self,
+        caller: &Caller,
+        one: v1::Override,
+        is_set: bool,
+    ) -> Result<(), Error> {
+        let change = match is_set {
+            true => RegistryChange::Decision(What::SetOverride(one)),
+            false => RegistryChange::ClearOverride(one),
+        };
+        match Box::pin(self.service.change_registry(caller, &change, signature(""))).await {
+            Err(error) if !is_set && error.code() == ErrorCode::NotFound => Ok(()),
+            result => result.map_err(failed),
+        }
+    }
+}
