@@ -115,12 +115,13 @@ def test_an_explicit_loopback_address_stays_with_a_warning(hosts):
 def test_the_agent_routes_mean_one_host(hosts):
     a, b, member = hosts.a, hosts.b, hosts.member
     for host, name in [(a, "web"), (b, "web"), (b, "only-b"), (member, "direct")]:
-        host.register(name, Check={"TTL": "10m"})
+        host.register(name, Address=host.ip, Check={"TTL": "10m"})
     assert b.put("check/pass/service:web") == 200
     member.expect("web", {a.ip: "critical", b.ip: "passing"})
+    assert len({one["Node"] for one in member.get("catalog/service/web")}) == 2
     for at in ("127.0.0.1", a.ip):
-        assert {one["Address"] for one in a.get("agent/services", at).values()} == {a.ip}
-        assert {one["Node"] for one in a.get("agent/checks", at).values()} == {a.ip}
+        assert {one["Address"] for one in a.get("agent/services", at).values()} - {""} == {a.ip}
+        assert [one["Status"] for one in a.get("agent/checks", at).values()] == ["critical"]
     assert hosts.other.get("agent/service/web", a.ip)["Address"] == a.ip
     assert hosts.other.put("service/deregister/only-b", at=a.ip) == 404
     assert a.get("agent/self")["Member"]["Addr"] == a.ip
@@ -133,7 +134,8 @@ def test_the_agent_routes_mean_one_host(hosts):
     for name in a.get("agent/services"):
         assert a.put(f"service/deregister/{name}") == 200
     member.expect("web", {b.ip: "passing"})
-    assert {"web", "only-b", "direct"} <= set(member.get("agent/services"))
+    assert {"web", "only-b", "direct"} <= set(member.get("catalog/services"))
+    assert set(member.get("agent/services")) == {"direct"}
 
 
 def test_checks_run_on_the_host_and_the_members_stand_in(hosts):

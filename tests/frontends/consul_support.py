@@ -37,6 +37,17 @@ class Agent:
     def register(self, body, **options):
         return self.put("service/register", body, **options)
 
+    def write(self, path, body, expect=200, **headers):
+        """A PUT outside the agent routes. Returns its JSON, or the text of its error."""
+        status, text = self.http(path, body, "PUT", **headers)
+        assert status == expect, text
+        return json.loads(text) if status in (200, 409) else text
+
+    def native(self, service):
+        """The status of each instance by its address, as the SDKs see it."""
+        instances = json.loads(self.server.http(f"/v1/services/{service}")[1]).get("instances", [])
+        return {one["address"]: one["status"] for one in instances}
+
     def statuses(self, service, **headers):
         """The worst status of each instance by its ID, or None if the query fails."""
         status, text = self.http(f"health/service/{service}", **headers)
@@ -44,7 +55,7 @@ class Agent:
             return None
         order = ["passing", "warning", "critical"].index
         return {
-            entry["Service"]["ID"]: max((check["Status"] for check in entry["Checks"]), key=order)
+            entry["Service"]["ID"]: max((check["Status"] for check in entry["Checks"]), key=order, default="passing")
             for entry in json.loads(text)
         }
 

@@ -67,7 +67,7 @@ def test_no_state_is_lost_when_members_write_an_instances_checks_at_once(servers
 
     with ThreadPoolExecutor(6) as pool:
         list(pool.map(start, range(30)))
-    until("all checks pass", lambda: all(len(one.get("health/state/passing")) == 4 * 30 for one in members))
+    until("all checks pass", lambda: all(len(one.get("health/state/passing?filter=CheckID!=serfHealth")) == 4 * 30 for one in members))
 
 
 def test_heartbeats_keep_a_check_passing_and_wake_no_blocking_query(agent):
@@ -192,7 +192,6 @@ def test_a_check_is_added_and_removed_by_itself(agent):
     assert live(agent, "grown") == [("up", 100)]
     agent.put("check/deregister/disk", expect=404)
     agent.put("check/register", {"Name": "lost", "TTL": "1m", "ServiceID": "nobody"}, expect=404)
-    assert "ServiceID" in agent.put("check/register", {"Name": "node", "TTL": "1m"}, expect=400)
 
 
 def test_an_instances_health_is_a_status_code(agent):

@@ -58,7 +58,7 @@ def test_any_member_serves_a_registration_and_a_minority_goes_on(servers):
         time.sleep(0.1)
     expected = {"beating": "warning", "moved": "passing", "plain": "passing", "ttl": "passing"}
     assert one.statuses("web") == expected
-    assert list(one.get("catalog/services")) == ["web"]
+    assert list(one.get("catalog/services")) == ["consul", "web"]
 
     # The majority comes back without this member, and takes an identical registration meanwhile.
     one.server.pause()

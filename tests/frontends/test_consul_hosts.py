@@ -30,7 +30,7 @@ def listed(agent, service):
 def test_each_host_has_its_own_instance_of_one_id(hosts):
     a, b, stranger = hosts
     for host in (a, b, b):
-        host.register({"Name": "web", "Port": 80, "Check": PASSING})
+        host.register({"Name": "web", "Address": host.ip, "Port": 80, "Check": PASSING})
     assert listed(a, "web") == {11: "passing", 12: "passing"}
     instances = json.loads(a.server.http("/v1/services/web")[1])["instances"]
     assert {one["id"] for one in instances} == {"web", "web@127.0.0.12"}
@@ -48,6 +48,7 @@ def test_each_host_has_its_own_instance_of_one_id(hosts):
     a.put("check/fail/service:web", expect=404)
     stranger.put("check/pass/service:web")
     assert listed(a, "web") == {12: "passing"}
+    stranger.put("check/fail/service:web")
     stranger.put("service/deregister/web")
     assert listed(a, "web") == {}
 

@@ -55,7 +55,6 @@ def test_a_user_sees_and_changes_only_its_services(agent):
     for path in ("service/deregister/secret", "service/maintenance/secret?enable=1", "check/pass/service:secret"):
         agent.put(path, expect=403, **SHOP)
     agent.register({"Name": "secret", "ID": "new"}, expect=403, **SHOP)
-    agent.register({"Name": "shop", "ID": "secret"}, expect=403, **SHOP)
     assert agent.statuses("secret", **ROOT) == {"secret": "critical"}
     agent.put("service/deregister/shop", **SHOP)
 
@@ -73,6 +72,43 @@ def test_a_request_without_a_token_finds_nothing_and_changes_nothing(agent):
         agent.put(path, expect=403)
     index = agent.client.catalog.services()[0]
     assert agent.client.catalog.services(index=index, wait="50ms") == (index, {})
+
+
+def test_another_teams_id_on_the_same_host_is_no_obstacle_and_stays_hidden(agent):
+    body = {"ID": "8080", "Check": {"TTL": "10m"}}
+    agent.register(body | {"Name": "payroll"}, **ROOT)
+    for path in ("service/deregister/8080", "check/pass/service:8080"):
+        assert "payroll" not in agent.put(path, expect=403, **SHOP)
+    for _ in range(2):
+        agent.register(body | {"Name": "shop"}, **SHOP)
+    agent.put("check/pass/service:8080", **SHOP)
+    assert agent.checks("shop", **SHOP) == {"service:8080": "passing"}
+    agent.put("service/deregister/8080", **SHOP)
+    assert (agent.statuses("shop", **SHOP), agent.statuses("payroll", **ROOT)) == ({}, {"8080": "critical"})
+
+
+def test_a_node_needs_its_own_right_and_a_transaction_needs_all(agent):
+    node, service = {"Node": "n", "Address": "127.0.0.9"}, {"Service": "shop", "ID": "x"}
+    assert "_consul-node" in agent.write("catalog/register", node | {"Service": service}, 403, **SHOP)
+    agent.write("catalog/register", node | {"Service": {"Service": "ledger", "ID": "x"}}, **ROOT)
+    assert agent.get("catalog/node/n", **SHOP) is None
+    for path, body in [
+        ("catalog/register", node | {"Address": "127.0.0.10"}),
+        ("catalog/register", node | {"Check": {"Name": "off"}}),
+        ("catalog/register", node | {"Check": {"Name": "off", "ServiceID": "x"}}),
+        ("catalog/deregister", node),
+        ("catalog/deregister", node | {"ServiceID": "x"}),
+        ("agent/maintenance?enable=true", None),
+        ("agent/check/register", {"Name": "off", "TTL": "1m"}),
+        ("txn", [{"Service": {"Verb": "set", "Node": "n", "Service": service}}, {"KV": {"Verb": "set", "Key": "k"}}]),
+    ]:
+        assert "ledger" not in agent.write(path, body, 403, **SHOP), body
+    agent.write("txn", [{"Service": {"Verb": "get", "Node": "n", "Service": service}}], 409, **SHOP)
+    agent.write("catalog/register", node | {"Service": service}, **SHOP)
+    assert agent.statuses("SHOP", **SHOP) == {"x": "passing"}
+    agent.write("catalog/deregister", node | {"ServiceID": "x"}, **SHOP)
+    assert (agent.statuses("shop", **SHOP), agent.statuses("ledger", **ROOT)) == ({}, {"x": "passing"})
+    assert agent.http("health/service/LEDGER", **SHOP)[0] == 403
 
 
 def test_another_teams_id_on_another_host_is_no_obstacle(agent):

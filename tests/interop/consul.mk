@@ -42,3 +42,24 @@ INTEROP_PARTS += interop-consul-partition
 # Use one ID from two hosts, on the two sides of a partition.
 interop-consul-partition: debug $(VENV)/created
 	$(INTEROP_PYTEST) tests/interop/test_consul_partition.py
+
+# The tests of Consul's Go client, with the two changes of their helpers that consul_api/without-connect.sed explains.
+$(INTEROP_DIR)/consul-api/api.test: tests/interop/consul_api/without-connect.sed
+	$(call need,go version,install Go to build the tests of the Consul client)
+	rm -rf $(@D) && cd / && go mod download github.com/hashicorp/consul/api@v1.32.1
+	mkdir -p $(@D) && cp -r --no-preserve=mode "$$(go env GOMODCACHE)/github.com/hashicorp/consul/api@v1.32.1/." $(@D)
+	sed -i -f $< $(@D)/api_test.go
+	cd $(@D) && go mod edit -dropreplace github.com/hashicorp/consul/sdk && go test -mod=mod -vet=off -c -o api.test .
+
+.PHONY: interop-consul-api
+INTEROP_PARTS += interop-consul-api
+# Run those tests against the server.
+interop-consul-api: debug $(VENV)/created $(INTEROP_DIR)/consul-api/api.test
+	$(call need,unshare --map-root-user --net true,allow unprivileged user namespaces)
+	$(INTEROP_PYTEST) -s tests/interop/test_consul_api.py
+
+.PHONY: interop-consul-nodes
+INTEROP_PARTS += interop-consul-nodes
+# Use nodes and their transactions with three members and edge nodes.
+interop-consul-nodes: debug $(VENV)/created
+	$(INTEROP_PYTEST) tests/interop/test_consul_nodes_cluster.py

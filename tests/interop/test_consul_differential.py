@@ -1,7 +1,10 @@
 """The same requests, and the same program with Consul's Go client, against Consul and against the server."""
 
 import json
+import os
+import random
 import re
+from urllib.parse import quote
 
 import pytest
 from consul_support import Agent, Backend, agents
@@ -124,6 +127,95 @@ def test_several_checks_and_their_own_routes_are_consuls(both, servers):
     ]
     queries = ["health/service/many", "health/service/many?passing", "catalog/service/many", "agent/checks"]
     compare(both, steps, [*queries, "agent/health/service/id/many", "agent/health/service/name/many"])
+
+
+def test_node_checks_and_maintenance_are_consuls(both):
+    steps = [
+        ("service/register", {"Name": "On Node", "Address": "127.0.0.1", "Check": {"TTL": "9h", "Status": "passing"}}),
+        ("check/register", {"Name": "disk", "TTL": "10m", "Notes": "of the host"}),
+        ("check/warn/disk", None),
+        ("check/pass/disk", None),
+        ("maintenance?enable=true&reason=why", None),
+        ("check/deregister/disk", None),
+        ("maintenance?enable=false", None),
+        ("service/deregister/On%20Node", None),
+    ]
+    queries = ["health/service/on%20node", "health/service/On%20Node?passing", "health/state/critical", "agent/checks"]
+    compare(both, steps, [*queries, "agent/health/service/id/On%20Node?format=text"])
+
+
+NODES = ["ext-1", "ext-2"]
+FILTERS = {
+    "health/service/db": [
+        "Node.Meta.Rack == a",
+        "Checks.Status == warning or Service.Port != 1",
+        "x in Service.Tags and not Service.Meta is empty",
+        "Service.Weights.Passing == 1000",
+    ],
+    "catalog/service/DB": ["ServiceTags is empty", 'NodeMeta["Rack"] != a', 'ServiceAddress == ""'],
+    "catalog/nodes": ['Node matches "^ext"', "Rack in Meta"],
+    "catalog/node/ext-1": ["Tags contains y"],
+    "health/state/any": ['ServiceID == "" and CheckID != serfHealth'],
+    "health/checks/db": ["Status != passing"],
+}
+
+
+def random_catalog_write(pick):
+    name, service_id = pick(NODES), pick(["a", "b"])
+    node, meta = {"Node": name, "Address": pick(["127.0.0.31", "127.0.0.32"])}, pick([{}, {"Rack": "a"}, {"Rack": "b"}])
+    # Consul copies a service's name and tags into its checks only when those are written, so they follow from the ID.
+    service = {"ID": service_id, "Service": "db", "Tags": {"a": ["x", "y"], "b": []}[service_id], "Port": pick([1, 2])}
+    service |= {"Address": pick(["", "127.0.0.33"]), "Meta": pick([{}, {"Key": "v"}])}
+    service["Weights"] = {"Passing": pick([1, 1000]), "Warning": 1}
+    check = {"Node": name, "CheckID": pick("cde"), "Name": "Check", "ServiceID": pick(["", service_id])}
+    check["Status"] = pick(["passing", "passing", "warning", "critical"])
+    verbs = ["set", "set", "get", "delete", "delete-cas"]
+    operations = [
+        {"Node": {"Verb": pick([*verbs, "cas"]), "Node": node | {"Meta": meta}}},
+        {"Service": {"Verb": pick(verbs), "Node": name, "Service": service}},
+        {"Check": {"Verb": pick([*verbs, "cas"]), "Check": check}},
+        {"KV": {"Verb": pick(["set", "get", "delete"]), "Key": "beside"}},
+    ]
+    chosen = [pick(operations) for _ in range(pick([1, 2, 3]))]
+    if operations[1] in chosen and operations[1]["Service"]["Verb"] == "set":
+        # Consul 1.7 reports success for a service that it has not stored for want of a node.
+        operations[0]["Node"]["Verb"] = "set"
+        chosen.insert(0, operations[0])
+    parts = {"NodeMeta": meta, "Service": pick([None, service, service]), "Check": pick([None, check])}
+    return pick(
+        [
+            ("catalog/register", node | parts),
+            ("catalog/register", node | parts | {"SkipNodeUpdate": True}),
+            ("catalog/deregister", node | pick([{}, {"ServiceID": service_id}, {"CheckID": check["CheckID"]}])),
+            ("txn", chosen),
+        ]
+    )
+
+
+def with_nodes(agent, query):
+    """As `response`, but with the nodes, which are the client's own here."""
+    text = json.dumps(agent.get(query)).replace('"Node":', '"OwnNode":').replace('"NodeMeta":', '"OwnMeta":')
+    return comparable(json.loads(text))
+
+
+def test_random_catalog_writes_and_filters_are_consuls(both):
+    seed = int(os.environ.get("SEED", "0"))
+    pick = random.Random(seed).choice
+    queries = [f"{path}?filter={quote(one)}" for path, filters in FILTERS.items() for one in filters]
+    queries += [f"{path}/{node}" for path in ("catalog/node", "health/node") for node in NODES]
+    queries += ["health/service/db", "health/service/db?passing", "catalog/services?node-meta=Rack:a"]
+    for step in range(300):
+        path, body = random_catalog_write(pick)
+        what = f"seed {seed}, step {step}: {path} {body}"
+        # Consul reports bad input as 500.
+        ours, theirs = (agent.http(path, body, "PUT") for agent in both)
+        assert ours[0] == {500: 400}.get(theirs[0], theirs[0]), (what, ours, theirs)
+        for query in queries:
+            assert with_nodes(both[0], query) == with_nodes(both[1], query), (query, what)
+        assert both[0].http("kv/beside")[0] == both[1].http("kv/beside")[0], what
+    for agent in both:
+        for node in NODES:
+            agent.write("catalog/deregister", {"Node": node})
 
 
 def test_a_probe_sends_consuls_request(both, servers):

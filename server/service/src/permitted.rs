@@ -4,7 +4,6 @@
 //! that it needs. So a handler that skips a check has nothing to call. A front end's background tasks and shared caches
 //! use the [`Trusted`] that it gets at its start.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use std::time::Duration;
 use quorate_auth::ServiceRight::{self, Discover, Operate, Register};
 use quorate_auth::{Actor, AuthError};
 use quorate_opaque::Opaque;
-use quorate_proto::log::{Amendment, Document};
+use quorate_proto::log::Amendment;
 
 use quorate_proto::{convert, v1};
 use quorate_registry::{
@@ -34,6 +33,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::consul::Combined;
 use crate::registry_admission::scope_of;
 use crate::site::Site;
 use crate::{Caller, User, audit};
@@ -41,7 +41,7 @@ use crate::{Caller, User, audit};
 /// An authenticated user's access, or anybody's while authentication is off. Each check reads the newest rights.
 #[derive(Clone)]
 pub struct Permitted {
-    site: Opaque<Site>,
+    pub(crate) site: Opaque<Site>,
     /// `None` for the server itself.
     user: Option<User>,
 }
@@ -262,7 +262,7 @@ impl Permitted {
 
 /// Changes of the catalog, which need a quorum.
 impl Permitted {
-    fn plan_replacement(
+    pub(crate) fn plan_replacement(
         catalog: &Catalog,
         change: Replacement,
     ) -> Result<Option<(Amendment, Option<v1::AuditRecord>)>, Error> {
@@ -452,35 +452,19 @@ impl Trusted {
         let mut turn = self.site.member()?.catalog_turn(None).await;
         loop {
             let (before, planned) = plan();
-            // Each replacement meets the limits as those before it have left them.
-            let mut after = before.clone();
-            let (mut names, mut records) = (BTreeSet::new(), Vec::new());
+            let mut combined = Combined::new(before);
             let results = Vec::from_iter(planned.into_iter().map(|one| {
                 let (replacement, result) = one?;
-                let planned = replacement.map(|one| Permitted::plan_replacement(&after, one));
-                if let Some((amendment, record)) = planned.transpose()?.flatten() {
-                    names.extend(amendment.put.iter().map(|one| one.name.clone()));
-                    names.extend(amendment.delete.iter().cloned());
-                    records.extend(record);
-                    after.amend(amendment);
-                }
+                replacement.map(|one| combined.add(one)).transpose()?;
                 Ok(result)
             }));
-            if names.is_empty() {
+            if combined.is_empty() {
                 return Ok(results);
             }
-            let mut amendment = catalog::unchanged(&before);
-            for name in names {
-                match after.get(&name).map(<[u8]>::to_vec) {
-                    Some(content) => amendment.put.push(Document { name, content }),
-                    None => amendment.delete.push(name),
-                }
-            }
+            let amendment = combined.amendment();
             let amended = turn.amend(Actor::Server, Vec::new(), amendment).await;
             if amended.map_err(|status| to_error(&status))? {
-                for record in records {
-                    audit::log(&record.action, &record.signature.unwrap_or_default());
-                }
+                combined.log();
                 return Ok(results);
             }
         }

@@ -1,10 +1,11 @@
 //! Consul's catalog, health and agent API, on the addresses of `--listen-consul`.
 //!
 //! - `api`: the routes and their documents; `service`: the operations; `sender`: a request's host;
-//! - `record`, `status`: a registration, and the states of its checks, in an instance's metadata.
+//! - `record`, `status`: a registration, and the states of its checks, in an instance's metadata; `node`: nodes.
 
 mod api;
 mod methods;
+mod node;
 mod record;
 mod sender;
 mod service;
@@ -17,12 +18,14 @@ use std::sync::atomic::Ordering;
 use axum::extract::Request;
 use axum::middleware::map_request;
 use clap::Arg;
+use quorate_mapping::consul::{SERVERS, check_node_meta};
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
-use quorate_server_base::failure::Failure;
+use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_config::{Config, FrontEndPort, FrontEndSettings};
 use tokio::sync::Notify;
 
+use self::node::Node;
 use self::service::ConsulService;
 use self::settings::ConsulArguments;
 
@@ -50,8 +53,10 @@ impl FrontEnd for Consul {
                 "status/leader",
                 "agent/self",
             ];
-            path.strip_prefix("/v1/")
-                .is_some_and(|rest| queries.iter().any(|query| rest.starts_with(query)))
+            let rest = path.strip_prefix("/v1/").unwrap_or_default();
+            let service = queries.iter().find_map(|query| rest.strip_prefix(query));
+            // Only a member knows the servers.
+            service.is_some_and(|service| !service.eq_ignore_ascii_case(SERVERS))
         }
     }
 
@@ -93,7 +98,19 @@ impl FrontEnd for Consul {
         let first_use = Arc::new(Notify::new());
         let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
         server.set_consul_datacenter(datacenter);
+        let node = Node {
+            id: self.0.consul_node_id.clone().unwrap_or_default(),
+            meta: self.0.consul_node_meta.iter().cloned().collect(),
+            ..Node::default()
+        };
+        check_node_meta(&node.meta)
+            .map_err(|error| Failure::new(Exit::Usage, format!("--consul-node-meta: {}", error.message())))?;
         let consul = if server.is_edge() {
+            if node != Node::default() {
+                let why = "--consul-node-meta and --consul-node-id are for members; send this edge node's name, \
+                           Address and NodeMeta to /v1/catalog/register";
+                return Err(Failure::new(Exit::Usage, why));
+            }
             let (consul, task) = ConsulService::on_edge(service, server, datacenter.to_owned());
             if !self.0.listen_consul.is_empty() {
                 host.tasks.spawn(task);
@@ -101,9 +118,9 @@ impl FrontEnd for Consul {
             consul
         } else {
             let pending = host.config.data_dir.join(PENDING_DIRECTORY);
-            let (consul, has_held_changes, task) = ConsulService::open(service, server, pending)?;
+            let (consul, has_work, task) = ConsulService::open(service, server, pending, node)?;
             // Without --listen-consul, a member still stores acknowledged changes, and serves what edge nodes forward.
-            if has_held_changes || !self.0.listen_consul.is_empty() {
+            if has_work || !self.0.listen_consul.is_empty() {
                 first_use.notify_one();
             }
             let first_use = Arc::clone(&first_use);

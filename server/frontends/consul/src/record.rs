@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 
+pub(crate) use quorate_mapping::consul::CheckStatus;
+use quorate_mapping::consul::NODE_MAINTENANCE;
+pub(crate) use quorate_mapping::instance::Metadata;
 use quorate_proto::v1::HostAgent;
 use quorate_server_base::address;
 use quorate_server_service::is_same_host;
-use quorate_types::input;
 use serde::{Deserialize, Serialize};
 
-pub(crate) type Metadata = BTreeMap<String, String>;
+use crate::node::{External, Node, ReportedCheck};
 
-/// How the keys below start.
-pub(crate) const PREFIX: &str = "consul.";
-/// A JSON array, or comma-separated text. Any provider may set it.
-pub(crate) const TAGS: &str = "consul.tags";
 /// A [`Record`] in JSON. It marks the persistent instances that Consul's API may change.
 pub(crate) const RECORD: &str = "consul.registration";
 /// The worst [`CheckStatus`] of a live instance's checks.
@@ -53,15 +51,30 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) given: Given,
 
-    /// The edge node on whose host it was registered. Needs cluster version 6.
+    // The fields below need cluster version 6.
+    /// The edge node on whose host it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) agent: Option<Agent>,
+    /// Without one, its node is the host in its address.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) node: Option<Box<Node>>,
+    /// Whether it stores a node, and is no instance to Consul's clients.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_node: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) external: Option<External>,
+    /// The checks of its node that do not pass, by ID. They count in the status that other protocols see.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) node_failures: BTreeMap<String, CheckStatus>,
+    /// Whether another user's service had its ID on its host, so that only the service tells the two apart.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) shares_id: bool,
 }
 
 /// A [`HostAgent`] on disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Agent {
-    name: String,
+    pub(crate) name: String,
     pub(crate) address: String,
     pub(crate) source: String,
 }
@@ -117,6 +130,19 @@ pub(crate) struct Given {
     pub(crate) enable_tag_override: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) locality: Option<Locality>,
+
+    // The fields below need cluster version 6.
+    /// The service's name, if it is too long for the stored one to spell.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) name: Option<String>,
+    /// In Consul's unit, if one is too large for an instance.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) weights: Option<[u16; 2]>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) socket_path: String,
+    /// Whether the instance has its node's address for want of its own.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_no_address: bool,
 }
 
 /// On disk and in responses. The aliases are for requests.
@@ -160,7 +186,7 @@ pub(crate) struct Check {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CheckDetails {
-    /// Of a TTL check among several. A single one has its instance's TTL.
+    /// Of a TTL check, unless that is the only check, and its instance can have that TTL.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ttl_ms: u32,
     /// The failures in a row that make a probe warning, if they are fewer than make it critical.
@@ -195,16 +221,6 @@ pub(crate) enum CheckKind {
     Grpc,
 }
 
-/// From best to worst.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum CheckStatus {
-    Passing,
-    Warning,
-    #[default]
-    Critical,
-}
-
 impl Record {
     /// `None` for an instance that was not registered through Consul's API.
     pub(crate) fn of(metadata: &Metadata) -> Option<Self> {
@@ -225,7 +241,28 @@ impl Record {
 
     /// Whether the leader of its slot decides on its status. A single TTL check is the instance's lease instead.
     pub(crate) fn is_monitored(&self) -> bool {
-        !self.more_checks.is_empty() || (self.check.is_some() && !self.has_ttl())
+        !self.more_checks.is_empty()
+            || self.checks().any(|check| check.kind != CheckKind::Ttl || check.details.ttl_ms > 0)
+    }
+
+    pub(crate) fn reported_checks(&self) -> impl Iterator<Item = (&String, &ReportedCheck)> {
+        self.external.iter().flat_map(|external| &external.checks)
+    }
+
+    /// The worst of `own`, its reported checks and its node's checks.
+    pub(crate) fn overall(&self, own: CheckStatus) -> CheckStatus {
+        let reported = self.reported_checks().map(|(_, check)| check.status);
+        reported.chain(self.node_failures.values().copied()).fold(own, Ord::max)
+    }
+
+    /// Whether it or its node is in maintenance mode.
+    pub(crate) fn is_in_maintenance(&self) -> bool {
+        self.maintenance.is_some() || self.node_failures.contains_key(NODE_MAINTENANCE)
+    }
+
+    /// `address` is the instance's.
+    pub(crate) fn node_name<'a>(&'a self, address: &'a str) -> &'a str {
+        self.node.as_ref().map_or_else(|| host_of(address), |node| &node.name)
     }
 
     /// The host that it belongs to. `address` is the instance's.
@@ -254,25 +291,3 @@ impl CheckKind {
     }
 }
 
-impl CheckStatus {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Passing => "passing",
-            Self::Warning => "warning",
-            Self::Critical => "critical",
-        }
-    }
-
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
-        let all = [Self::Passing, Self::Warning, Self::Critical];
-        all.into_iter().find(|status| status.name() == name)
-    }
-}
-
-/// An instance's tags, in their order.
-pub(crate) fn tags(metadata: &Metadata) -> Vec<String> {
-    let Some(text) = metadata.get(TAGS) else {
-        return Vec::new();
-    };
-    serde_json::from_str(text).unwrap_or_else(|_| input::list(text).map(str::to_owned).collect())
-}

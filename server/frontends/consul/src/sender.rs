@@ -7,12 +7,14 @@ use quorate_server_service::Caller;
 use crate::record::{Agent, Record};
 
 /// A caller, and the host that it stands for.
+#[derive(Clone)]
 pub(crate) struct Sender<'a> {
     pub(crate) caller: &'a Caller,
     /// `None` behind a proxy.
     pub(crate) host: Option<String>,
     /// The edge node that has forwarded the request.
     pub(crate) agent: Option<Agent>,
+    pub(crate) has_legacy_rules: bool,
 }
 
 impl Sender<'_> {
@@ -36,19 +38,25 @@ impl Sender<'_> {
         let is_from_host =
             || (self.host.as_ref()).is_some_and(|host| record.is_from(address, host));
         match self.local_agent() {
+            _ if record.external.is_some() => false,
             Some(agent) => agent.has(record, address) || (record.agent.is_none() && is_from_host()),
             None => is_from_host(),
         }
     }
 
-    /// A member lists the whole cluster. An edge node lists its own host, and the client's.
+    /// The agent routes list the client's host, and that of its edge node. Under legacy rules, a member lists all hosts.
     pub(crate) fn sees(&self, record: &Record, address: &str) -> bool {
-        (self.agent.as_ref()).is_none_or(|agent| agent.has(record, address))
-            || self.owns(record, address)
+        let is_listed = match &self.agent {
+            _ if record.external.is_some() => false,
+            Some(agent) => agent.has(record, address),
+            None => self.has_legacy_rules && !record.is_node,
+        };
+        is_listed || self.owns(record, address)
     }
 
-    /// The client of a pool of edge nodes may have another source with each request.
+    /// The client of a load balancer, or of a pool of edge nodes, may have another source with each request.
     pub(crate) fn may_change(&self, record: &Record, address: &str) -> bool {
-        self.sees(record, address) || (self.local_agent().is_none() && record.agent.is_none())
+        let may_be_own = self.agent.is_none() || (self.local_agent().is_none() && record.agent.is_none());
+        self.sees(record, address) || (may_be_own && !record.is_node)
     }
 }

@@ -1,6 +1,7 @@
 //! The settings of Consul's API.
 
 use clap::Args;
+use quorate_mapping::consul::node_id;
 use quorate_server_config::ListenAddress;
 
 #[derive(Args, Debug, Default)]
@@ -26,4 +27,33 @@ pub(crate) struct ConsulArguments {
         hide_env_values = true
     )]
     pub(crate) consul_datacenter: Option<String>,
+
+    /// Comma-separated metadata of this member's node in Consul's API. An edge node's is set through
+    /// /v1/catalog/register instead [default: none]
+    #[arg(
+        long,
+        env = "QUORATE_CONSUL_NODE_META",
+        value_name = "KEY:VALUE",
+        value_delimiter = ',',
+        value_parser = entry,
+        help_heading = "Addresses",
+        hide_env_values = true
+    )]
+    pub(crate) consul_node_meta: Vec<(String, String)>,
+
+    /// ID of this member's node in Consul's API [default: derived from the member's ID]
+    #[arg(
+        long,
+        env = "QUORATE_CONSUL_NODE_ID",
+        value_name = "UUID",
+        value_parser = node_id,
+        help_heading = "Addresses",
+        hide_env_values = true
+    )]
+    pub(crate) consul_node_id: Option<String>,
+}
+
+fn entry(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once(':').ok_or("write KEY:VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
 }

@@ -7,8 +7,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use prost::Message as _;
 use quorate_auth::Actor;
-use quorate_proto::log::{Amendment, Document};
+use quorate_proto::log::consul_write::Change;
+use quorate_proto::log::{Amendment, ConsulOutcome, ConsulTxn, Document};
 use quorate_proto::v1::ServiceScope;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_base::turns::{Place, Turns};
@@ -79,6 +81,30 @@ impl CatalogTurn<'_> {
             self.ticket = None;
             return Ok(true);
         }
+        self.after_conflict().await.map(|()| false)
+    }
+
+    /// As [`amend`](Self::amend), in one step with a transaction on Consul's keys. `None` stands for its `false`.
+    pub async fn amend_with_keys(
+        &mut self,
+        by: Actor<'_>,
+        mut txn: ConsulTxn,
+        mut amendment: Amendment,
+    ) -> Result<Option<ConsulOutcome>, ServiceError> {
+        let spent = self.ticket.iter().chain(&self.abandoned);
+        amendment.delete.extend(spent.cloned());
+        txn.amendment = Some(amendment.encode_to_vec());
+        let outcome = self.member.write_consul(by, Change::Txn(txn)).await?;
+        if outcome.is_outdated {
+            return self.after_conflict().await.map(|()| None);
+        }
+        if outcome.failures.is_empty() {
+            self.ticket = None;
+        }
+        Ok(Some(outcome))
+    }
+
+    async fn after_conflict(&mut self) -> Result<(), ServiceError> {
         self.conflicts += 1;
         if self.conflicts >= ATTEMPTS {
             let why = "the change kept conflicting with concurrent changes; try again";
@@ -88,7 +114,7 @@ impl CatalogTurn<'_> {
             Box::pin(self.take_ticket()).await?;
             Box::pin(self.await_tickets()).await;
         }
-        Ok(false)
+        Ok(())
     }
 
     /// Also restores a ticket that another member took for abandoned.

@@ -1,6 +1,9 @@
-//! Consul's keys and transactions (`keys`), and its sessions (`sessions`).
+//! Consul's keys and transactions (`keys`), its sessions (`sessions`), the writes of its catalog (`catalog`), and the
+//! members as its servers (`servers`).
 
+mod catalog;
 mod keys;
+mod servers;
 mod sessions;
 
 use std::time::Duration;
@@ -9,9 +12,11 @@ use quorate_auth::AuthError;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_node::member::Member;
 use quorate_store::EtcdError;
-pub use quorate_store::consul::{Scope, holder};
+pub use quorate_store::consul::{Scope, holder, is_read_only};
 use tokio::time::{Instant, sleep_until};
 
+pub(crate) use self::catalog::Combined;
+pub use self::servers::Server;
 use crate::{Caller, Service};
 
 /// How fresh a read must be, and what it waits for.

@@ -1,6 +1,6 @@
 //! Sessions. Only its owner and root can renew or destroy one, and only with the right to write the keys that it holds.
 
-use quorate_auth::{AuthError, Rights};
+use quorate_auth::{Actor, AuthError, Rights};
 use quorate_proto::log::{ConsulSession, ConsulSessionId, LeaseRevoke};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, denied};
@@ -10,7 +10,7 @@ use quorate_store::EtcdError;
 use quorate_store::consul::{is_owner, new_session_id, session, sessions};
 
 use super::{Indexed, ReadOptions, Wait};
-use crate::{Caller, Service};
+use crate::{Caller, Service, Trusted};
 
 impl Service {
     /// Chooses the session's ID, which is no secret: the readers of a key see its holder's.
@@ -104,6 +104,28 @@ impl Service {
             wait.until(async { changes.changed().await.unwrap_or_default() })
                 .await?;
         }
+    }
+}
+
+impl Trusted {
+    /// The sessions that depend on health checks.
+    pub async fn checked_consul_sessions(&self) -> Result<Vec<ConsulSession>, ServiceError> {
+        let catalog = self.catalog();
+        away(move || {
+            Ok(sessions(&catalog)
+                .filter(|one| !one.checks.is_empty())
+                .collect())
+        })
+        .await
+    }
+
+    pub async fn end_consul_session(&self, id: ConsulSessionId) -> Result<(), ServiceError> {
+        let revoke = LeaseRevoke { id: id.lease };
+        self.site
+            .member()?
+            .lease_revoke(Actor::Server, revoke)
+            .await
+            .map(drop)
     }
 }
 

@@ -4,7 +4,7 @@ use super::closed::{CALLERS, Outcome, Rule, everybody_and_nobody};
 use super::*;
 
 #[rustfmt::skip]
-pub(super) const ROUTES: [(&str, &str, Rule); 20] = [
+pub(super) const ROUTES: [(&str, &str, Rule); 29] = [
     ("/v1/health/service/{*service}", "GET", Rule::Right),
     ("/v1/health/checks/{*service}", "GET", Rule::Right),
     ("/v1/health/state/{state}", "GET", Rule::Right),
@@ -14,6 +14,14 @@ pub(super) const ROUTES: [(&str, &str, Rule); 20] = [
     ("/v1/catalog/datacenters", "GET", Rule::Anyone),
     ("/v1/status/leader", "GET", Rule::Anyone),
     ("/v1/agent/self", "GET", Rule::User),
+    ("/v1/agent/members", "GET", Rule::User),
+    ("/v1/agent/version", "GET", Rule::User),
+    ("/v1/status/peers", "GET", Rule::User),
+    ("/v1/catalog/node/{*node}", "GET", Rule::Right),
+    ("/v1/catalog/node-services/{*node}", "GET", Rule::Right),
+    ("/v1/health/node/{*node}", "GET", Rule::Right),
+    ("/v1/catalog/register", "PUT", Rule::Right),
+    ("/v1/catalog/deregister", "PUT", Rule::Right),
     ("/v1/agent/services", "GET", Rule::Right),
     ("/v1/agent/checks", "GET", Rule::Right),
     ("/v1/agent/service/{id}", "GET", Rule::Right),
@@ -25,17 +33,19 @@ pub(super) const ROUTES: [(&str, &str, Rule); 20] = [
     ("/v1/agent/check/deregister/{*id}", "PUT", Rule::Right),
     ("/v1/agent/service/maintenance/{*id}", "PUT", Rule::Right),
     ("/v1/agent/service/deregister/{*id}", "PUT", Rule::Right),
+    ("/v1/agent/maintenance", "PUT", Rule::Right),
 ];
 
 const REGISTRATION: &[u8] =
     br#"{"Name": "web", "Port": 1, "Check": {"CheckID": "web", "TTL": "1h", "Status": "passing"}}"#;
 const CHECK: &[u8] = br#"{"Name": "web", "ServiceID": "web", "TTL": "1h"}"#;
+const NODE: &[u8] = br#"{"Node": "web", "Address": "127.0.0.1"}"#;
 
 fn example_path(template: &str) -> String {
     let example = |segment| match segment {
         "{state}" => "any",
         "{verb}" => "pass",
-        "{*service}" | "{id}" | "{*id}" => "web",
+        "{*service}" | "{id}" | "{*id}" | "{*node}" => "web",
         literal => literal,
     };
     let segments: Vec<_> = template.split('/').map(example).collect();
@@ -69,6 +79,8 @@ async fn every_route_follows_its_rule() -> Result<()> {
                 REGISTRATION
             } else if template == "/v1/agent/check/register" {
                 CHECK
+            } else if line.starts_with("PUT /v1/catalog/") {
+                NODE
             } else {
                 b""
             };
@@ -76,7 +88,7 @@ async fn every_route_follows_its_rule() -> Result<()> {
             // As in Consul with ACLs, a query of services finds nothing without a token.
             if caller.is_empty() && method == "GET" && matches!(rule, Rule::Right) {
                 let (status, body) = (response.status(), response.body().await?);
-                let is_empty = status == 404 || (status == 200 && body.len() == "[]".len());
+                let is_empty = status == 404 || (status == 200 && ["[]", "{}", "null"].contains(&&*body));
                 ensure!(is_empty, "{line} without a token: {status} {body}");
                 continue;
             }

@@ -11,9 +11,9 @@ use serde::Serialize;
 use super::Api;
 use super::error::Rejection;
 use super::json::{AgentService, Check, Listed};
-use super::reads::registered;
+use super::agent::nameable;
 use super::request::{Listing, Query};
-use crate::record::CheckStatus;
+use crate::record::{CheckStatus, Record};
 use crate::service::Subject;
 
 #[derive(Serialize)]
@@ -58,7 +58,7 @@ async fn respond(
         }
     };
     let sender = query.sender(api)?;
-    let all = registered(&views, query, &sender);
+    let all = nameable(&views, query, &sender);
     let mut found = Vec::from_iter(all.filter(|one| id.is_none_or(|id| one.entry.id() == id)));
     let is_own = |one: &Listed<'_>| one.entry.is_from(&sender);
     if found.iter().any(is_own) {
@@ -82,7 +82,7 @@ async fn respond(
 }
 
 fn severity(one: &Listed<'_>) -> (bool, CheckStatus) {
-    (one.entry.maintenance().is_some(), one.entry.status)
+    (one.entry.record.as_ref().is_some_and(Record::is_in_maintenance), one.entry.overall())
 }
 
 fn aggregated(one: &Listed<'_>) -> (StatusCode, &'static str) {
@@ -98,6 +98,6 @@ fn health<'a>(one: &Listed<'a>) -> Health<'a> {
     Health {
         aggregated_status: aggregated(one).1,
         service: one.agent_service(),
-        checks: one.checks().collect(),
+        checks: one.checks(),
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use http::HeaderValue;
-use http::header::CONTENT_TYPE;
+use http::header::{AGE, CONTENT_TYPE};
 use quorate_types::{Error, ErrorCode, input};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
@@ -17,14 +17,15 @@ use tokio::time::{Instant, timeout_at};
 use super::Api;
 use super::error::{Rejection, invalid};
 use super::request::Query;
-use crate::service::{ServiceView, Subject};
+use crate::service::{Entry, ServiceView, Subject};
 
 const DEFAULT_WAIT: Duration = Duration::from_secs(300);
 const MAX_WAIT: Duration = Duration::from_secs(600);
 /// Keeps an index within Java's `long`.
 const MAX_COUNT: u64 = i32::MAX as u64;
 
-type Render<'a> = dyn Fn(&[Arc<ServiceView>]) -> Result<Vec<u8>, Error> + Sync + 'a;
+pub(super) type Reply = Result<Response, Rejection>;
+type Render<'a, T> = dyn Fn(&[Arc<ServiceView>]) -> Result<T, Error> + Sync + 'a;
 
 pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>, Error> {
     serde_json::to_vec(document).map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))
@@ -47,15 +48,25 @@ pub(super) async fn respond(
     api: &Api,
     query: &Query,
     subject: Subject,
-    render: &Render<'_>,
-) -> Result<Response, Rejection> {
+    render: &Render<'_, Vec<u8>>,
+) -> Reply {
+    respond_hashed(api, query, subject, &|views| Ok((render(views)?, None))).await
+}
+
+/// The same for a body that may have a content hash, which the query's `hash` can wait on.
+pub(super) async fn respond_hashed(
+    api: &Api,
+    query: &Query,
+    subject: Subject,
+    render: &Render<'_, (Vec<u8>, Option<String>)>,
+) -> Reply {
     let known = query.get("index").map_or(Ok(0), str::parse::<u64>);
     let known = known.map_err(|_| {
         invalid("invalid index: pass the X-Consul-Index of the previous response, or 0")
     })?;
     let deadline = Instant::now() + wait(query)?;
     if query.is_anonymous {
-        let body = render(&[])?;
+        let (body, _) = render(&[])?;
         let index = next_index(known, crc32c::crc32c(&body));
         if index == known {
             drop(timeout_at(deadline, api.consul.stopping()).await);
@@ -67,15 +78,27 @@ pub(super) async fn respond(
         Subject::Namespace(_) => None,
     };
     let mut reader = api.consul.reader(&query.caller, subject)?;
-    let mut may_wait = known != 0;
+    let mut may_wait = known != 0 || query.get("hash").is_some();
     loop {
         match Box::pin(reader.read_from(query.origin.as_deref())).await {
             Ok(views) => {
-                let body = render(&views)?;
-                let index = next_index(known, crc32c::crc32c(&body));
-                if index != known || !may_wait {
+                let (body, hash) = render(&views)?;
+                let seed = if service.is_none() { externals(&views) } else { 0 };
+                let index = next_index(known, crc32c::crc32c_append(seed, &body));
+                let is_known = index == known || (hash.is_some() && hash.as_deref() == query.get("hash"));
+                if !is_known || !may_wait {
                     let staleness = service.as_ref().and_then(|key| api.consul.staleness(key));
-                    return Ok(with_index(index, body, staleness));
+                    let mut response = with_index(index, body, staleness);
+                    let headers = response.headers_mut();
+                    if let Some(hash) = hash.and_then(|hash| hash.parse().ok()) {
+                        headers.insert("x-consul-contenthash", hash);
+                    }
+                    // Every response comes from the local view, which pushes keep fresh, as they do an agent's cache.
+                    if matches!(query.flag("cached"), Ok(Some(true))) {
+                        headers.insert("x-cache", HeaderValue::from_static("HIT"));
+                        headers.insert(AGE, staleness.unwrap_or_default().as_secs().into());
+                    }
+                    return Ok(response);
                 }
             }
             Err(error) if error.code() == ErrorCode::Unavailable && may_wait => {}
@@ -86,6 +109,12 @@ pub(super) async fn respond(
             Err(_) => may_wait = false,
         }
     }
+}
+
+/// A checksum of the external instances, whose changes need not show in the lists of services and checks that Traefik watches.
+fn externals(views: &[Arc<ServiceView>]) -> u32 {
+    let all = views.iter().flat_map(|view| &view.entries).filter_map(Entry::external);
+    all.fold(0, |sum, one| crc32c::crc32c_append(sum, &one.indexes.modify_index.to_le_bytes()))
 }
 
 fn next_index(known: u64, checksum: u32) -> u64 {

@@ -8,7 +8,7 @@ use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::v1::{CheckHeader, CheckProbe, CheckRequest, CheckSecrets, Probe, TlsProbe};
 use quorate_server_base::address;
-use quorate_types::{Error, Instance, Ttl, input};
+use quorate_types::{Error, Instance, input};
 use serde::Deserialize;
 use serde_json::Value;
 use url::{Position, Url};
@@ -16,11 +16,15 @@ use url::{Position, Url};
 use super::error::invalid;
 use super::registration::reject_others;
 use crate::record::{Check, CheckDetails, CheckKind, CheckStatus, is_default};
-use crate::service::{DefinedCheck, Name, NewCheck};
+use crate::service::{DefinedCheck, NewCheck};
 
 /// Consul's default and its minimum.
 const DEFAULT_TIMEOUT_MS: u32 = 10_000;
 const MIN_DEREGISTER_AFTER_S: u64 = 60;
+/// Consul takes any times, so these bounds of a probe replace those beyond them.
+const MIN_INTERVAL_MS: u32 = 100;
+const MAX_INTERVAL_MS: u32 = 3_600_000;
+const MAX_TIMEOUT_MS: u32 = 60_000;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -64,18 +68,15 @@ impl CheckDefinition {
         self.define(self.checkid.clone().unwrap_or(default_id), name)
     }
 
-    /// A check by itself, with the ID of its instance.
-    pub(super) fn separate(&self, namespace: &str) -> Result<(Name, NewCheck), Error> {
+    /// A check by itself, after its namespace and the ID of its instance. A check of the node has none.
+    pub(super) fn separate(&self, namespace: &str) -> Result<(String, Option<String>, NewCheck), Error> {
         let name = self.name.clone();
         let name = name.ok_or_else(|| invalid("the check needs a Name"))?;
-        let service = self.serviceid.as_ref().ok_or_else(|| {
-            invalid("the check needs a ServiceID, because a host without an agent has no checks of its own")
-        })?;
         let id = self.id.as_ref().or(self.checkid.as_ref()).unwrap_or(&name);
         let mut new = self.define(id.clone(), name)?;
         new.0.check.details.is_separate = true;
         let namespace = self.namespace.as_deref().unwrap_or(namespace);
-        Ok((Name::new(namespace, service), new))
+        Ok((namespace.to_owned(), self.serviceid.clone(), new))
     }
 
     fn define(&self, id: String, name: String) -> Result<NewCheck, Error> {
@@ -91,8 +92,10 @@ impl CheckDefinition {
         let mut request = None;
         let (kind, probed) = match (&self.ttl, &self.http, &self.tcp, &self.grpc) {
             (Some(ttl), None, None, None) => {
-                let ttl = Duration::from_millis(millis("TTL", ttl)?.into());
-                details.ttl_ms = Ttl::from_duration(ttl)?.as_millis();
+                details.ttl_ms = millis("TTL", ttl)?;
+                if details.ttl_ms == 0 {
+                    return Err(invalid("TTL must be at least 1ms"));
+                }
                 (CheckKind::Ttl, None)
             }
             (None, Some(url), None, None) => {
@@ -224,11 +227,13 @@ impl CheckDefinition {
         let timeout = self.timeout.as_ref().map(|value| millis("Timeout", value));
         Ok(Probe {
             kind: Some(kind),
-            interval_ms: millis("Interval", interval)?,
+            interval_ms: match millis("Interval", interval)? {
+0 => 0,
+ms => ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS)},
             timeout_ms: timeout
                 .transpose()?
                 .filter(|ms| *ms > 0)
-                .unwrap_or(DEFAULT_TIMEOUT_MS),
+                .map_or(DEFAULT_TIMEOUT_MS, |ms| ms.min(MAX_TIMEOUT_MS)),
             rise: self.successbeforepassing.max(1),
             fall: self.failuresbeforecritical.max(1),
         })
@@ -236,11 +241,11 @@ impl CheckDefinition {
 }
 
 /// Go's durations are text, or a number of nanoseconds.
-fn duration(field: &str, value: &Value) -> Result<Duration, Error> {
+pub(super) fn duration(field: &str, value: &Value) -> Result<Duration, Error> {
     match value.as_u64() {
         Some(nanoseconds) => Ok(Duration::from_nanos(nanoseconds)),
         None => input::duration(value.as_str().unwrap_or_default(), None)
-            .map_err(|error| invalid(format!("invalid {field}: {}", error.message()))),
+            .map_err(|error| invalid(format!("invalid {field}: invalid duration; {}", error.message()))),
     }
 }
 

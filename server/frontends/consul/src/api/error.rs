@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+pub(super) use quorate_mapping::invalid;
 use quorate_server_api::http::retry_after;
 use quorate_server_base::printable::printable;
 use quorate_types::{Error, ErrorCode};
@@ -37,8 +38,4 @@ impl IntoResponse for Rejection {
         )
             .into_response()
     }
-}
-
-pub(super) fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, message)
 }

@@ -1,10 +1,18 @@
 //! Consul's catalog, health and agent API, on the addresses of `--listen-consul`.
 //!
 //! - `request`: the caller and the parameters that all routes share; `error`: error responses;
-//! - `reads`: the queries; `blocking`: their index and wait; `json`: their documents;
-//! - `writes`: registration, maintenance mode and heartbeats; `registration`, `check`: their bodies;
+//! - `reads`, `nodes`, `agent`, `cluster`: the queries; `select`: their filters; `blocking`: their index and wait; `json`: their documents;
+//! - `writes`: registration, maintenance mode and heartbeats; `body`, `registration`, `check`: their bodies;
+//! - `catalog`: the writes without an agent; `left_out`: the routes and features that are rejected;
 //! - `agent_health`: an instance's health as a status code.
 
+mod agent;
+mod body;
+mod catalog;
+mod cluster;
+mod left_out;
+mod nodes;
+mod select;
 mod agent_health;
 mod blocking;
 mod check;
@@ -23,10 +31,8 @@ use axum::Router;
 use axum::routing::{get, put};
 use http::StatusCode;
 use quorate_server_api::http::{BrowserPolicy, for_browsers};
-use quorate_types::{Error, ErrorCode};
 use tonic::service::Routes;
 
-use self::error::Rejection;
 use crate::service::ConsulService;
 
 const WRONG_METHOD: &str =
@@ -49,16 +55,25 @@ pub(crate) fn routes(
     let router = Router::new()
         .route("/v1/health/service/{*service}", get(reads::health))
         .route("/v1/health/checks/{*service}", get(reads::service_checks))
-        .route("/v1/health/state/{state}", get(reads::checks_in_state))
+        .route("/v1/health/state/{state}", get(nodes::checks_in_state))
         .route("/v1/catalog/service/{*service}", get(reads::catalog))
         .route("/v1/catalog/services", get(reads::services))
-        .route("/v1/catalog/nodes", get(reads::nodes))
-        .route("/v1/catalog/datacenters", get(reads::datacenters))
-        .route("/v1/status/leader", get(reads::leader))
-        .route("/v1/agent/self", get(reads::agent))
-        .route("/v1/agent/services", get(reads::agent_services))
-        .route("/v1/agent/checks", get(reads::agent_checks))
-        .route("/v1/agent/service/{id}", get(reads::agent_service))
+        .route("/v1/catalog/nodes", get(nodes::list))
+        .route("/v1/catalog/node/{*node}", get(nodes::services_by_id))
+        .route("/v1/catalog/node-services/{*node}", get(nodes::service_list))
+        .route("/v1/health/node/{*node}", get(nodes::checks))
+        .route("/v1/catalog/register", put(catalog::register))
+        .route("/v1/catalog/deregister", put(catalog::deregister))
+        .route("/v1/catalog/datacenters", get(cluster::datacenters))
+        .route("/v1/status/leader", get(cluster::leader))
+        .route("/v1/status/peers", get(cluster::peers))
+        .route("/v1/agent/members", get(cluster::members))
+        .route("/v1/agent/version", get(cluster::version))
+        .route("/v1/agent/maintenance", put(writes::node_maintenance))
+        .route("/v1/agent/self", get(cluster::agent))
+        .route("/v1/agent/services", get(agent::services))
+        .route("/v1/agent/checks", get(agent::checks))
+        .route("/v1/agent/service/{id}", get(agent::service))
         .route("/v1/agent/service/register", put(writes::register))
         .route(
             "/v1/agent/service/deregister/{*id}",
@@ -84,18 +99,11 @@ pub(crate) fn routes(
         .route("/v1/agent/check/{verb}/{*id}", put(writes::heartbeat))
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
-        .fallback(async || unsupported())
+        .fallback(left_out::fallback)
         .with_state(Api {
             consul,
             datacenter: datacenter.into(),
             node_name: node_name.into(),
         });
     for_browsers(router, browsers).into()
-}
-
-/// Not 404, which Consul's clients take for a key that does not exist.
-fn unsupported() -> Rejection {
-    let why = "Quorate does not implement this part of Consul's API; it has keys, sessions, service registration at \
-               /v1/agent/service/register, and the catalog and health queries, but no Connect, ACLs or prepared queries";
-    Error::new(ErrorCode::Unimplemented, why).into()
 }

@@ -4,6 +4,8 @@ use axum::extract::FromRequestParts;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
+use quorate_mapping::filter::Filter;
+use quorate_mapping::name::escape;
 use quorate_server_api::caller;
 use quorate_server_api::http::basic;
 use quorate_server_service::Caller;
@@ -12,11 +14,14 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 
 use super::Api;
 use super::error::{Rejection, invalid};
+use super::select::bad_filter;
 use crate::sender::Sender;
 use crate::service::{Name, Subject};
 
 /// Ignoring one of these would return instances that the client has excluded.
-const UNSUPPORTED: [&str; 4] = ["filter", "node-meta", "peer", "sameness-group"];
+const UNSUPPORTED: [&str; 2] = ["peer", "sameness-group"];
+/// Only for the queries of the catalog, of health and of the agent.
+const SELECTORS: [&str; 2] = ["filter", "node-meta"];
 
 /// A request of a known caller.
 pub(super) struct Query {
@@ -26,6 +31,7 @@ pub(super) struct Query {
     pub(super) is_anonymous: bool,
     /// That of the region which `dc` names. The agent's routes are always about this region.
     pub(super) origin: Option<String>,
+    pub(super) filter: Option<Filter>,
     parameters: Vec<(String, String)>,
 }
 
@@ -56,6 +62,7 @@ impl Query {
             namespace: String::new(),
             is_anonymous: false,
             origin: None,
+filter: None,
             parameters: pairs.into_owned().collect(),
         };
         let header = |name: &str| {
@@ -96,12 +103,14 @@ impl Query {
             }
             known => query.caller = known?,
         }
-        query.check()?;
         let is_of_catalog = ["/v1/catalog/", "/v1/health/"]
             .iter()
             .any(|it| parts.uri.path().starts_with(it));
-        query.origin =
-            query.named_origin(api, is_of_catalog && parts.method == http::Method::GET)?;
+        let is_read = parts.method == http::Method::GET;
+        query.check(api, is_read && (is_of_catalog || parts.uri.path().starts_with("/v1/agent/")))?;
+        let filter = query.get("filter").filter(|_| !query.is_anonymous);
+        query.filter = filter.map(Filter::parse).transpose().map_err(bad_filter)?;
+        query.origin = named_origin(api, query.get("dc"), is_of_catalog && is_read)?;
         if !is_of_catalog {
             query.origin = Some(LOCAL.to_owned());
         }
@@ -111,35 +120,19 @@ impl Query {
     pub(super) fn sender(&self, api: &Api) -> Result<Sender<'_>, Error> {
         api.consul.sender(&self.caller, &api.node_name)
     }
-    fn check(&self) -> Result<(), Error> {
+
+    fn check(&self, api: &Api, may_select: bool) -> Result<(), Error> {
         self.service("any")?;
-        if let Some(name) = UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {
-            return Err(invalid(format!(
-                "the parameter '{name}' is not supported; select instances with 'tag' and 'passing'"
-            )));
+        let mut rejected = UNSUPPORTED.iter().chain(SELECTORS.iter().filter(|_| !may_select));
+        if let Some(name) = rejected.find(|name| self.get(name).is_some()) {
+            api.consul.count_unserved(&format!("the parameter {name}"));
+            return Err(invalid(format!("the parameter '{name}' is not supported on this route; remove it")));
         }
         Ok(())
     }
 
-    fn named_origin(&self, api: &Api, may_be_other: bool) -> Result<Option<String>, Error> {
-        let datacenter = &*api.datacenter;
-        let Some(other) = self
-            .get("dc")
-            .filter(|it| !it.eq_ignore_ascii_case(datacenter))
-        else {
-            return Ok(None);
-        };
-        let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
-        match imported.contains(&name) {
-            true if may_be_other => Ok(Some(format!("{REGION}{name}"))),
-            true => Err(invalid(format!(
-                "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
-            ))),
-            false if own == Some(name) => Ok(Some(LOCAL.to_owned())),
-            false => Err(invalid(format!(
-                "unknown datacenter {other:?}; use {datacenter:?} or another of /v1/catalog/datacenters, or set the server's --consul-datacenter"
-            ))),
-        }
+    pub(super) fn ignore(&mut self, name: &str) {
+        self.parameters.retain(|(key, _)| key != name);
     }
 
     /// The values of a parameter that are not empty.
@@ -165,7 +158,7 @@ impl Query {
     }
 
     pub(super) fn service(&self, name: &str) -> Result<Subject, Error> {
-        ServiceKey::new(&self.namespace, name).map(Subject::Service)
+        ServiceKey::new(&self.namespace, &escape(name)).map(Subject::Service)
     }
 
     pub(super) fn all_services(&self) -> Subject {
@@ -176,3 +169,25 @@ impl Query {
         Name::new(&self.namespace, id)
     }
 }
+
+/// The origin of the instances in the datacenter that a request names.
+    pub(super) fn named_origin(api: &Api, named: Option<&str>, may_be_other: bool) -> Result<Option<String>, Error> {
+        let datacenter = &*api.datacenter;
+        let Some(other) = named
+            .filter(|it| !it.eq_ignore_ascii_case(datacenter))
+        else {
+            return Ok(None);
+        };
+        let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
+        match imported.contains(&name) {
+            true if may_be_other => Ok(Some(format!("{REGION}{name}"))),
+            true => Err(invalid(format!(
+                "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
+            ))),
+            false if own == Some(name) => Ok(Some(LOCAL.to_owned())),
+            false => Err(invalid(format!(
+                "unknown datacenter {other:?} (No path to datacenter); use {datacenter:?} or another of /v1/catalog/datacenters, or set the server's --consul-datacenter"
+            ))),
+        }
+    }
+

@@ -53,6 +53,10 @@ impl ConsulService {
             // A new cluster gets its version a moment after its start.
             drop(require_version(&user, version::POLICIES).await);
         }
+        if new.needs_version_6() {
+            require_version(&user, version::PROTOCOL_EXTENSIONS).await?;
+        }
+        Box::pin(self.place(&user, sender, &mut new)).await;
         let is_old = user.cluster_version() < version::CONSUL_CHECKS;
         let old_form = is_old.then(|| new.for_version_4()).flatten();
         if old_form.is_none() {
@@ -65,7 +69,7 @@ impl ConsulService {
             let (new, chosen) = match old_form {
                 Some(new) => (new.clone(), None),
                 None => {
-                    let old = self.state.predecessor(new).await?;
+                    let old = self.state.predecessor(user, new).await?;
                     let name = match &old {
                         Some(old) => old.name(),
                         None => {
@@ -92,11 +96,38 @@ impl ConsulService {
         .await
     }
 
+    /// Records a new registration's node, and how it stands to the others there.
+    async fn place(&self, user: &Permitted, sender: &Sender<'_>, new: &mut Registration) {
+        let has_nodes = user.cluster_version() >= version::PROTOCOL_EXTENSIONS;
+        if has_nodes && !self.has_legacy_rules() {
+            new.record.node = self.state.node_of(sender, new.service.namespace()).map(Box::new);
+        } else {
+            new.record.given.has_no_address = false;
+        }
+        if has_nodes && !new.is_node() {
+            new.record.node_failures = self.state.node_failures(new).await;
+            let directory = self.state.directory();
+            let mut same_id = directory.by_client_id.of(&new.client_name());
+            new.record.shares_id = same_id.any(|one| one.is_version_of(new) && !one.is_open_to(user));
+        }
+    }
+
+    /// Keeps a host's clean-up away from another host's instance that has a passing check.
+    async fn check_removable(&self, sender: &Sender<'_>, one: &Registration) -> Result<(), Error> {
+        let is_foreign = sender.host.is_some() && one.record.host.is_some() && !sender.sees(&one.record, &one.instance.address);
+        if is_foreign && !sender.has_legacy_rules && Box::pin(self.state.may_be_alive(one)).await {
+            let why = "this ID belongs to a live instance of another host; send the request from there, or use /v1/catalog/deregister";
+            return Err(Error::new(ErrorCode::NotFound, why));
+        }
+        Ok(())
+    }
+
     pub(crate) async fn deregister(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
         let user = &self.service.permit(sender.caller)?;
         let _turn = self.state.id_turns.first(id).await;
         until_current(move || async move {
             let one = self.service_of(user, sender, id).await?;
+            self.check_removable(sender, &one).await?;
             self.state.remove(user, one, Edit::Deregister).await
         })
         .await
@@ -127,6 +158,9 @@ impl ConsulService {
     ) -> Result<(), Error> {
         let (user, new) = (&self.service.permit(sender.caller)?, &new);
         require_version(user, version::CONSUL_CHECKS).await?;
+        if new.0.needs_version_6() {
+            require_version(user, version::PROTOCOL_EXTENSIONS).await?;
+        }
         until_current(move || async move {
             let one = self.service_of(user, sender, service).await?;
             let mut added = [new.0.clone()];
@@ -147,6 +181,7 @@ impl ConsulService {
         until_current(move || async move {
             self.service.catch_up().await;
             let one = self.owner_of_check(user, sender, id)?;
+            self.check_removable(sender, &one).await?;
             let change = Change::of(one, user, Edit::RemoveCheck(id.id.clone()));
             Box::pin(self.state.change(change)).await
         })
@@ -214,7 +249,7 @@ fn first_states(checks: &[NewCheck]) -> States {
 }
 
 async fn require_version(user: &Permitted, version: u32) -> Result<(), Error> {
-    let gate = Box::pin(user.require_version(version, "these Consul checks"));
+    let gate = Box::pin(user.require_version(version, "these Consul registrations and checks"));
     gate.await.map_err(|status| to_error(&status))
 }
 

@@ -105,7 +105,7 @@ impl State {
                         .former_hosts
                         .iter()
                         .any(|host| host == one.host() && matches!(edit, Edit::Resume))
-                    && user.require(&other.service, Register).is_ok()
+                    && other.is_open_to(user)
             });
             heir.cloned()
         };
@@ -213,7 +213,8 @@ impl State {
                 },
             };
             let is_monitored = (plan.new.as_ref()).is_some_and(|new| new.record.is_monitored());
-            if is_monitored || directory.place_of(&held).as_ref() != Some(&change.name) {
+            let is_node = subject.is_some_and(|one| one.is_node());
+            if is_monitored || is_node || directory.place_of(&held).as_ref() != Some(&change.name) {
                 return Ok(None);
             }
             (plan, held)
@@ -293,6 +294,7 @@ impl Change {
             author: catalog::CONSUL_AUTHOR,
             why: match self.edit {
                 Edit::Reap(_) => "critical for too long",
+                Edit::NodeFailures(..) => "change of its node's health",
                 Edit::AddCheck(_) | Edit::RemoveCheck(_) => "change of checks",
                 Edit::Maintenance(_) | Edit::Resume if keeps_owner => "change of maintenance mode",
                 _ => "",
@@ -319,6 +321,7 @@ impl Change {
             return Err(outdated());
         }
         for one in stored.iter().chain(&old) {
+            one.require_register(&self.user)?;
             self.user.require_in(catalog, &one.service, Register)?;
         }
         // A change comes after those that this member knows, whatever its clock says.
@@ -326,7 +329,7 @@ impl Change {
         let new = self.edit.apply(directory, &self.name, at_ms)?;
         if let Some(new) = &new {
             let mut same_id = directory.by_client_id.of(&new.client_name());
-            if old.is_none() && same_id.any(|other| other.shares_host(new)) {
+            if old.is_none() && same_id.any(|other| other.shares_host(new) && other.is_open_to(&self.user)) {
                 return Err(outdated());
             }
             self.check(directory, stored.as_deref(), new)?;
@@ -349,22 +352,32 @@ impl Change {
         let catalog = &directory.catalog;
         self.user.require_in(catalog, &new.service, Register)?;
         self.user.require_in(catalog, &new.service, self.right)?;
-        let defined = catalog::persistent_instance(catalog, &new.service, &self.name.id);
-        let defined = defined.and_then(|one| one.instance);
+        directory.check_storable(new)?;
         let added = new.check_names();
         let added =
             added.filter(|check| !stored.is_some_and(|one| one.record.has_check(&check.id)));
         let mut rivals = added.flat_map(|check| directory.by_check.of(&check));
         let has_rival = rivals.any(|rival| {
             rival.instance.id != self.name.id
+                && rival.is_open_to(&self.user)
                 && (new.record.host.is_none() || rival.shares_host(new))
         });
-        let why = if catalog.is_standby() {
+        if has_rival {
+            let why = "another instance has a check with this CheckID; make it unique";
+            return Err(Error::new(ErrorCode::FailedPrecondition, why));
+        }
+        Ok(())
+    }
+}
+
+impl Directory {
+    pub(super) fn check_storable(&self, new: &Registration) -> Result<(), Error> {
+        let defined = catalog::persistent_instance(&self.catalog, &new.service, &new.instance.id);
+        let defined = defined.and_then(|one| one.instance);
+        let why = if self.catalog.is_standby() {
             "this cluster is a standby, and gets its persistent instances from its source; register there"
         } else if defined.is_some_and(|one| Record::of(&one.metadata).is_none()) {
             "an operator's persistent instance has this ID; choose another ID, or run 'quorate persistent remove'"
-        } else if has_rival {
-            "another instance has a check with this CheckID; make it unique"
         } else {
             return Ok(());
         };

@@ -1,14 +1,16 @@
 //! An index of the Consul registrations in the catalog, and of the changes that wait for a quorum on this member.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use quorate_mapping::consul::folded;
 use quorate_proto::v1;
 use quorate_server_catalog::{Catalog, catalog};
 use quorate_server_service::Permitted;
 use quorate_types::ServiceKey;
 
 use super::Registration;
+use super::nodes::Nodes;
 
 /// The ID of a service instance or of a check. Consul's requests name no service beside it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -24,13 +26,22 @@ impl Name {
             id: id.to_owned(),
         }
     }
+
+    pub(super) fn of_node(namespace: &str, node: &str) -> Self {
+        Self::new(namespace, &node.to_lowercase())
+    }
+
+    /// The same for all spellings of a service.
+    pub(super) fn of_service(key: &ServiceKey) -> Self {
+        Self::new(key.namespace(), &folded(key.name()))
+    }
 }
 
 /// A service's registrations, by ID.
 pub(super) type Registrations = Arc<BTreeMap<String, Arc<Registration>>>;
 
 /// The registrations that use each service ID or check ID, by their instances' IDs.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Users(HashMap<Name, BTreeMap<String, Arc<Registration>>>);
 
 impl Users {
@@ -38,12 +49,20 @@ impl Users {
         self.0.get(name).into_iter().flat_map(BTreeMap::values)
     }
 
-    fn add(&mut self, name: Name, one: &Arc<Registration>) {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Registration>> {
+        self.0.values().flat_map(BTreeMap::values)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, name: Name, one: &Arc<Registration>) {
         let users = self.0.entry(name).or_default();
         users.insert(one.instance.id.clone(), Arc::clone(one));
     }
 
-    fn remove(&mut self, name: &Name, one: &Registration) {
+    pub(super) fn remove(&mut self, name: &Name, one: &Registration) {
         if let Some(users) = self.0.get_mut(name) {
             users.remove(&one.instance.id);
             if users.is_empty() {
@@ -61,8 +80,12 @@ pub(super) struct Directory {
     pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
     /// By the instance's ID.
     pub(super) by_id: HashMap<Name, Arc<Registration>>,
+    /// Without the external ones, whose IDs belong to their node.
     pub(super) by_client_id: Users,
     pub(super) by_check: Users,
+    pub(super) by_node: Users,
+    pub(super) nodes: Arc<Nodes>,
+    pub(super) spellings: HashMap<Name, BTreeSet<ServiceKey>>,
     /// The changes that are not stored yet. The maps above include them.
     pub(super) held: HashMap<Name, Held>,
     /// What the catalog has under the IDs of those changes.
@@ -198,7 +221,15 @@ impl Directory {
         self.remove(&new.name());
         let of_service = self.by_service.entry(new.service.clone()).or_default();
         Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
-        self.by_client_id.add(new.client_name(), &new);
+        let spellings = self.spellings.entry(Name::of_service(&new.service));
+        spellings.or_default().insert(new.service.clone());
+        self.by_node.add(new.node_name(), &new);
+        if new.is_node() {
+            Arc::make_mut(&mut self.nodes).add(&new);
+        }
+        if new.record.external.is_none() {
+            self.by_client_id.add(new.client_name(), &new);
+        }
         for check in new.check_names() {
             self.by_check.add(check, &new);
         }
@@ -211,6 +242,10 @@ impl Directory {
         let Some(old) = self.by_id.remove(name) else {
             return;
         };
+        self.by_node.remove(&old.node_name(), &old);
+        if old.is_node() {
+            Arc::make_mut(&mut self.nodes).remove(&old);
+        }
         self.by_client_id.remove(&old.client_name(), &old);
         for check in old.check_names() {
             self.by_check.remove(&check, &old);
@@ -219,6 +254,12 @@ impl Directory {
             Arc::make_mut(of_service).remove(&name.id);
             if of_service.is_empty() {
                 self.by_service.remove(&old.service);
+                let folded = Name::of_service(&old.service);
+                let spellings = self.spellings.entry(folded.clone()).or_default();
+                spellings.remove(&old.service);
+                if spellings.is_empty() {
+                    self.spellings.remove(&folded);
+                }
             }
         }
     }

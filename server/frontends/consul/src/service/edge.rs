@@ -7,6 +7,7 @@ use quorate_server_service::{Service, Trusted};
 use quorate_types::ServiceKey;
 
 use super::{ConsulService, Journal, State, batch};
+use crate::node::Node;
 
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 /// Longer than an ordinary election, or a move to another member.
@@ -19,7 +20,7 @@ impl ConsulService {
         server: Trusted,
         datacenter: String,
     ) -> (Self, impl Future<Output = ()>) {
-        let state = State::new(server, Journal::default(), batch::Queue::new().0);
+        let state = State::new(server, Journal::default(), batch::Queue::new().0, Node::default());
         *state.last_contact.lock() = Some(Instant::now());
         let observed = Arc::clone(&state);
         let task = async move {

@@ -8,6 +8,7 @@ use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 
 use super::directory::Directory;
+use super::node_health::Failures;
 use super::{DefinedCheck, Name, Registration};
 
 /// How many former hosts of its ID a registration remembers.
@@ -31,6 +32,8 @@ pub(super) enum Edit {
     RemoveCheck(String),
     /// Takes over the former hosts of another registration with its ID, which is about to go.
     Outlast(Arc<Registration>),
+    /// Records the failures of these nodes, unless they have changed since.
+    NodeFailures(Vec<Arc<Registration>>, Failures),
     /// Stores the change that is held.
     Resume,
     /// Deregisters this registration, unless it has been replaced.
@@ -93,6 +96,18 @@ impl Edit {
                 remember(&mut new, &[other.host().to_owned()]);
                 at_ms = new.record.changed_at_ms;
             }
+            Self::NodeFailures(nodes, failures) => {
+                let is_due = old.is_some_and(|old| {
+                    old.record.node_failures != *failures
+                        && *nodes == directory.nodes.of(&name.namespace, &old.record, &old.instance.address)
+                });
+                if !is_due {
+                    return Ok(old.cloned());
+                }
+                new = existing()?;
+                new.record.node_failures.clone_from(failures);
+                at_ms = new.record.changed_at_ms;
+            }
             Self::Resume => match (directory.held.get(name), directory.stored(name)) {
                 // The mode alone must not undo a registration or a deregistration that this member had missed.
                 (Some(held), None) if held.is_maintenance => return Ok(None),
@@ -105,13 +120,20 @@ impl Edit {
             },
             Self::Reap(one) => return Ok(old.filter(|old| *old != one).cloned()),
         }
+        // A host's node is stored only for its checks and its maintenance mode.
+        if new.is_node() && new.record.check.is_none() && new.record.maintenance.is_none() {
+            return Ok(None);
+        }
         new.record.changed_at_ms = at_ms;
         Ok(Some(Arc::new(new.settled()?)))
     }
 }
 
 fn inherit(new: &mut Registration, old: &Registration, replaces_checks: bool) -> Result<(), Error> {
-    new.record.maintenance.clone_from(&old.record.maintenance);
+    if new.record.maintenance.is_none() {
+        new.record.maintenance.clone_from(&old.record.maintenance);
+    }
+    new.record.shares_id |= old.record.shares_id;
     remember(new, &old.record.former_hosts);
     if !old.shares_host(new) {
         // Only cluster version 5 records hosts.

@@ -10,11 +10,21 @@
 //! - `publish`: updates the live instance; `monitor`: what its slot's leader does; `upkeep`: the background loop;
 //! - `repair`: the live instances of an ID that two hosts had during a partition;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries;
+//! - `nodes`: their index; `node_health`: a host's checks, and their effect on instances; `servers`: the members as nodes;
+//! - `catalog`: the catalog's transactions; `draft`: plans one; `session_checks`: sessions that end with a check;
+//! - `spellings`: a service's name in other letter cases;
 //! - `edge`: the part that an edge node runs.
 
 mod agent;
 mod batch;
+mod catalog;
 mod commit;
+mod draft;
+mod node_health;
+mod nodes;
+mod servers;
+mod session_checks;
+mod spellings;
 mod directory;
 mod edge;
 mod edit;
@@ -42,6 +52,7 @@ use quorate_server_service::{Caller, Service, Trusted};
 use quorate_types::Error;
 
 pub(crate) use self::agent::NewCheck;
+pub(crate) use self::catalog::{Object, Operation, Outcome, Verb};
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
 use self::journal::Journal;
@@ -51,6 +62,7 @@ pub(crate) use self::reader::Subject;
 pub(crate) use self::registration::{DefinedCheck, Registration};
 pub(crate) use self::upkeep::PENDING;
 pub(crate) use self::view::{Entry, ServiceView};
+use crate::node::Node;
 use crate::sender::Sender;
 
 /// Consul's operations; cheap to clone.
@@ -66,6 +78,10 @@ struct State {
     directory: Mutex<Directory>,
     journal: Journal,
     overviews: Overviews,
+    servers: servers::Servers,
+    spellings: spellings::Listed,
+    /// Orders the passes that copy the health of nodes to their instances.
+    node_turn: tokio::sync::Mutex<()>,
     queue: batch::Queue,
     /// Those that are not confirmed yet.
     heartbeats: Mutex<publish::Heartbeats>,
@@ -82,22 +98,24 @@ struct State {
 }
 
 impl ConsulService {
-    /// Resumes the changes that are saved in `pending`. Also returns whether there are any, and the background task,
-    /// which stores them and runs until it is dropped.
+    /// Resumes the changes that are saved in `pending`. Also returns whether the background task has work, and that
+    /// task, which runs until it is dropped. `node` has the settings of this member's node.
     pub(crate) fn open(
         service: Service,
         server: Trusted,
         pending: PathBuf,
+        node: Node,
     ) -> Result<(Self, bool, impl Future<Output = ()>), Failure> {
         let (journal, changes) = Journal::open(pending, &server)?;
         let (queue, jobs) = batch::Queue::new();
-        let state = State::new(server, journal, queue);
-        let has_changes = !changes.is_empty();
+        let mut has_work = !changes.is_empty() || node != Node::default();
+        let state = State::new(server, journal, queue, node);
+        has_work |= !state.directory().nodes.by_host.is_empty();
         for change in changes {
             state.directory().hold(change);
         }
         let task = upkeep::run(Arc::clone(&state), jobs);
-        Ok((Self { service, state }, has_changes, task))
+        Ok((Self { service, state }, has_work, task))
     }
 
     /// Returns a known caller. `login` is a user name and a password.
@@ -127,7 +145,17 @@ impl ConsulService {
             caller,
             host,
             agent,
+            has_legacy_rules: self.has_legacy_rules(),
         })
+    }
+
+    pub(crate) fn has_legacy_rules(&self) -> bool {
+        self.service.has_legacy_protocol_rules()
+    }
+
+    /// Counts a route or a feature for `quorate doctor`.
+    pub(crate) fn count_unserved(&self, route: &str) {
+        self.service.count_unserved("consul", route);
     }
 
     /// The address at which other hosts reach a client.
@@ -159,12 +187,15 @@ impl ConsulService {
 }
 
 impl State {
-    fn new(server: Trusted, journal: Journal, queue: batch::Queue) -> Arc<Self> {
+    fn new(server: Trusted, journal: Journal, queue: batch::Queue, node: Node) -> Arc<Self> {
         Arc::new(Self {
             server,
             directory: Mutex::default(),
             journal,
             overviews: Overviews::default(),
+            servers: servers::Servers::new(node),
+            spellings: spellings::Listed::default(),
+            node_turn: tokio::sync::Mutex::default(),
             queue,
             heartbeats: Mutex::default(),
             id_turns: Turns::default(),

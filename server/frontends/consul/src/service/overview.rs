@@ -100,7 +100,7 @@ impl State {
     }
 }
 
-async fn live_services(server: &Trusted, namespace: &str) -> Result<BTreeSet<ServiceKey>, Error> {
+pub(super) async fn live_services(server: &Trusted, namespace: &str) -> Result<BTreeSet<ServiceKey>, Error> {
     let mut request = v1::ListServicesRequest {
         namespace: namespace.to_owned(),
         ..Default::default()

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_auth::ServiceRight::Register;
+use quorate_auth::ServiceRight::{Discover, Register};
+use quorate_mapping::name::escape;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
 use quorate_server_service::Permitted;
@@ -37,7 +38,7 @@ pub(super) fn find(
     let host = sender.host.as_deref();
     let candidates =
         || (users.of(name)).filter(|one| sender.may_change(&one.record, &one.instance.address));
-    let is_permitted = |one: &&Arc<Registration>| user.require(&one.service, Register).is_ok();
+    let is_permitted = |one: &&Arc<Registration>| one.is_open_to(user);
     let own = candidates().filter(|one| sender.owns(&one.record, &one.instance.address));
     let own = own.filter(is_permitted);
     if let Some(own) = own.min_by_key(|one| Some(one.host()) != host) {
@@ -45,7 +46,7 @@ pub(super) fn find(
     }
     let mut others = Vec::from_iter(candidates().filter(is_permitted));
     if others.is_empty() {
-        candidates().try_for_each(|one| user.require(&one.service, Register))?;
+        candidates().try_for_each(|one| one.require_register(user))?;
         return Err(unknown(kind, name));
     }
     let id = printable(&name.id, MAX_ID);
@@ -78,13 +79,32 @@ pub(super) fn find(
     }
 }
 
+impl Registration {
+    /// Whether a user may change it. Any other registration has no claim on that user's IDs.
+    pub(super) fn is_open_to(&self, user: &Permitted) -> bool {
+        user.require(&self.service, Register).is_ok()
+    }
+
+    /// The error names the service only to a user who may discover it.
+    pub(super) fn require_register(&self, user: &Permitted) -> Result<(), Error> {
+        user.require(&self.service, Register).map_err(|error| {
+            if error.code() != ErrorCode::PermissionDenied || user.require(&self.service, Discover).is_ok() {
+                return error;
+            }
+            let why = "permission denied: this would change a service that the user may not register; check the ID";
+            Error::new(ErrorCode::PermissionDenied, why)
+        })
+    }
+}
+
 impl State {
     /// The registration that a new one replaces: its host's, or one of its service that has no passing check.
-    pub(super) async fn predecessor(&self, new: &Registration) -> Result<Version, Error> {
+    pub(super) async fn predecessor(&self, user: &Permitted, new: &Registration) -> Result<Version, Error> {
         let name = new.client_name();
-        let all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
+        let mut all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
+        all.retain(|one| one.is_open_to(user));
         let own = all.iter().filter(|one| one.shares_host(new));
-        if let Some(own) = own.min_by_key(|one| one.host() != new.host()) {
+        if let Some(own) = own.min_by_key(|one| (one.host() != new.host(), one.service != new.service)) {
             return Ok(Some(Arc::clone(own)));
         }
         for one in &all {
@@ -101,7 +121,7 @@ impl State {
 
     /// Whether one of its checks is passing or warning, or this member cannot know. Hosts often start together, so this
     /// waits for the first results of a registration that is new, or whose live instance has not appeared.
-    async fn may_be_alive(&self, one: &Registration) -> bool {
+    pub(super) async fn may_be_alive(&self, one: &Registration) -> bool {
         if one.record.check.is_none() {
             return false;
         }
@@ -184,17 +204,26 @@ impl Directory {
     }
 
     /// An instance ID that no registration has. It is not the client's ID if that `is_taken`.
-    pub(super) fn free_name(&self, new: &Registration, mut is_taken: bool) -> Name {
+    pub(super) fn free_name(&self, new: &Registration, is_taken: bool) -> Name {
         if let Some((name, _)) = self
             .held_removals()
             .find(|(_, gone)| gone.is_version_of(new))
         {
             return name.clone();
         }
+        let id = new.client_name().id;
+        self.unused_name(new, |candidate| is_taken && candidate == id)
+    }
+
+    /// The first of `ID`, `ID@HOST`, `ID@HOST-2` and so on that is neither in the directory nor taken otherwise.
+    pub(super) fn unused_name(&self, new: &Registration, is_taken: impl Fn(&str) -> bool) -> Name {
         let mut name = new.client_name();
+        if name.id.len() > MAX_ID {
+            name.id = escape(&name.id).into_owned();
+        }
         let mut stem = format!("{}@{}", name.id, new.host());
         let mut count = 1;
-        while std::mem::take(&mut is_taken)
+        while is_taken(&name.id)
             || self.by_id.contains_key(&name)
             || self
                 .held

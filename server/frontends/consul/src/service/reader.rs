@@ -1,16 +1,20 @@
 //! Reads a service or a namespace, and waits for it to change. Nothing here needs a quorum.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_auth::ServiceRight::Discover;
+use quorate_mapping::consul::SERVERS;
+use quorate_server_service::consul::Server;
 use quorate_server_base::service_error::{server_stopped, to_error};
 use quorate_server_service::{Caller, Permitted, RegistryWatch};
 use quorate_types::origin::LOCAL;
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
 use super::overview::Views;
-use super::{ConsulService, ServiceView, State};
+use super::{ConsulService, Name, ServiceView, State};
+use crate::status::States;
 
 /// How often a waiting reader looks for the changes that are not pushed: those of a namespace, and of registrations
 /// without a live instance.
@@ -29,6 +33,9 @@ pub(crate) struct Reader<'a> {
     seen: Option<Views>,
     watch: Option<RegistryWatch>,
     has_waited: bool,
+    has_legacy_rules: bool,
+    /// Those in the last read.
+    servers: Option<Arc<[Server]>>,
 }
 
 impl ConsulService {
@@ -41,6 +48,8 @@ impl ConsulService {
             seen: None,
             watch: None,
             has_waited: false,
+            has_legacy_rules: self.has_legacy_rules(),
+            servers: None,
         })
     }
 
@@ -55,13 +64,15 @@ impl Reader<'_> {
     ///
     /// # Errors
     /// `Unavailable` while this member's view is incomplete.
-    pub(crate) async fn read(&mut self) -> Result<Views, Error> {
+    async fn read(&mut self) -> Result<Views, Error> {
         self.seen = None;
         match &self.subject {
             Subject::Service(key) => {
-                let stamp = self.state.stamp(&self.user, key).await?;
-                let view = Arc::new(ServiceView::read(&self.user, key, stamp).await?);
-                Ok(Arc::clone(self.seen.insert(Arc::new([view]))))
+                let mut views = self.read_all(self.spellings(key, false).await).await;
+                if !self.has_legacy_rules && views.as_ref().map_or_else(is_denial, |all| is_empty(all)) {
+                    views = self.read_all(self.spellings(key, true).await).await;
+                }
+                Ok(Arc::clone(self.seen.insert(views?)))
             }
             Subject::Namespace(namespace) => {
                 let is_filtered = self.user.admit_listing(namespace)?;
@@ -77,8 +88,54 @@ impl Reader<'_> {
         }
     }
 
-    /// As [`read`](Self::read), with the instances of one origin if there is one.
+    /// The services that a name stands for, and that the user may discover; at least one. Other protocols' services
+    /// in another letter case count only `with_listed`.
+    async fn spellings(&self, key: &ServiceKey, with_listed: bool) -> BTreeSet<ServiceKey> {
+        let mut all = BTreeSet::new();
+        if !self.has_legacy_rules {
+            let name = Name::of_service(key);
+            all = self.state.directory().spellings.get(&name).cloned().unwrap_or_default();
+            if with_listed {
+                all.extend(self.state.listed_spellings(&name).await);
+            }
+            all.retain(|one| one != key && self.user.require(one, Discover).is_ok());
+        }
+        if all.is_empty() || self.user.require(key, Discover).is_ok() {
+            all.insert(key.clone());
+        }
+        all
+    }
+
+    async fn read_all(&self, keys: BTreeSet<ServiceKey>) -> Result<Views, Error> {
+        let mut views = Vec::new();
+        for key in keys {
+            let stamp = self.state.stamp(&self.user, &key).await?;
+            views.push(Arc::new(ServiceView::read(&self.user, &key, stamp).await?));
+        }
+        Ok(views.into())
+    }
+
+    /// As [`read`](Self::read), with the instances of one origin if there is one, and with the servers.
     pub(crate) async fn read_from(&mut self, origin: Option<&str>) -> Result<Views, Error> {
+        let views = self.read_origin(origin).await?;
+        let has_servers = match &self.subject {
+            Subject::Service(key) => key.namespace() == DEFAULT_NAMESPACE && key.name().eq_ignore_ascii_case(SERVERS),
+            Subject::Namespace(namespace) => namespace == DEFAULT_NAMESPACE,
+        };
+        self.servers = None;
+        if !has_servers || self.has_legacy_rules || origin.is_some_and(|origin| origin != LOCAL) {
+            return Ok(views);
+        }
+        let key = ServiceKey::new(DEFAULT_NAMESPACE, SERVERS)?;
+        if self.user.require(&key, Discover).is_err() {
+            return Ok(views);
+        }
+        let all = self.state.server_instances(self.servers.insert(self.state.servers()))?;
+        let servers = self.state.view_of(&key, all.iter().map(|one| (&**one, States::default())));
+        Ok(views.iter().cloned().chain([Arc::new(servers)]).collect())
+    }
+
+    async fn read_origin(&mut self, origin: Option<&str>) -> Result<Views, Error> {
         let views = self.read().await?;
         // Only a view with copies has failed over.
         let is_wanted = |view: &Arc<ServiceView>| {
@@ -109,7 +166,9 @@ impl Reader<'_> {
     pub(crate) async fn changed(&mut self) -> Result<(), Error> {
         self.has_waited = true;
         if let (Subject::Service(key), None) = (&self.subject, &self.watch) {
-            self.watch = Some(self.user.watch(key)?);
+            // Further spellings are polled.
+            let largest = self.seen.iter().flat_map(|all| all.iter()).max_by_key(|view| view.entries.len());
+            self.watch = Some(self.user.watch(largest.map_or(key, |view| &view.key))?);
         }
         let stopping = self.user.stopping();
         loop {
@@ -133,9 +192,15 @@ impl Reader<'_> {
     async fn is_current(&self) -> bool {
         match (&self.subject, self.seen.as_ref()) {
             (_, None) => false,
+            _ if self.servers.as_ref().is_some_and(|seen| *seen != self.state.servers()) => false,
             (Subject::Service(key), Some(seen)) => {
-                let now = self.state.stamp(&self.user, key).await;
-                now.is_ok_and(|now| seen.iter().all(|view| view.stamp == now))
+                for view in seen.iter() {
+                    if !self.state.stamp(&self.user, &view.key).await.is_ok_and(|now| now == view.stamp) {
+                        return false;
+                    }
+                }
+                let keys = self.spellings(key, is_empty(seen)).await;
+                keys.iter().all(|key| seen.iter().any(|view| view.key == *key))
             }
             (Subject::Namespace(namespace), Some(seen)) => {
                 let now = self.state.overview(namespace, true).await;
@@ -143,4 +208,12 @@ impl Reader<'_> {
             }
         }
     }
+}
+
+fn is_empty(views: &[Arc<ServiceView>]) -> bool {
+    views.iter().all(|view| view.entries.is_empty())
+}
+
+fn is_denial(error: &Error) -> bool {
+    error.code() == ErrorCode::PermissionDenied
 }

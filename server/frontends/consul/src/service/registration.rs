@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_mapping::consul;
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::{convert, v1};
 use quorate_server_base::probe::checks::MAX_CHECKS;
@@ -25,6 +26,14 @@ const LONG_LEASE: Duration = Duration::from_secs(60);
 pub(crate) struct DefinedCheck {
     pub(crate) check: Check,
     pub(crate) probe: Option<v1::CheckProbe>,
+}
+
+impl DefinedCheck {
+    /// Whether it has a TTL that members of cluster version 5 cannot time.
+    pub(super) fn needs_version_6(&self) -> bool {
+        let ttl = Duration::from_millis(self.check.details.ttl_ms.into());
+        self.probe.is_none() && Ttl::from_duration(ttl).is_err()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,11 +63,8 @@ impl Registration {
         let record = serde_json::to_string(&self.record)
             .map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))?;
         self.instance.metadata.insert(RECORD.to_owned(), record);
-        self.instance.weight = self.record.weights[0];
-        self.instance.status = self.status(match self.record.check {
-            Some(_) => CheckStatus::Critical,
-            None => CheckStatus::Passing,
-        });
+        let own = States::default().worst(&self.record);
+        set_health(&mut self.instance, &self.record, own);
         // No live form has more metadata, apart from outputs.
         let mut largest = self.deregistered();
         States::longest(&self.record).write(&self.record, &mut largest.metadata);
@@ -91,7 +97,7 @@ impl Registration {
         .into_iter();
         let defined = self.record.checks().cloned().map(|mut check| {
             let is_ttl = check.kind == CheckKind::Ttl;
-            if is_ttl && self.record.more_checks.is_empty() {
+            if is_ttl && !self.record.is_monitored() {
                 check.details.ttl_ms = self.instance.ttl.as_millis();
             }
             let probe = if is_ttl { None } else { probes.next() };
@@ -111,8 +117,9 @@ impl Registration {
         let probes = Vec::from_iter(probes.into_iter().flatten());
         self.instance.ttl = match &mut checks[..] {
             [only] if only.kind == CheckKind::Ttl => {
-                let ttl_ms = std::mem::take(&mut only.details.ttl_ms);
-                Ttl::from_duration(Duration::from_millis(ttl_ms.into()))?
+                let ttl = Ttl::from_duration(Duration::from_millis(only.details.ttl_ms.into()));
+                // The slot's leader times a TTL that no lease can have.
+                ttl.inspect(|_| only.details.ttl_ms = 0).unwrap_or(Ttl::DEFAULT)
             }
             _ => Ttl::DEFAULT,
         };
@@ -124,6 +131,16 @@ impl Registration {
         let mut checks = checks.into_iter();
         (self.record.check, self.record.more_checks) = (checks.next(), checks.collect());
         Ok(())
+    }
+
+    /// Whether members of cluster version 5 would lose a part of what the client has given.
+    pub(super) fn needs_version_6(&self) -> bool {
+        let given = &self.record.given;
+        self.record.is_node
+            || given.name.is_some()
+            || given.weights.is_some()
+            || !given.socket_path.is_empty()
+            || self.checks().iter().any(DefinedCheck::needs_version_6)
     }
 
     /// Without the fields that members of cluster version 4 ignore in a request. `None` if they would reject it.
@@ -174,6 +191,11 @@ impl Registration {
         Name::new(self.service.namespace(), id)
     }
 
+    /// Its node's name, in lower case.
+    pub(super) fn node_name(&self) -> Name {
+        Name::of_node(self.service.namespace(), self.record.node_name(&self.instance.address))
+    }
+
     pub(super) fn check_names(&self) -> impl Iterator<Item = Name> {
         let checks = self.record.checks();
         checks.map(|check| Name::new(self.service.namespace(), &check.id))
@@ -190,6 +212,7 @@ impl Registration {
     pub(super) fn shares_host(&self, other: &Self) -> bool {
         let address = &other.instance.address;
         match (&self.record.agent, &other.record.agent) {
+            _ if self.record.external.is_some() != other.record.external.is_some() => false,
             (Some(agent), _) => agent.has(&other.record, address),
             (_, Some(agent)) => agent.has(&self.record, &self.instance.address),
             _ => {
@@ -201,12 +224,14 @@ impl Registration {
 
     /// Whether either may be the other's program at a new address. An agent's IDs are its own.
     pub(super) fn may_have_moved(&self, other: &Self) -> bool {
-        self.service == other.service && self.record.agent.is_none() && other.record.agent.is_none()
+        let is_free = |one: &Record| one.agent.is_none() && one.external.is_none() && !one.is_node;
+        self.service == other.service && is_free(&self.record) && is_free(&other.record)
     }
 
     /// Whether both are versions of one host's registration. Cluster version 4 records no hosts.
     pub(super) fn is_version_of(&self, other: &Self) -> bool {
         self.client_name() == other.client_name()
+            && (self.service == other.service || !(self.record.shares_id || other.record.shares_id))
             && ((self.record.host.is_none() && other.record.host.is_none())
                 || self.shares_host(other))
     }
@@ -221,6 +246,10 @@ impl Registration {
             _ => self.record.host.clone(),
         };
         match host {
+            Some(host) if self.record.shares_id => Name::new(
+                self.service.namespace(),
+                &format!("{}\0{host}\0{}", self.client_name().id, self.service),
+            ),
             Some(host) => Name::new(
                 self.service.namespace(),
                 &format!("{}\0{host}", self.client_name().id),
@@ -265,9 +294,11 @@ impl Registration {
     /// The live instance while its checks have these states. Outputs that do not fit in its metadata are left out.
     pub(super) fn live(&self, states: &States) -> Instance {
         let mut instance = self.instance.clone();
-        let worst = states.worst(&self.record).unwrap_or(CheckStatus::Passing);
-        instance.status = self.status(worst);
-        instance.weight = self.record.weights[usize::from(worst == CheckStatus::Warning)];
+        set_health(&mut instance, &self.record, states.worst(&self.record));
+        if self.is_node() {
+            // A host in maintenance mode must not look like the outage of a service.
+            instance.status = InstanceStatus::Up;
+        }
         instance.ttl = match (self.record.has_ttl(), self.record.is_monitored()) {
             (true, false) => instance.ttl,
             (true, true) => lease(LONG_LEASE),
@@ -308,14 +339,12 @@ impl Registration {
         };
         self
     }
+}
 
-    fn status(&self, check: CheckStatus) -> InstanceStatus {
-        match check {
-            _ if self.record.maintenance.is_some() => InstanceStatus::Draining,
-            CheckStatus::Critical => InstanceStatus::Down,
-            CheckStatus::Passing | CheckStatus::Warning => InstanceStatus::Up,
-        }
-    }
+/// `own` is the worst status of the checks that the servers run.
+fn set_health(instance: &mut Instance, record: &Record, own: Option<CheckStatus>) {
+    let worst = record.overall(own.unwrap_or(CheckStatus::Passing));
+    consul::set_health(instance, worst, record.is_in_maintenance(), record.weights);
 }
 
 fn lease(time: Duration) -> Ttl {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_mapping::consul::tags;
+use quorate_mapping::name::{escape, unescape};
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{self, InstanceStatus};
 use quorate_server_base::address;
@@ -9,14 +11,18 @@ use quorate_server_service::Permitted;
 use quorate_types::origin::{self, ORIGIN_METADATA, REGION};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
-use super::State;
+use super::nodes::Nodes;
+use super::{Registration, State};
+use crate::node::External;
 use super::directory::Registrations;
-use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, tags};
+use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, host_of};
 use crate::sender::Sender;
 use crate::status::States;
 
 pub(crate) struct ServiceView {
     pub(crate) key: ServiceKey,
+    /// As Consul's clients spell it.
+    pub(crate) name: String,
     /// Sorted by ID.
     pub(crate) entries: Vec<Entry>,
     pub(super) stamp: Stamp,
@@ -31,14 +37,18 @@ pub(crate) struct Entry {
     pub(crate) states: States,
     /// The worst of its checks', whatever its maintenance mode.
     pub(crate) status: CheckStatus,
+    /// The registration that has its node's metadata, and those whose checks apply to it.
+    pub(crate) stored_node: Option<Arc<Registration>>,
+    pub(crate) checked_nodes: Vec<Arc<Registration>>,
 }
 
 /// Everything that a view is made from. Taking and comparing one costs the same for a service of any size.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Stamp {
     revision: u64,
     registrations: Option<Registrations>,
     overrides: Arc<Vec<v1::Override>>,
+    nodes: Arc<Nodes>,
 }
 
 impl PartialEq for Stamp {
@@ -47,6 +57,7 @@ impl PartialEq for Stamp {
         self.revision == other.revision
             && registrations(self) == registrations(other)
             && Arc::ptr_eq(&self.overrides, &other.overrides)
+            && Arc::ptr_eq(&self.nodes, &other.nodes)
     }
 }
 
@@ -58,7 +69,15 @@ impl State {
             revision,
             registrations: directory.by_service.get(key).cloned(),
             overrides: Arc::clone(&directory.overrides),
+            nodes: Arc::clone(&directory.nodes),
         })
+    }
+
+    /// A view of registrations, whatever the registry has.
+    pub(super) fn view_of<'a>(&self, key: &ServiceKey, all: impl IntoIterator<Item = (&'a Registration, States)>) -> ServiceView {
+        let stamp = Stamp { nodes: Arc::clone(&self.directory().nodes), ..Stamp::default() };
+        let all = all.into_iter().map(|(one, states)| ((&one.live(&states)).into(), Some(one.record.clone())));
+        ServiceView::new(key, all, stamp)
     }
 }
 
@@ -105,11 +124,20 @@ impl ServiceView {
             instances.extend(absent);
             instances.sort_by(|a, b| a.id.cmp(&b.id));
         }
-        Ok(Self {
-            key: key.clone(),
-            entries: instances.into_iter().map(Entry::of).collect(),
-            stamp,
-        })
+        let all = instances.into_iter().map(|one| {
+            let record = Record::of(&one.metadata);
+            (one, record)
+        });
+        Ok(Self::new(key, all, stamp))
+    }
+
+    fn new(key: &ServiceKey, all: impl Iterator<Item = (v1::Instance, Option<Record>)>, stamp: Stamp) -> Self {
+        let entries = Vec::from_iter(all.map(|(one, record)| Entry::of(one, record, key.namespace(), &stamp.nodes)));
+        let given = entries.iter().find_map(|one| one.record.as_ref()?.given.name.clone());
+        // Any provider can write a record, and must not pose as another service.
+        let given = given.filter(|name| escape(name) == key.name());
+        let name = given.unwrap_or_else(|| unescape(key.name()).into_owned());
+        Self { key: key.clone(), name, entries, stamp }
     }
 }
 
@@ -122,31 +150,48 @@ impl Entry {
             .strip_prefix(REGION)
     }
 
-    fn of(instance: v1::Instance) -> Self {
-        let record = Record::of(&instance.metadata);
+    fn of(instance: v1::Instance, record: Option<Record>, namespace: &str, nodes: &Nodes) -> Self {
         let mut states = States::default();
-        let mut status = match &record {
-            Some(record) => {
-                states = States::read(&instance, record);
-                states.worst(record).unwrap_or(CheckStatus::Passing)
+        let mut status = CheckStatus::of(instance.status() == InstanceStatus::Up, instance.weight);
+        if let Some(record) = &record {
+            states = States::read(&instance, record);
+            status = states.worst(record).unwrap_or(CheckStatus::Passing);
+            // The checks of a registration know neither of an override of its weight, nor that its region is drained.
+            let is_drained = instance.status() == InstanceStatus::Draining && !record.is_in_maintenance();
+            if record.overall(status) == CheckStatus::Passing && CheckStatus::of(!is_drained, instance.weight) != status {
+                (status, states) = (CheckStatus::Critical, States::default());
             }
-            None if instance.status() == InstanceStatus::Up => CheckStatus::Passing,
-            None => CheckStatus::Critical,
-        };
-        // Consul has no passing weight of 0, and most of its clients ignore weights.
-        // Nor do the checks of a registration know that its region is drained.
-        let is_drained = instance.status() == InstanceStatus::Draining
-            && record.as_ref().is_some_and(|it| it.maintenance.is_none());
-        if status == CheckStatus::Passing && (instance.weight == 0 || is_drained) {
-            (status, states) = (CheckStatus::Critical, States::default());
         }
-        Self {
+        let mut entry = Self {
             tags: tags(&instance.metadata),
             instance,
             record,
             states,
             status,
+            stored_node: None,
+            checked_nodes: Vec::new(),
+        };
+        if entry.region().is_none() {
+            entry.stored_node = nodes.named(namespace, entry.node_name()).cloned();
+            if let Some(record) = &entry.record {
+                entry.checked_nodes = nodes.of(namespace, record, &entry.instance.address);
+            }
         }
+        entry
+    }
+
+    pub(crate) fn node_name(&self) -> &str {
+        let address = &self.instance.address;
+        self.record.as_ref().map_or_else(|| host_of(address), |record| record.node_name(address))
+    }
+
+    pub(crate) fn external(&self) -> Option<&External> {
+        self.record.as_ref()?.external.as_ref()
+    }
+
+    /// The worst status, also of its reported checks and its node's.
+    pub(crate) fn overall(&self) -> CheckStatus {
+        self.record.as_ref().map_or(self.status, |record| record.overall(self.status))
     }
 
     /// The ID that Consul's clients know it by.
@@ -174,7 +219,7 @@ impl Entry {
     }
 
     pub(crate) fn is_passing(&self) -> bool {
-        self.status == CheckStatus::Passing && self.maintenance().is_none()
+        self.overall() == CheckStatus::Passing && self.maintenance().is_none()
     }
 }
 

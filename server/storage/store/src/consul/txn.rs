@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use prost::Message as _;
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 use quorate_proto::log::{
-    ConsulFailure, ConsulOperation, ConsulOutcome, ConsulReason, ConsulSession, ConsulTxn,
-    ConsulVerb as Verb,
+    Amendment, ConsulFailure, ConsulOperation, ConsulOutcome, ConsulReason, ConsulSession,
+    ConsulTxn, ConsulVerb as Verb,
 };
 use quorate_proto::mvccpb::{ConsulAttributes, KeyValue};
 
@@ -88,6 +89,8 @@ fn plan(reader: &Reader<'_>, catalog: &Catalog, txn: &ConsulTxn) -> Result<Plan,
                 found: found.as_ref().map(without_value),
             });
         }
+        let outcome = &mut planner.plan.outcome;
+        outcome.result_ends.push(outcome.results.len() as u32);
     }
     let mut plan = planner.plan;
     if !plan.outcome.failures.is_empty() {
@@ -299,12 +302,23 @@ impl Writing<'_> {
     pub(super) fn consul_txn(&mut self, txn: &ConsulTxn) -> Result<ConsulOutcome, Stop> {
         let limit = usize::try_from(txn.max_response_bytes).unwrap_or(usize::MAX);
         let (catalog, mut planned) = (self.standing.catalog.clone(), Plan::default());
+        let mut amended = None;
+        if let Some(encoded) = txn.amendment.as_deref() {
+            let next = amended.insert(catalog.clone());
+            if !Amendment::decode(encoded).is_ok_and(|amendment| next.amend(amendment)) {
+                planned.outcome.is_outdated = true;
+                return Ok(planned.outcome);
+            }
+        }
         self.check_response_size(Some(limit), |meter| {
             planned = meter.read(|reader| plan(reader, &catalog, txn))?;
             Ok(())
         })?;
         if !planned.written.is_empty() {
             self.check_space()?;
+        }
+        if let Some(amended) = amended.filter(|_| planned.outcome.failures.is_empty()) {
+            self.standing.catalog = amended;
         }
         for range in planned.deleted {
             self.delete_range(&DeleteRangeRequest {

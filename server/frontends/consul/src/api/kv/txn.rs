@@ -2,23 +2,43 @@
 
 use axum::Extension;
 use axum::body::Body;
+use axum::extract::State;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use quorate_server_service::Service;
+use quorate_types::ErrorCode;
 
 use super::exchange::{Reply, json, read_body, read_options};
 use super::wire::Transaction;
+use crate::api::Api;
+use crate::api::catalog::txn::Operations;
+use crate::api::error::invalid;
 use crate::api::request::Query;
+use crate::service::Outcome;
 
-pub(super) async fn run(Extension(service): Extension<Service>, query: Query, body: Body) -> Reply {
+pub(super) async fn run(State(api): State<Api>, Extension(service): Extension<Service>, query: Query, body: Body) -> Reply {
     let is_stale = read_options(&query)?.is_stale;
     let body = read_body(body, service.max_message_bytes()).await?;
-    let (request, command) = Transaction::parse(&body)?;
-    let outcome = Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?;
-    let status = if outcome.failures.is_empty() {
-        StatusCode::OK
+    let (mut request, command) = Transaction::parse(&body)?;
+    let mut catalog = Operations::new(&api, &query);
+    for (position, item) in &mut request.others {
+        let added = catalog.add(item.take());
+        added.map_err(|error| invalid(format!("operation {position}: {}", error.message())))?;
+    }
+    let (others, keys) = if request.others.is_empty() {
+        (Outcome(Vec::new()), Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?)
     } else {
-        StatusCode::CONFLICT
+        catalog.run(command, is_stale).await?
     };
-    Ok((status, json(&request.response(&outcome))?).into_response())
+    let status = if others.has_failed() || !keys.failures.is_empty() { StatusCode::CONFLICT } else { StatusCode::OK };
+    let mut results = Vec::new();
+    for (position, result) in others.0.into_iter().enumerate() {
+        results.push(match result {
+            Ok(Some(found)) => Ok(Box::pin(catalog.result(position, found)).await),
+            Ok(None) => Ok(None),
+            Err(error) if error.code() == ErrorCode::InvalidArgument => Err(error.message().to_owned()),
+            Err(error) => return Err(error.into()),
+        });
+    }
+    Ok((status, json(&request.response(&keys, results))?).into_response())
 }

@@ -95,8 +95,14 @@ pub(super) fn cleaned(path: &str) -> Option<String> {
     Some(format!("/{}{end}", segments.join("/"))).filter(|cleaned| cleaned != path)
 }
 
+fn parse(body: &[u8]) -> Result<Value, Invalid> {
+    let text = quorate_types::input::text::decode(body).map_err(Invalid::Request)?;
+    serde_json::from_str(&text)
+        .map_err(|error| Invalid::Request(format!("the body is not JSON: {error}")))
+}
+
 /// Decodes as Go does: names match in any case, and a null is an absent field.
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Invalid> {
+fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, Invalid> {
     fn normalized(value: Value) -> Value {
         match value {
             Value::Object(fields) => {
@@ -111,9 +117,6 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Invalid> {
             other => other,
         }
     }
-    let text = quorate_types::input::text::decode(body).map_err(Invalid::Request)?;
-    let value = serde_json::from_str(&text)
-        .map_err(|error| Invalid::Request(format!("the body is not JSON: {error}")))?;
     // serde's own message could quote a value.
     serde_path_to_error::deserialize(normalized(value)).map_err(|error| {
         Invalid::Request(format!(

@@ -1,21 +1,20 @@
 //! A session's ID, its definition and its document.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use prost::Message as _;
-use quorate_proto::log::{ConsulSession, ConsulSessionId};
-use quorate_types::input;
-use serde::de::IgnoredAny;
+use quorate_proto::log::{ConsulSession, ConsulSessionCheck, ConsulSessionId};
+use quorate_types::{DEFAULT_NAMESPACE, input};
 use serde::{Deserialize, Serialize};
 
-use super::{Invalid, decode};
+use super::{Invalid, from_value, parse};
+use crate::node::AGENT_CHECK;
 
 const MAX_TTL: Duration = Duration::from_secs(86_400);
 const TTLS: RangeInclusive<Duration> = Duration::from_secs(10)..=MAX_TTL;
 const DEFAULT_LOCK_DELAY: Duration = Duration::from_secs(15);
-/// Consul's default check: the agent is alive.
-const AGENT_CHECK: &str = "serfHealth";
 const MAX_SESSION_BYTES: usize = 1_024;
 
 pub(crate) fn uuid(id: ConsulSessionId) -> String {
@@ -55,7 +54,16 @@ struct Definition {
     lockdelay: Option<LockDelay>,
     checks: Option<Vec<String>>,
     nodechecks: Option<Vec<String>>,
-    servicechecks: Vec<IgnoredAny>,
+    servicechecks: Vec<ServiceCheck>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct ServiceCheck {
+    #[serde(rename(serialize = "ID"))]
+    id: String,
+    #[serde(rename(serialize = "Namespace"))]
+    namespace: String,
 }
 
 #[derive(Deserialize)]
@@ -78,19 +86,22 @@ impl LockDelay {
 }
 
 /// The session that a body defines, without an ID. An empty body has the defaults.
-pub(crate) fn new_session(body: &[u8], default_node: &str) -> Result<ConsulSession, Invalid> {
+pub(crate) fn new_session(body: &[u8], default_node: &str, namespace: &str) -> Result<ConsulSession, Invalid> {
     let given: Definition = if body.trim_ascii().is_empty() {
         Definition::default()
     } else {
-        decode(body)?
+        from_value(parse(body)?)?
     };
     let reject = |why: &str| Invalid::Request(why.to_owned());
-    let mut checks = given.checks.iter().chain(&given.nodechecks).flatten();
-    if !given.servicechecks.is_empty() || checks.any(|check| check != AGENT_CHECK) {
-        return Err(reject(
-            "a session cannot depend on a health check; give it a TTL, and renew it while the program is healthy",
-        ));
-    }
+    let of_node = BTreeSet::from_iter(given.checks.iter().chain(&given.nodechecks).flatten());
+    let of_node = of_node.into_iter().filter(|id| *id != AGENT_CHECK).map(|id| (id, "", false));
+    let of_services = given.servicechecks.iter().map(|one| (&one.id, one.namespace.as_str(), true));
+    let checks = Vec::from_iter(of_node.chain(of_services).map(|(id, named, is_of_service)| ConsulSessionCheck {
+        namespace: if named.is_empty() { namespace } else { named }.to_owned(),
+        id: id.clone(),
+        instance: String::new(),
+        is_of_service,
+    }));
     let lock_delay = given
         .lockdelay
         .as_ref()
@@ -112,6 +123,7 @@ pub(crate) fn new_session(body: &[u8], default_node: &str) -> Result<ConsulSessi
             given.node
         },
         ttl: given.ttl,
+        checks,
         node_checks: given
             .nodechecks
             .or(given.checks)
@@ -156,14 +168,17 @@ pub(crate) struct Session<'a> {
     #[serde(rename = "TTL")]
     ttl: &'a str,
     node_checks: &'a [String],
-    /// Always null.
-    service_checks: (),
+    service_checks: Option<Vec<ServiceCheck>>,
     create_index: u64,
     modify_index: u64,
 }
 
 impl<'a> From<&'a ConsulSession> for Session<'a> {
     fn from(session: &'a ConsulSession) -> Self {
+        let of_services = session.checks.iter().filter(|one| one.is_of_service).map(|one| ServiceCheck {
+            id: one.id.clone(),
+            namespace: Some(one.namespace.clone()).filter(|it| it != DEFAULT_NAMESPACE).unwrap_or_default(),
+        });
         Self {
             id: uuid(session.id.unwrap_or_default()),
             name: &session.name,
@@ -176,7 +191,7 @@ impl<'a> From<&'a ConsulSession> for Session<'a> {
             },
             ttl: &session.ttl,
             node_checks: &session.node_checks,
-            service_checks: (),
+            service_checks: Some(Vec::from_iter(of_services)).filter(|all| !all.is_empty()),
             create_index: session.create_index,
             modify_index: session.create_index,
         }

@@ -7,8 +7,9 @@ use quorate_proto::log::{
 };
 use quorate_server_service::consul::holder;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{Entry, Invalid, MAX_VALUE, decode, no_session, session_id, uuid};
+use super::{Entry, Invalid, MAX_VALUE, from_value, parse, no_session, session_id, uuid};
 
 const MAX_OPERATIONS: usize = 64;
 const VERBS: [(&str, Verb); 13] = [
@@ -29,7 +30,7 @@ const VERBS: [(&str, Verb); 13] = [
 
 #[derive(Deserialize)]
 struct Item {
-    kv: Option<Operation>,
+    kv: Operation,
 }
 
 #[derive(Default, Deserialize)]
@@ -43,8 +44,13 @@ struct Operation {
     session: String,
 }
 
-/// The operations as the client wrote them, for the texts of their failures.
-pub(crate) struct Transaction(Vec<(Verb, Operation)>);
+/// The operations as the client wrote them, each after its position.
+pub(crate) struct Transaction {
+    /// For the texts of their failures.
+    keys: Vec<(usize, Verb, Operation)>,
+    /// Those on the catalog.
+    pub(crate) others: Vec<(usize, Value)>,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -54,33 +60,40 @@ struct Response<'a> {
 }
 
 #[derive(Serialize)]
-struct Returned<'a> {
+enum Returned<'a> {
     #[serde(rename = "KV")]
-    kv: Entry<'a>,
+    Key(Entry<'a>),
+    #[serde(untagged)]
+    Other(Value),
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Failed {
-    op_index: u32,
+    op_index: usize,
     what: String,
 }
 
 impl Transaction {
     /// Also returns the command.
     pub(crate) fn parse(body: &[u8]) -> Result<(Self, ConsulTxn), Invalid> {
-        let items: Vec<Item> = decode(body)?;
+        let Value::Array(items) = parse(body)? else {
+            return Err(Invalid::Request("the body must be a JSON array of operations".to_owned()));
+        };
         if items.len() > MAX_OPERATIONS {
             return Err(Invalid::TooLarge(format!(
                 "a transaction has at most {MAX_OPERATIONS} operations; split it"
             )));
         }
-        let (mut given, mut operations) = (Vec::new(), Vec::new());
+        let (mut keys, mut others, mut operations) = (Vec::new(), Vec::new(), Vec::new());
         for (position, item) in items.into_iter().enumerate() {
             let reject = |why: &str| Invalid::Request(format!("operation {position} {why}"));
-            let mut one = item.kv.ok_or_else(|| {
-                reject("has no KV; register services through /v1/agent/service/register")
-            })?;
+            let is_key = |(name, value): (&String, &Value)| name.eq_ignore_ascii_case("kv") && !value.is_null();
+            if !item.as_object().is_some_and(|fields| fields.iter().any(is_key)) {
+                others.push((position, item));
+                continue;
+            }
+            let Item { kv: mut one } = from_value(item)?;
             let known = VERBS.into_iter().find(|(name, _)| *name == one.verb);
             let (_, verb) = known.ok_or_else(|| {
                 reject(&format!(
@@ -106,33 +119,38 @@ impl Transaction {
                 index: one.index,
                 session: (!one.session.is_empty()).then(|| session_id(&one.session)),
             });
-            given.push((verb, one));
+            keys.push((position, verb, one));
         }
         let command = ConsulTxn {
             operations,
             returns_writes: true,
             ..ConsulTxn::default()
         };
-        Ok((Self(given), command))
+        Ok((Self { keys, others }, command))
     }
 
-    pub(crate) fn response<'a>(&self, outcome: &'a ConsulOutcome) -> impl Serialize + use<'a> {
-        let named = outcome
-            .results
-            .iter()
-            .filter(|kv| str::from_utf8(&kv.key).is_ok());
-        let results = named.map(|kv| Returned { kv: kv.into() });
-        let errors = outcome.failures.iter().filter_map(|failure| {
-            let (verb, operation) = self.0.get(failure.operation as usize)?;
-            Some(Failed {
-                op_index: failure.operation,
-                what: describe(*verb, operation, failure),
-            })
-        });
-        let has_failed = !outcome.failures.is_empty();
+    /// `others` has the result or the failure of each operation on the catalog.
+    pub(crate) fn response<'a>(&self, outcome: &'a ConsulOutcome, others: Vec<Result<Option<Value>, String>>) -> impl Serialize + use<'a> {
+        let named = (0..).zip(&outcome.results).filter(|(_, kv)| str::from_utf8(&kv.key).is_ok());
+        let mut results = Vec::from_iter(named.map(|(number, kv)| {
+            let operation = outcome.result_ends.partition_point(|end| *end <= number);
+            (self.keys.get(operation).map_or(0, |one| one.0), Returned::Key(kv.into()))
+        }));
+        let mut errors = Vec::from_iter(outcome.failures.iter().filter_map(|failure| {
+            let (position, verb, operation) = self.keys.get(failure.operation as usize)?;
+            Some(Failed { op_index: *position, what: describe(*verb, operation, failure) })
+        }));
+        for (&(op_index, _), result) in self.others.iter().zip(others) {
+            match result {
+                Ok(found) => results.extend(found.map(|one| (op_index, Returned::Other(one)))),
+                Err(what) => errors.push(Failed { op_index, what }),
+            }
+        }
+        results.sort_by_key(|(position, _)| *position);
+        errors.sort_by_key(|one| one.op_index);
         Response {
-            results: (!has_failed).then(|| results.collect()),
-            errors: has_failed.then(|| errors.collect()),
+            results: errors.is_empty().then(|| results.into_iter().map(|(_, one)| one).collect()),
+            errors: Some(errors).filter(|errors| !errors.is_empty()),
         }
     }
 }
