@@ -2,16 +2,15 @@
 
 import concurrent.futures
 import hashlib
-import io
 import json
-import zipfile
 
 import pytest
 import quorate
 import requests
 from canary import FAST, cli, shown
-from migration_support import Nacos, cluster
+from migration_support import Nacos, as_root, cluster, secure
 from nacos_grpc import Connection
+from nacos_zip import download, send, upload
 from servers import until
 
 
@@ -50,7 +49,7 @@ def test_a_listener_is_pushed_each_change_in_its_own_spelling_and_counts(servers
     assert (client.push()["dataId"], client.content("a.yaml"), api.content("a.yaml")) == ("a.yaml", 300, 404)
 
 
-def test_a_publication_has_the_documents_checks_and_compares_md5s(servers, member, api):
+def test_a_publication_compares_md5s_and_has_a_history(servers, member, api):
     def publish(content, **fields):
         return client.call("ConfigPublishRequest", dataId="b.json", group="G", content=content, **fields)
 
@@ -59,18 +58,41 @@ def test_a_publication_has_the_documents_checks_and_compares_md5s(servers, membe
     assert publish('{"n": 1}', casMd5="0")["success"]
     assert publish('{"n": 2}', casMd5="0")["errorCode"] == 500
     assert publish('{"n": 2}', casMd5=md5('{"n": 1}'))["success"]
-    assert "line 1" in publish('{"n": ')["message"]
-    assert publish(" ")["errorCode"] == publish("{}", additionMap={"encryptedDataKey": "k"})["errorCode"] == 400
+    assert publish(" ")["errorCode"] == 400
     history = api.json("GET", "v3/admin/cs/history/list", dataId="b.json", groupName="G")["data"]["pageItems"]
     assert [one["id"] for one in history] == ["2", "1"]
-    assert api.json("GET", "v1/cs/history", dataId="b.json", group="G", nid=1)["content"] == '{"n": 1}'
+    assert api.json("GET", "v1/cs/history", dataId="b.json", group="G", nid=2)["content"] == '{"n": 1}'
+    assert api.json("GET", "v2/cs/history/previous", dataId="b.json", group="G")["data"]["content"] == '{"n": 1}'
+    change = api.json("GET", "v2/cs/history/detail", dataId="b.json", group="G", nid=2)["data"]
+    assert (change["originalContent"], change["updatedContent"]) == ('{"n": 1}', '{"n": 2}')
     cli(member, "config", "revert", "G@@b.json")
     assert api.json("GET", "v3/client/cs/config", dataId="b.json", groupName="G")["data"]["md5"] == md5('{"n": 1}')
     api.publish("profiles.yaml", "a: 1")
-    assert api.http("POST", "v1/cs/configs", dataId="profiles.yaml", content="a: 1\n---\na: [")[0] == 400
     api.publish("profiles.yaml", "a: 1\n---\na: 2\n", type="yaml")
     assert api.content("profiles.yaml") == "a: 1\n---\na: 2\n"
     assert json.loads(member.http("/v1/configs/profiles.yaml/content?values=true")[1])["values"] == {"a": "2"}
+
+
+def test_any_content_is_served_unchanged_unless_the_document_has_a_schema(member, api, tmp_path):
+    api.publish("any.yaml", "n: 1")
+    with quorate.Client(member.client) as sdk, sdk.config("any.yaml", document=True) as live:
+        api.publish("any.yaml", "n: [", type="yaml")
+        assert api.content("any.yaml") == "n: ["
+        until("the SDK is refused", lambda: shown(member, "config", "status", "any.yaml")["rejected"])
+        assert live["n"] == b"1"
+        api.publish("any.yaml", "n: ${secret:x}", desc="kept")
+        until("it has values again", lambda: live["n"] == b"${secret:x}")
+    edit = "config", "publish", "-", "--name", "any.yaml"
+    assert "has no value" in cli(member, *edit, stdin="n: ${secret:new}", check=False).stderr
+    (schema := tmp_path / "schema").write_text("required: [n]")
+    cli(member, *edit, "--schema", schema, stdin="n: ${secret:x}\nm: 1")
+    assert api.json("GET", "v1/cs/configs", dataId="any.yaml", show="all")["desc"] == "kept"
+    for content in "n: [", "m: 1":
+        for gray in {}, {"tag": "blue"}:
+            assert api.http("POST", "v1/cs/configs", dataId="any.yaml", content=content, **gray)[0] == 400
+    cli(member, "config", "require-approval", "any.yaml")
+    api.publish("any.yaml", api.content("any.yaml"), desc="other")
+    assert "approval" in api.http("POST", "v1/cs/configs", dataId="any.yaml", content="n: 2", tag="blue")[1]
 
 
 def test_a_long_poll_returns_what_has_changed(member, api):
@@ -88,7 +110,35 @@ def test_a_long_poll_returns_what_has_changed(member, api):
     assert poll(md5("2"), "600") == ""
 
 
-def test_a_gray_version_is_a_paused_release(servers, member, api):
+def test_gray_versions_last_beside_the_current_one_until_they_are_stopped(servers, member, api):
+    def contents():
+        return [client.content("gray") for client in clients]
+
+    api.publish("gray", "beta", headers={"betaIps": "10.0.0.1,10.0.0.2"})
+    api.publish("gray", "tagged", tag="blue")
+    blue = {"Vipserver-Tag": "blue"}
+    clients = [Connection(servers, member, **labels) for labels in (blue | {"ip": "10.0.0.1"}, blue, {})]
+    assert (contents(), clients[0].listen("gray", md5("beta"))) == (["beta", "tagged", 300], [])
+    cli(member, "config", "publish", "-", "--name", "gray", "--format", "text", "--wait", stdin="main")
+    assert contents() == ["beta", "tagged", "main"]
+    assert [api.content("gray", tag=tag) for tag in ("blue", "red")] == ["tagged", 404]
+    assert "version 1 is a beta for 10.0.0.1" in cli(member, "config", "status", "gray").stdout
+    api.text("DELETE", "v3/admin/cs/config/beta", dataId="gray")
+    clients[0].push()
+    assert contents() == ["tagged", "tagged", "main"]
+    statuses = [api.http("POST", "v1/cs/configs", dataId="gray", content="x", tag=tag)[0] for tag in range(10)]
+    assert statuses == [200] * 9 + [400]
+    cli(member, "config", "abort", "gray")
+    assert contents() == ["main"] * 3
+    api.publish("gray", "tagged", tag="blue")
+    api.text("DELETE", "v2/cs/config", dataId="gray")
+    assert contents() == [300] * 3
+
+
+@pytest.mark.parametrize("flag", ["--protocol-rules=legacy", "--max-cluster-version=5"])
+def test_legacy_rules_keep_paused_releases_histories_and_imports(servers, flag):
+    [member] = cluster(servers, 1, flag)
+    api = Nacos(member.nacos)
     api.publish("gray", "old")
     clients = [Connection(servers, member, ip="10.0.0.1"), Connection(servers, member, **{"Vipserver-Tag": "blue"})]
     for client in clients:
@@ -103,38 +153,69 @@ def test_a_gray_version_is_a_paused_release(servers, member, api):
     assert [client.content("gray") for client in clients] == ["old", "tagged"]
     api.publish("gray", "tagged")
     assert [client.content("gray") for client in clients] == ["tagged", "tagged"]
+    assert api.json("GET", "v1/cs/history", dataId="gray", nid=3)["content"] == api.content("gray", tag="x") == "tagged"
+    assert upload(api, {"G/new": "1", "DEFAULT_GROUP/gray": "2"}, "").status_code == 409
+    assert api.content("new", "G", show="all") == api.content("new", "G", export="true") == 404
+    api.publish("a.yaml", "a: ${secret:x}", type="text", desc="d")
+    assert 'type: "yaml"' in download(api, "", "export")[".metadata.yml"]
+    assert api.json("POST", "v1/console/namespaces", customNamespaceId="dev")
+    for given in {"content": "a: ["}, {"content": "a: 1", "encryptedDataKey": "k"}:
+        assert api.http("POST", "v1/cs/configs", dataId="a.yaml", **given)[0] == (200 if "legacy" in flag else 400)
 
 
-def test_a_zip_file_is_imported_whole_or_not_at_all_and_exported_again(member, api):
-    def upload(files, namespace="zip", policy="ABORT"):
-        data = io.BytesIO()
-        with zipfile.ZipFile(data, "w", zipfile.ZIP_DEFLATED) as archive:
-            for name, content in files.items():
-                archive.writestr(name, content)
-        query = {"namespaceId": namespace, "policy": policy}
-        return requests.post(f"{url}/import", params=query, files={"file": data.getvalue()}).json()
-
-    def names(**patterns):
-        page = api.json("GET", "v1/cs/configs", search="blur", tenant="zip", **patterns)
+def test_a_zip_file_is_checked_before_it_is_imported_and_exported_again(member, api):
+    def names(**filters):
+        page = api.json("GET", "v1/cs/configs", search="blur", tenant="zip", **filters)
         return [one["dataId"] for one in page["pageItems"]]
 
-    url = f"http://{member.nacos}/nacos/v3/admin/cs/config"
-    metadata = "metadata:\n- {dataId: app, group: G, type: yaml}\n- {dataId: bad, group: G, type: json}\n"
-    files = {"G/app": "a: é\n", "G/bad": "{", "DEFAULT_GROUP/x.properties": "a=1"}
-    for extra in {"G/empty": ""}, {"loose": "a"}, {"G/a b": "a"}, {"G/large": "a" * (65 << 20)}:
-        assert (upload(files | extra)["code"], names()) == (20002, [])
-    assert upload(files | {".metadata.yml": metadata})["data"]["succCount"] == 3
-    assert (names(dataId="*p*", group="G"), names(dataId="x.*s")) == (["app"], ["x.properties"])
-    assert upload({"G/app": "a: 2", "G/new": "1"})["code"] == 20005
-    assert upload({"G/app": "a: 2"}, policy="SKIP")["data"]["skipCount"] == 1
-    with zipfile.ZipFile(io.BytesIO(requests.get(f"{url}/export?namespaceId=zip").content)) as archive:
-        exported = {name: archive.read(name).decode() for name in archive.namelist()}
-    assert upload(exported, "copy")["data"]["succCount"] == 3
-    assert exported.pop(".metadata.yml")
-    assert exported == files
+    metadata = "metadata:\n- {dataId: app, group: G, type: yaml, appName: a}\n- {dataId: bad, group: G, type: json}\n"
+    files = {"G/app": "a: é\n", "G/bad": "{", "DEFAULT_GROUP/x:1::.properties": "a=1"}
+    for extra in {"G/empty": ""}, {"G/a b": "a"}, {"../a": "a"}, {"G/large": "a" * (65 << 20)}:
+        assert (upload(api, files | extra, "zip").status_code, names()) == (400, [])
+    report = upload(api, files | {".metadata.yml": metadata, "loose": "a"}, "zip").json()["data"]
+    assert (report["succCount"], report["unrecognizedData"]) == (3, [{"itemName": "loose"}])
+    assert names(dataId="*p*", group="G") == names(appName="a") == names(types="yaml") == ["app"]
+    assert upload(api, {"G/app": "a: 2", "G/new": "1"}, "zip").json()["data"]["failData"][0]["dataId"] == "app"
+    assert upload(api, {"G/app": "a: 2"}, "zip", "SKIP").json()["data"]["skipCount"] == 1
+    assert download(api, "zip", "export") == files | {".meta.yml": "G.app.app=a\r\n"}
+    fields = {"dataId": "z", "content": "c", "type": "xml", "desc": "é", "configTags": "a,b", "encryptedDataKey": "k"}
+    send(api, "POST", "v1/cs/configs", {"tenant": "zip"}, files={name: (None, text) for name, text in fields.items()})
+    assert upload(api, download(api, "zip"), "copy").json()["data"]["succCount"] == 4
+    assert fields.items() < api.json("GET", "v3/admin/cs/config", dataId="z", namespaceId="copy")["data"].items()
     formats = [one["current"]["format"] for one in shown(member, "config", "list", "-n", "copy")]
-    assert formats == ["yaml", "text", "properties"]
+    assert formats == ["yaml", "text", "properties", "text"]
     assert "copy" in json.dumps(api.json("GET", "v1/console/namespaces"))
+
+
+def test_namespaces_and_ids_reach_only_as_far_as_a_users_rights(servers):
+    def listed(api):
+        return {one["namespace"]: one["namespaceShowName"] for one in api.json("GET", f"{path}/list")["data"]}
+
+    [member], path = cluster(servers, 1), "v2/console/namespace"
+    secure(member, dev=("discover", "none"), reader=("discover", "none"))
+    as_root(member, "role", "grant-service", "dev", "write-config", "*", "-n", "dev")
+    as_root(member, "role", "grant-service", "reader", "read-config", "*", "-n", "prod")
+    root, dev, reader = (Nacos(member.nacos, user) for user in ("root", "dev", "reader"))
+    root.text("POST", path, namespaceId="prod", namespaceName="Live")
+    dev.text("POST", "v1/console/namespaces", customNamespaceId="dev", namespaceName="Old")
+    dev.text("PUT", "v1/console/namespaces", namespace="dev", namespaceShowName="New")
+    dev.text("POST", "v1/console/namespaces", customNamespaceId="other", namespaceName="Not stored")
+    assert listed(dev) == {"": "public", "dev": "New"}
+    assert [reader.http(method, path, namespaceId="prod")[0] for method in ("POST", "PUT", "DELETE")] == [403] * 3
+    dev.text("DELETE", path, namespaceId="dev")
+    assert listed(root) == {"": "public", "prod": "Live"}
+    root.text("POST", path, namespaceName="Generated")
+    assert [len(key) for key, name in listed(root).items() if name == "Generated"] == [36]
+
+    root.publish("a", "1", tenant="prod")
+    ids = reader.json("GET", "v2/cs/history/configs", namespaceId="prod")["data"][0]["id"]
+    assert dev.content("", export="true", ids=ids) == dev.content("", export="true", tenant="prod") == 404
+    for api, status in (dev, 400), (reader, 403), (root, 200):
+        cloned = send(api, "POST", "v3/admin/cs/config/clone", {"namespaceId": "dev"}, json=[{"configId": ids}])
+        assert cloned.status_code == status
+        api.http("DELETE", "v3/admin/cs/config/batch", ids=ids)
+        assert root.content("a", tenant="prod") == (404 if api is root else "1")
+    assert dev.content("a", tenant="dev") == "1"
 
 
 def test_what_a_client_has_read_does_not_replace_a_secret(member, api, tmp_path):
@@ -147,7 +228,10 @@ def test_what_a_client_has_read_does_not_replace_a_secret(member, api, tmp_path)
     url, query = f"http://{member.nacos}/nacos/v3/admin/cs/config", {"namespaceId": "hush", "policy": "OVERWRITE"}
     requests.post(f"{url}/import", params=query, files={"file": requests.get(f"{url}/export", query).content})
     assert cli(member, "config", "get", "hush/a.yaml").stdout.strip() == "p: ${secret:p}"
-    assert api.http("GET", "v3/admin/cs/config/export", namespaceId="typo")[0] == 404
+    copies = [{"configId": api.json("GET", "v3/admin/cs/config", dataId="a.yaml", **query)["data"]["id"]}]
+    assert "reveal" in requests.post(f"{url}/clone", json=copies).text
+    assert api.json("GET", "v3/admin/cs/config/list", configDetail="*hunter*", **query)["data"]["totalCount"] == 0
+    assert "hunter2" not in api.text("GET", "v2/cs/history", dataId="a.yaml", nid=1, **query)
 
 
 def test_a_member_without_a_quorum_serves_what_it_has_and_reports_nothing_as_absent(servers):

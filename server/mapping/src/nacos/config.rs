@@ -69,7 +69,9 @@ pub fn fields_of(version: &ConfigVersion) -> Fields {
 /// `InvalidArgument` for a name that is valid neither in Nacos nor in Quorate.
 pub fn key(rules: Rules, name: &Name) -> Result<ServiceKey, Error> {
     let is_word = |text: &str, max| {
-        (1..=max).contains(&text.chars().count())
+        // In an export, dots alone would name another folder.
+        !["", ".", ".."].contains(&text)
+            && text.chars().count() <= max
             && text
                 .chars()
                 .all(|c| c.is_alphanumeric() || "_-.:".contains(c))
@@ -81,7 +83,7 @@ pub fn key(rules: Rules, name: &Name) -> Result<ServiceKey, Error> {
     let key = name.key()?;
     if key.name() != whole {
         return Err(invalid(format!(
-            "a dataId has up to {MAX_DATA_ID} letters, digits, '_', '-', '.' or ':'"
+            "a dataId has up to {MAX_DATA_ID} letters, digits, '_', '-', '.' or ':', and neither it nor its group is '.' or '..'"
         )));
     }
     Ok(key)

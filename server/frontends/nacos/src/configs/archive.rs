@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 
 use quorate_mapping::nacos::config::export::{File, MAX_ITEMS};
+use rawzip::path::EntryPath;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveWriter};
 
 /// Of all contents together.
@@ -12,8 +13,17 @@ pub(super) fn read(zip: &[u8]) -> Result<Vec<File>, Box<dyn std::error::Error>> 
     let archive = ZipArchive::from_slice(zip)?;
     let (mut entries, mut files, mut room) = (archive.entries(), Vec::new(), MAX_BYTES);
     while let Some(entry) = entries.next_entry()? {
-        let path = entry.file_path().try_normalize()?.as_ref().to_owned();
-        if entry.is_dir() || path.starts_with("__MACOSX/") || path.ends_with(".DS_Store") {
+        // The library's normalization takes all up to a colon for a drive, but names in Nacos have colons.
+        let given = str::from_utf8(entry.file_path().as_bytes())
+            .map_err(|_| "a file's name is not UTF-8")?;
+        let parts = given
+            .split(['/', '\\'])
+            .filter(|part| !["", "."].contains(part));
+        let path = Vec::from_iter(parts).join("/");
+        if given.ends_with(['/', '\\'])
+            || path.starts_with("__MACOSX/")
+            || path.ends_with(".DS_Store")
+        {
             continue;
         }
         let local = archive.get_entry(entry.wayfinder())?;
@@ -48,8 +58,12 @@ pub(super) fn write(files: Vec<File>) -> Result<Vec<u8>, Box<dyn std::error::Err
     let mut zip = Vec::new();
     let mut archive = ZipArchiveWriter::new(&mut zip);
     for (path, content) in files {
+        let path = match path.contains(':') {
+            true => EntryPath::verbatim(path.into_bytes()),
+            false => EntryPath::conformant(path),
+        };
         let (mut entry, config) = archive
-            .new_file(&path)
+            .new_file(path)
             .compression_method(CompressionMethod::DEFLATE)
             .start()?;
         let mut writer = config.wrap(flate2::write::DeflateEncoder::new(
