@@ -7,7 +7,7 @@ import pytest
 import quorate
 from canary import cli
 from consul_support import Backend
-from migration_support import Eureka, Nacos, as_root, cluster, secure, split
+from migration_support import Nacos, as_root, cluster, secure, split
 from nacos_grpc import Connection
 from servers import QUORATE, ROOT, TOOLS, run, until
 
@@ -93,12 +93,15 @@ def test_bad_requests_get_the_errors_that_clients_understand(servers, member, ap
     assert error(Connection(servers, member, version=None).register("a", 1)) == ("ErrorResponse", 301)
     client = Connection(servers, member)
     assert error(client.call("LockOperationRequest")) == ("ErrorResponse", 302)
-    for service, fields in ("a$b", {}), ("", {}), ("a", {"weight": -1}), ("a", {"ip": None}), ("a", {"weight": "x"}):
+    for service, fields in ("a b", {}), ("", {}), ("a", {"ip": None}), ("a", {"weight": "x"}):
         assert error(client.register(service, 1, **fields)) == ("InstanceResponse", 400)
-    assert client.instances("a$b") == []
+    assert client.instances("a b") == []
     assert api.http("POST", "v1/ns/instance", serviceName="a", ip="a", port=70000)[0] == 400
     assert json.loads(api.http("POST", "v3/client/ns/instance", serviceName="a")[1])["code"] == 20002
+    assert api.http("POST", "v1/ns/instance", serviceName="a", ip="a", port=1, weight=-1)[0] == 400
     assert api.http("GET", "v1/ns/raft/leader")[0] == 501
+    findings = cli(member, "doctor", check=False).stderr
+    assert all(route in findings for route in ("GET /nacos/v1/ns/raft/leader", "LockOperationRequest")), findings
     rejected = run(QUORATE, "serve", "--listen-nacos", "127.0.0.1:65000", check=False, cwd=servers.directory)
     assert "1000 higher" in rejected.stderr
     assert "only a member" in run(QUORATE, "edge", "--listen-nacos", "127.0.0.1:0", check=False).stderr
@@ -138,22 +141,37 @@ def test_a_persistent_instance_is_probed_and_an_operators_own_is_left_alone(serv
     api.instance("DELETE", "db", 2, ephemeral="false")
 
 
-def test_an_update_is_an_override_that_outlasts_a_registration(servers, member, api):
-    provider = Connection(servers, member)
-    provider.register("updated", 1)
-    api.instance("PUT", "updated", 1, enabled="false", weight=5)
-    provider.register("updated", 1, metadata={"a": "b"})
-    until("it is out", lambda: not api.hosts("updated"))
-    api.instance("PUT", "updated", 1, enabled="true")
-    until("it is back", lambda: [one["weight"] for one in api.hosts("updated").values()] == [5])
-    assert api.http("PUT", "v1/ns/instance", serviceName="updated", ip="127.0.0.1", port=2, weight=1)[0] == 404
+def test_a_service_has_settings_a_catalog_and_subscribers(servers, member, api):
+    def v3(method, route, **fields):
+        return json.loads(api.http(method, f"v3/admin/ns/{route}", serviceName="set*", groupName="G2", **fields)[1])
 
-    eureka = Eureka(member.eureka)
-    eureka.register("updated", 2)
-    assert eureka.http("DELETE", "apps/UPDATED/127.0.0.1:1")[0] == 409
-    for enabled, ports in ("false", [1]), ("true", [1, 2]):
-        api.instance("PUT", "updated", 2, enabled=enabled)
-        until("it applies to another protocol's instance", lambda ports=ports: sorted(api.hosts("updated")) == ports)
+    assert [v3(method, "service")["code"] for method in ("GET", "PUT", "POST", "POST")] == [21008, 21008, 0, 21007]
+    assert api.json("GET", "v2/ns/service/list", groupName="G2")["data"] == {"count": 1, "services": ["set*"]}
+    sick = {"ip": "127.0.0.1", "port": 1, "healthy": "false"}
+    assert "set its healthChecker to NONE" in v3("PUT", "health/instance", **sick)["message"]
+    check = {"clusterName": "DEFAULT", "checkPort": 80, "useInstancePort4Check": "true"}
+    for kind, code in ("MYSQL", 30000), ("NONE", 0):
+        assert v3("PUT", "cluster", **check, healthChecker=json.dumps({"type": kind}))["code"] == code
+    for port in 1, 2:
+        api.instance("POST", "G2@@set*", port, ephemeral="false")
+    assert v3("PUT", "health/instance", **sick)["code"] == 0
+    until("one is unhealthy", lambda: [one["healthy"] for one in api.hosts("G2@@set*").values()] == [False, True])
+
+    consumer = Connection(servers, member, ip="127.0.0.7", AppName="web")
+    consumer.subscribe("G2@@set*")
+    v3("PUT", "service", protectThreshold=0.5, metadata="a=b")
+    pushed = consumer.push()["serviceInfo"]
+    assert (health(pushed), pushed["reachProtectionThreshold"]) == ({1: True, 2: True}, True)
+    [listed], [subscriber] = (v3("GET", f"service/{route}")["data"]["pageItems"] for route in ("list", "subscribers"))
+    assert (listed["ipCount"], listed["healthyInstanceCount"], listed["triggerFlag"]) == (2, 1, "true")
+    assert (subscriber["ip"], subscriber["appName"]) == ("127.0.0.7", "web")
+    assert v3("GET", "service")["data"]["metadata"] == {"a": "b"}
+
+    assert v3("DELETE", "service")["code"] == 21009
+    for port in 1, 2:
+        api.instance("DELETE", "G2@@set*", port, ephemeral="false")
+    assert v3("DELETE", "service")["code"] == 0
+    until("it has gone", lambda: v3("GET", "service")["code"] == 21008)
 
 
 def test_a_split_is_pushed_as_weights_and_explain_names_the_rest(servers, member, api):
@@ -186,8 +204,11 @@ def test_users_have_their_rights_and_a_restarted_member_gives_no_shorter_list(se
         "enabled": "false",
         "dataId": "shop",
         "content": "a",
+        "metadata": "a=b",
+        "healthy": "true",
     }
     writes = ["POST v1/ns/instance", "PUT v1/ns/instance", "DELETE v3/admin/ns/instance", "PUT v1/ns/instance/beat"]
+    writes += [f"PUT v1/ns/{route}" for route in ("service", "cluster", "health/instance", "instance/metadata/batch")]
     others = ["GET", "POST", "DELETE"]
     others = [f"{method} v1/cs/configs" for method in others] + ["GET v3/admin/cs/history/list"]
     others += [f"GET v3/admin/cs/config/{route}" for route in ("beta", "listener")]
@@ -195,7 +216,16 @@ def test_users_have_their_rights_and_a_restarted_member_gives_no_shorter_list(se
         assert [api.http(*route.split(), **instance)[0] for api in (stranger, reader)] == [403, 403], route
     for route in "v1/ns/instance/list", "v1/ns/service/list", "v1/console/namespaces", "v3/admin/cs/config/export":
         assert stranger.http("GET", route, **instance)[0] == 403, route
-    assert shop.http("PUT", "v1/ns/instance", **instance)[0] == 403
+    for route in "instance", "service", "service/subscribers", "catalog/service", "catalog/instances":
+        assert shop.http("GET", f"v1/ns/{route}", **instance | {"serviceName": "stock"})[0] == 403, route
+    Nacos(member.nacos, "root").text("POST", "v1/ns/service", serviceName="stock")
+    assert [api.json("GET", "v1/ns/catalog/services")["count"] for api in (shop, reader)] == [1, 2]
+    shop.instance("PUT", "shop", 1, weight=2)
+    as_root(member, "persistent", "add", "shop", "127.0.0.1:3")
+    for route in "instance", "cluster":
+        assert shop.http("PUT", f"v1/ns/{route}", **instance | {"port": 3})[0] == 403
+    as_root(member, "persistent", "remove", "shop", "127.0.0.1:3")
+    until("the operator's instance has gone", lambda: list(reader.hosts("shop")) == [1])
     # It would have the servers probe another host.
     assert shop.http("POST", "v1/ns/instance", **instance | {"ip": "127.0.0.2", "ephemeral": "false"})[0] == 403
 

@@ -1,4 +1,4 @@
-# The clients of Nacos and Eureka against --listen-nacos and --listen-eureka, and r-nacos and Eureka to compare with.
+# The clients of Nacos and Eureka against --listen-nacos and --listen-eureka, and the servers to compare with.
 
 # A program with the jars of tests/interop/jars/NAME.xml, in $(INTEROP_DIR)/NAME.
 jars = $(patsubst %,$(INTEROP_DIR)/%/compiled,$(1))
@@ -41,11 +41,11 @@ INTEROP_PARTS += $(NACOS_EUREKA)
 # Run Nacos's Java, Go and Node.js clients and Dubbo through the loss of a member.
 interop-nacos: debug python $(call jars,nacos-java-1 nacos-java-3 nacos-dubbo) \
 		$(addprefix $(INTEROP_DIR)/,nacos-go/client nacos-node/installed)
-	$(INTEROP_PYTEST) tests/interop/test_nacos_clients.py
+	$(INTEROP_PYTEST) tests/interop/test_nacos_clients.py tests/interop/test_nacos_expiry.py
 
-# Compare the Nacos API with r-nacos on random requests.
-interop-nacos-differential: debug python $(RNACOS)
-	$(INTEROP_PYTEST) tests/interop/test_nacos_differential.py
+# Compare the Nacos API on random requests with the running Nacos that QUORATE_TEST_NACOS=HOST:PORT names.
+interop-nacos-differential: debug python
+	$(INTEROP_PYTEST) -rs tests/interop/test_nacos_differential.py tests/interop/test_nacos_config_differential.py
 
 # Scrape what Prometheus finds with eureka_sd.
 interop-eureka: debug python $(INTEROP_DIR)/prometheus/bin/prometheus

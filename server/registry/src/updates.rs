@@ -49,9 +49,16 @@ pub(crate) fn apply(update: &AddressUpdate, record: &Record) -> Record {
     }
     if let Some(added) = &update.metadata {
         instance.metadata.extend(added.entries.clone());
-        if check_metadata(&instance.metadata).is_err() {
-            instance.metadata = record.to_wire().metadata;
-        }
+    }
+    // Nacos reports the health of a disabled instance too.
+    if instance.status == InstanceStatus::Draining && record.status() != instance.status {
+        instance.metadata.insert(
+            STATUS_IF_ENABLED.to_owned(),
+            record.status().name().to_owned(),
+        );
+    }
+    if check_metadata(&instance.metadata).is_err() {
+        instance.metadata = record.to_wire().metadata;
     }
     Draft::new(instance).into_record(record.revision())
 }
