@@ -1,7 +1,15 @@
-"""Runs `quorate bridge`, and reads its status."""
+"""Runs `quorate bridge`, reads its status, and reaches its old registries."""
 
+import contextlib
+import http.client
+import http.server
 import json
+import os
+import threading
+import uuid
 
+import pytest
+from migration_support import Nacos
 from servers import QUORATE, TIMEOUT, until
 
 
@@ -61,6 +69,65 @@ class Bridge:
     def stop(self):
         for process in self.processes:
             assert process.process.poll() is not None or process.stop() == 0
+
+
+class NacosNamespace(Nacos):
+    """Nacos's HTTP API for one namespace."""
+
+    def __init__(self, address, namespace):
+        super().__init__(address)
+        self.namespace = namespace
+
+    def http(self, method, path, headers=None, **parameters):
+        key = "tenant" if path.startswith("v1/cs") else "namespaceId"
+        return super().http(method, path, headers, **parameters, **{key: self.namespace})
+
+
+def running_nacos(servers):
+    """A new namespace of the Nacos at QUORATE_TEST_NACOS, and a bridge's flags for QUORATE_TEST_NACOS_LOGIN."""
+    address, login = os.environ.get("QUORATE_TEST_NACOS"), os.environ.get("QUORATE_TEST_NACOS_LOGIN")
+    if not address:
+        pytest.skip("set QUORATE_TEST_NACOS=HOST:PORT, and for Nacos 3 QUORATE_TEST_NACOS_LOGIN=USER:PASSWORD")
+    api, file = NacosNamespace(address, str(uuid.uuid4())), servers.directory / "login"
+    if not login:
+        return api, []
+    user, password = login.split(":", 1)
+    api.token = api.json("POST", "v1/auth/users/login", username=user, password=password)["accessToken"]
+    file.write_text(login)
+    return api, ["--registry-credentials", file]
+
+
+def stand_in(servers, respond):
+    """Serves `respond(request)`, which returns a status, bytes or a value for JSON, and headers. Returns the URL."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, body, headers = respond(self)
+            body = body if isinstance(body, bytes) else json.dumps(body).encode()
+            self.send_response_only(status)
+            for name, value in (headers | {"Content-Length": len(body)}).items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_POST = do_PUT = do_DELETE = do_GET  # noqa: N815
+
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    server.socket.listen(64)
+    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+    servers.callback(server.server_close)
+    servers.callback(server.shutdown)
+    return f"http://127.0.0.1:{server.server_port}"
+
+
+def forward(request, address):
+    """The response of the server at `address` to a stand-in's request."""
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT)) as connection:
+        connection.request(request.command, request.path, request.body, dict(request.headers))
+        response = connection.getresponse()
+        headers = {name: value for name, value in response.getheaders() if name.startswith(("X-", "Content-Encoding"))}
+        return response.status, response.read(), headers
 
 
 def instances(member, service, namespace="default"):

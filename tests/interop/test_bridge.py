@@ -1,4 +1,4 @@
-"""A fleet moves from each of Consul, r-nacos and Eureka to Quorate through `quorate bridge`, while it calls itself."""
+"""A fleet moves from Consul, Nacos, r-nacos and Eureka to Quorate through `quorate bridge`, while it calls itself."""
 
 import collections
 import json
@@ -7,7 +7,7 @@ import time
 import types
 
 import pytest
-from bridge_support import Bridge, instances
+from bridge_support import Bridge, NacosNamespace, forward, instances, running_nacos, stand_in
 from consul_support import Agent, Backend
 from jvms import eureka_server, java, spring
 from migration_support import PASSWORD, Eureka, Nacos, as_root, cluster, secure
@@ -134,13 +134,14 @@ class Fleet:
             self.thread.join()
 
 
-def spring_settings(kind, address):
+def spring_settings(kind, address, namespace):
     if kind == "nacos":
+        parts = () if namespace == "default" else ("config", "discovery")
         return {
             "spring.cloud.nacos.server-addr": address,
             "spring.cloud.nacos.discovery.ip": "127.0.0.1",
             "spring.config.import": "nacos:front.yaml",
-        }
+        } | {f"spring.cloud.nacos.{part}.namespace": namespace for part in parts}
     return {
         "eureka.client.service-url.defaultZone": f"http://{address}/eureka",
         "eureka.client.registry-fetch-interval-seconds": 1,
@@ -151,17 +152,27 @@ def spring_settings(kind, address):
 
 @pytest.mark.parametrize(
     ("kind", "start", "client"),
-    [("consul", consul, ConsulClient), ("nacos", rnacos, NacosClient), ("eureka", eureka, EurekaClient)],
-    ids=["consul", "nacos", "eureka"],
+    [
+        ("consul", consul, ConsulClient),
+        ("nacos", None, NacosClient),
+        ("nacos", rnacos, NacosClient),
+        ("eureka", eureka, EurekaClient),
+    ],
+    ids=["consul", "nacos", "r-nacos", "eureka"],
 )
 def test_a_fleet_moves(servers, kind, start, client):
-    address, consul_api = start(servers), servers.address()
+    running, flags = (None, []) if start else running_nacos(servers)
+    address, namespace = (start(servers), "default") if start else (running.address, running.namespace)
+    consul_api = servers.address()
     [member] = cluster(servers, 1, "--listen-consul", consul_api)
     # A program changes only its registry's address.
     old, new = client(address), client(consul_api if kind == "consul" else getattr(member, kind))
     old.name, new.name = "old", "new"
-    bridge, fleet = Bridge(servers, member, kind, f"http://{address}"), Fleet(servers)
+    if running:
+        old.api, new.api = running, NacosNamespace(member.nacos, namespace)
+    bridge, fleet = Bridge(servers, member, kind, f"http://{address}", *flags, namespace=namespace), Fleet(servers)
     programs = [fleet.add(service, old) for service in SERVICES * 2]
+    until("they are listed", lambda: all(len(old.ports(service)) == 2 for service in SERVICES))
     fleet.thread.start()
 
     def settle():
@@ -215,12 +226,12 @@ def test_a_fleet_moves(servers, kind, start, client):
             old.api.publish("front.yaml", "limit: 7")
             until("the configuration is copied", lambda: new.api.content("front.yaml") == "limit: 7")
         own = servers.address()
-        settings = spring_settings(kind, address) | {"spring.application.name": "front"}
+        settings = spring_settings(kind, address, namespace) | {"spring.application.name": "front"}
         settings["spring.cloud.loadbalancer.cache.enabled"] = "false"
         front = spring(servers, "front", java(f"{kind}-spring", "shop.Shop"), own, settings)
         front.until("it calls a copy", lambda: fetch(f"http://{own}/call/stock") == (200, "stock"), 4 * TIMEOUT)
         # It skips a removed copy that r-nacos still lists.
-        if kind == "nacos":
+        if start is rnacos:
             with fleet.lock:
                 new.register("stock", 1)
                 until("the copy is there", lambda: 1 in old.ports("stock"))
@@ -248,9 +259,48 @@ def test_a_fleet_moves(servers, kind, start, client):
     print(dict(fleet.calls))
     for service in SERVICES:
         until("no copy remains", lambda service=service: not old.ports(service))
-        assert not any("bridge" in name for name in instances(member, service))
+        assert not any("bridge" in name for name in instances(member, service, namespace))
     if kind == "consul":
         assert len(old.agent.get("catalog/nodes")) == 1
+
+
+@pytest.mark.parametrize(
+    ("kind", "start", "client"), [("consul", consul, ConsulClient), ("eureka", eureka, EurekaClient)]
+)
+def test_a_name_that_quorate_escapes_crosses_both_ways(servers, kind, start, client):
+    address, consul_api = start(servers), servers.address()
+    [member] = cluster(servers, 1, "--listen-consul", consul_api)
+    old, new = client(address), client(consul_api if kind == "consul" else member.eureka)
+    old.register("-a$b", 1)
+    new.register("-a$b", 2)
+    bridge = Bridge(servers, member, kind, f"http://{address}")
+    bridge.start()
+    bridge.expect(only_in_old=1)
+    until("both sides have both", lambda: sorted(old.ports("-a$b")) == sorted(new.ports("-a$b")) == [1, 2])
+
+
+def test_changes_in_an_idle_consul_cross_at_once(servers):
+    old, [member], paths = ConsulClient(consul(servers)), cluster(servers, 1), []
+    bridge = Bridge(
+        servers,
+        member,
+        "consul",
+        stand_in(servers, lambda request: paths.append(request.path) or forward(request, old.agent.address)),
+    )
+    old.register("web", 1)
+    old.register("web", 2)
+    bridge.start()
+    bridge.expect(only_in_old=2)
+    for change, statuses in [
+        ("check/fail/service:i1", ["down", "up"]),
+        ("check/pass/service:i1", ["up", "up"]),
+        ("service/deregister/i1", ["up"]),
+        ("maintenance?enable=true", ["draining"]),
+    ]:
+        until("the bridge reads no service", lambda: not any("/service/" in path for path in paths[-9:]))
+        old.agent.put(change)
+        # Sooner than the full reading after 30 s.
+        until(change, lambda s=statuses: sorted(one["status"] for one in instances(member, "web").values()) == s, 20)
 
 
 def test_consul_with_acls_and_tls_gets_tags_weights_and_health(servers):

@@ -1,11 +1,12 @@
 """`quorate bridge`, with another server's APIs as the old registry. tests/interop has the real ones."""
 
+import gzip
 import json
 import time
 
 import pytest
-from bridge_support import Bridge, instances, unmarked
-from migration_support import PASSWORD, Eureka, Nacos, cluster, secure
+from bridge_support import Bridge, instances, stand_in, unmarked
+from migration_support import PASSWORD, Eureka, Nacos, cluster, described, secure
 from servers import fetch, until
 
 #: A stalled machine must not change the leader.
@@ -107,12 +108,12 @@ def test_eureka_and_outages(servers, new):
     samples |= {'findings{kind="only_in_old"} 2', 'findings{kind="problem"} 0'}
     assert samples <= set(fetch(f"http://{metrics}/metrics")[1].replace("quorate_bridge_", "").splitlines())
 
-    def described(api, port):
+    def shown(api, port):
         one = api.instances()["WEB", port]
         kept = ("hostName", "ipAddr", "securePort", "vipAddress", "homePageUrl", "status", "dataCenterInfo")
         return {field: one[field] for field in kept} | {"zone": one["metadata"]["zone"]}
 
-    assert described(ours, 1) == described(ours, 2) == described(theirs, 1) == described(theirs, 2)
+    assert shown(ours, 1) == shown(ours, 2) == shown(theirs, 1) == shown(theirs, 2)
     assert ours.statuses("web") == {1: "UP", 2: "UP", 3: "STARTING"}
     assert instances(new, "web", "e")["host:web:1@bridge:eureka-e"]["weight"] == 300
     for status in ("OUT_OF_SERVICE", "UP"):
@@ -142,6 +143,67 @@ def test_eureka_and_outages(servers, new):
     assert (bridge.remove().returncode, len(instances(new, "web", "e"))) == (7, 3)
     assert json.loads(bridge.command("remove", "eureka", "--output", "json").stdout)["removed_from_quorate"] == 2
     assert list(instances(new, "web", "e")) == ["host:web:2"]
+
+
+def test_a_starting_eureka_is_passed_over(servers, new):
+    apps, status = {"applications": {"application": {"name": "MY APP", "instance": described("my app", 1)}}}, 403
+
+    def respond(request):
+        assert request.headers["Accept-Encoding"] == "gzip"
+        return status, gzip.compress(json.dumps(apps).encode()), {"Content-Encoding": "gzip"}
+
+    urls = stand_in(servers, lambda _: (403, b"", {})), stand_in(servers, respond)
+    bridge = Bridge(servers, new, "eureka", ",".join(urls), namespace="starting")
+    bridge.start(*FLAGS, "--warm-up", "0")
+    bridge.await_problem("has started empty")
+    status = 200
+    bridge.expect(only_in_old=1)
+    assert Eureka(new.eureka, prefix="starting/eureka").statuses("my app") == {1: "UP"}
+
+
+def test_nacos_3_without_a_login_and_with_rejections(servers, new):
+    writes, ours = [], Nacos(new.nacos)
+
+    def respond(request):
+        route = request.path.partition("?")[0].removeprefix("/nacos/")
+        if route in ("v1/ns/service/list", "v1/ns/instance/list"):
+            return 200, {"count": 1, "doms": [], "hosts": []}, {}
+        if request.command == "POST":
+            writes.append(request.path)
+            return 400, {"timestamp": time.time(), "message": "no room"}, {}
+        return 410 if route.startswith("v1") else 403, b"", {}
+
+    ours.instance("POST", "web", 1, namespaceId="three", clusterName="dc_1")
+    bridge = Bridge(servers, new, "nacos", stand_in(servers, respond), "--group", "DEFAULT_GROUP", namespace="three")
+    bridge.start(*FLAGS, "--no-config")
+    for text in "400 Bad Request: no room", "list of services is incomplete", "compatibility.admin.enabled":
+        bridge.await_problem(text)
+    assert "clusterName=dc-1&" in writes[0]
+
+
+def test_consul_is_read_when_it_changes_and_is_not_safe_while_it_hides(servers, new):
+    entry = {"Node": {"Node": "n", "Address": "127.0.0.1"}, "Service": {"ID": "a", "Service": "web", "Port": 1}}
+    services, stale, fresh = "/v1/catalog/services", "/v1/health/service/web?stale=", "/v1/health/service/web"
+    filtered, paths = {"X-Consul-Results-Filtered-By-ACLs": "true"}, []
+    responses = {services: ({"consul": [], "web": []}, {"X-Consul-Index": 1}), fresh: ([entry], {})}
+    responses[stale] = [], {"X-Consul-LastContact": 60_000}
+
+    def respond(request):
+        paths.append(request.path)
+        return 200, *responses.get(request.path, ([], {}))
+
+    bridge = Bridge(servers, new, "consul", stand_in(servers, respond), namespace="acl")
+    bridge.start(*FLAGS, "--warm-up", "0")
+    bridge.expect(only_in_old=1)
+    until("two rounds read no service", lambda: stale in paths and stale not in paths[-9:])
+
+    responses |= {services: ({"consul": []}, filtered), stale: ([], filtered)}
+    assert not bridge.expect(problem=2)["safe"] and instances(new, "web", "acl")
+    # Now it is gone, and others are hidden.
+    responses[stale] = [], {}
+    assert not bridge.expect(problem=1)["safe"] and not instances(new, "web", "acl")
+    responses[services] = {"consul": []}, {}
+    assert bridge.expect()["safe"]
 
 
 def test_a_first_reading_that_lacks_the_only_program_may_follow_a_restart(servers, new):

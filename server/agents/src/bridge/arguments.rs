@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_mapping::name::unescape;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_cli::input_file::read_text;
 use quorate_server_cli::{failure, seconds, seconds_or_zero};
@@ -77,7 +78,7 @@ pub(super) struct RunArguments {
     /// Pause between two comparisons. Nacos's configurations and subscribers take five times as long
     #[arg(long, value_name = "DURATION", default_value = "2", value_parser = |text: &str| bounded(seconds(text)?))]
     pub(super) interval: Duration,
-    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul do not expire, and r-nacos uses its own timeouts
+    /// How long the copies stay while no process of the bridge runs, from 3s to 1h. Those in Consul do not expire, Nacos drops them after 3m by default, and r-nacos uses its own timeouts
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = keep)]
     pub(super) keep: Ttl,
     /// How long no copy leaves Quorate after the old registry may have restarted [default: 90s for Eureka, 60s for Nacos, 20s for Consul]
@@ -137,9 +138,9 @@ pub(super) enum Kind {
 
 /// The old registry.
 pub(super) enum Old {
-    Consul(Consul),
-    Eureka(Eureka),
-    Nacos(Nacos),
+    Consul(Box<Consul>),
+    Eureka(Box<Eureka>),
+    Nacos(Box<Nacos>),
 }
 
 impl Kind {
@@ -155,19 +156,20 @@ impl Kind {
 impl Old {
     pub(super) fn registry(&self) -> &dyn Registry {
         match self {
-            Self::Consul(consul) => consul,
-            Self::Eureka(eureka) => eureka,
-            Self::Nacos(nacos) => nacos,
+            Self::Consul(consul) => &**consul,
+            Self::Eureka(eureka) => &**eureka,
+            Self::Nacos(nacos) => &**nacos,
         }
     }
 }
 
 impl RunArguments {
     pub(super) fn excludes(&self, service: &str) -> bool {
+        let spellings = [service.into(), unescape(service)];
         let mut patterns = self.exclude.iter().map(|pattern| input::trim(pattern));
         patterns.any(|pattern| match pattern.strip_suffix('*') {
-            Some(start) => service.starts_with(start),
-            None => service == pattern,
+            Some(start) => spellings.iter().any(|name| name.starts_with(start)),
+            None => spellings.iter().any(|name| name == pattern),
         })
     }
 
@@ -181,7 +183,7 @@ impl RunArguments {
             Kind::Eureka => vec!["readers: Eureka does not list them; check its access log"],
             Kind::Nacos => vec![
                 "readers that poll over HTTP or only read configurations; check Nacos's access log",
-                "disabled instances and other namespaces",
+                "disabled instances, betas, subscribers of services that neither side has, and other namespaces",
             ],
         };
         let optional = [
@@ -256,11 +258,16 @@ impl OldArguments {
             Ok::<_, Failure>(pair.map(|(user, password)| (user.to_owned(), password.to_owned())))
         };
         Ok(match self.kind {
-            Kind::Consul => Old::Consul(Consul::new(http, secret, &bridge.name)),
-            Kind::Eureka => Old::Eureka(Eureka::new(http, login()?)),
+            Kind::Consul => Old::Consul(Box::new(Consul::new(http, secret, &bridge.name))),
+            Kind::Eureka => Old::Eureka(Box::new(Eureka::new(http, login()?))),
             Kind::Nacos => {
                 let groups = self.group.iter().map(|one| input::trim(one).to_owned());
-                Old::Nacos(Nacos::new(http, login()?, bridge, groups.collect()))
+                Old::Nacos(Box::new(Nacos::new(
+                    http,
+                    login()?,
+                    bridge,
+                    groups.collect(),
+                )))
             }
         })
     }

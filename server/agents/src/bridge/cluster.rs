@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt as _;
 use quorate::ErrorCode;
+use quorate_mapping::consul::NODES;
+use quorate_mapping::nacos::Rules;
 use quorate_proto::{convert, v1};
 use quorate_server_admin::Admin;
 use quorate_server_base::service_error::ServiceError;
@@ -92,6 +94,20 @@ impl<'a> Cluster<'a> {
         Ok(server)
     }
 
+    /// The cluster's `--protocol-rules`. It needs a quorum.
+    pub(super) async fn rules(&self) -> Result<Rules, Trouble> {
+        let status = self.call(|server| server.standby_status(v1::StandbyStatusRequest::default()));
+        Ok(
+            match status
+                .await?
+                .is_some_and(|one| one.has_current_protocol_rules)
+            {
+                true => Rules::Current,
+                false => Rules::Legacy,
+            },
+        )
+    }
+
     async fn services(&self) -> Result<BTreeSet<String>, Trouble> {
         let (mut names, mut after) = (BTreeSet::new(), None);
         loop {
@@ -143,6 +159,7 @@ impl Registry for Cluster<'_> {
         Box::pin(async move {
             let mut services = self.services().await?;
             services.extend(expected.iter().cloned());
+            services.remove(NODES);
             let listing = read_services(&services, |one| self.instances(one).boxed_local()).await?;
             if !listing.partial.is_empty() {
                 // Another server may know more.

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 
 use quorate::kv::RangeOptions;
 use quorate_documents::state::number;
-use quorate_documents::{foreign, format_named, format_of_file};
+use quorate_mapping::nacos::config::publication;
 use quorate_proto::v1::{self, ConfigFormat, ConfigVersionState};
-use quorate_server_base::version::SECTIONS;
 use quorate_server_cli::failure;
 
 use super::Bridge;
@@ -24,6 +23,7 @@ type State = (u64, String);
 struct Configs<'a> {
     bridge: &'a Bridge<'a>,
     cluster: &'a Cluster<'a>,
+    nacos: &'a Nacos,
 }
 
 fn unavailable(error: quorate::Error) -> Trouble {
@@ -60,7 +60,14 @@ pub(super) async fn copy(
     let versions = documents.filter_map(|one| Some((one.key?.name, number(one.current.as_ref()))));
     let versions = BTreeMap::from_iter(versions);
 
-    let (this, mut findings) = (Configs { bridge, cluster }, Vec::new());
+    let (this, mut findings) = (
+        Configs {
+            bridge,
+            cluster,
+            nacos,
+        },
+        Vec::new(),
+    );
     for config in &configs {
         let name = config.name();
         let (version, last) = (
@@ -77,7 +84,11 @@ pub(super) async fn copy(
                 kind,
                 format!("{name} has changed on both sides; publish the same content on both"),
             ),
-            Err(Trouble::Rejected(_, why)) => (Kind::ConfigNotCopied, why),
+            Err(Trouble::Rejected(_, why)) => {
+                let detail = format!("cannot copy the configuration {name}: {why}");
+                findings.push(Finding::new(Kind::Problem, &name, "", &detail));
+                (Kind::ConfigNotCopied, why)
+            }
             Err(trouble) => return Err(trouble),
         };
         findings.push(Finding::new(kind, &name, "", &detail));
@@ -103,9 +114,8 @@ impl Configs<'_> {
         version: u64,
         last: Option<State>,
     ) -> Result<Option<Kind>, Trouble> {
-        let (name, absent) = (config.name(), "Nacos lists it without its content");
-        let content = config.content.as_ref();
-        let content = content.ok_or_else(|| Trouble::Rejected(0, absent.to_owned()))?;
+        let (name, content) = (config.name(), config.content.as_ref());
+        let content = content.map_err(|why| Trouble::Rejected(0, why.clone()))?;
         let (hash, (last_version, last_hash)) =
             (digest(content.as_bytes()), last.unwrap_or_default());
         if version == 0 && last_version > 0 {
@@ -156,25 +166,25 @@ impl Configs<'_> {
 
     /// Returns the new version.
     async fn publish(&self, config: &Config, content: &str, version: u64) -> Result<u64, Trouble> {
-        let name = config.name();
-        let versions = self
-            .cluster
-            .call(|server| server.cluster_version(v1::ClusterVersionRequest {}));
-        let rules = match versions
-            .await?
-            .is_some_and(|found| found.cluster_version >= SECTIONS)
-        {
-            true => v1::ConfigRules::Sections,
-            false => v1::ConfigRules::Legacy,
-        };
+        let (name, rules) = (config.name(), self.cluster.rules().await?);
+        let fields = self.nacos.fields(config).await?;
+        let document = publication(rules, &config.id, content.to_owned(), fields);
+        let mut document =
+            document.map_err(|error| Trouble::Rejected(0, error.message().to_owned()))?;
+        (document.document, document.if_version) = (self.cluster.key(&name), Some(version));
+        match self.send(&name, document.clone()).await {
+            // A server of cluster version 5 rejects a content that is invalid in its format.
+            Err(Trouble::Rejected(..)) if version == 0 => {
+                document.format = ConfigFormat::Text.into();
+                self.send(&name, document).await
+            }
+            result => result,
+        }
+    }
+
+    async fn send(&self, name: &str, document: v1::ConfigPublication) -> Result<u64, Trouble> {
         let request = v1::PublishConfigRequest {
-            documents: vec![v1::ConfigPublication {
-                document: self.cluster.key(&name),
-                content: Some(content.to_owned()),
-                format: format_of(config, (content, rules), version > 0).into(),
-                if_version: Some(version),
-                ..Default::default()
-            }],
+            documents: vec![document],
             signature: Some(v1::Signature {
                 by: self.bridge.origin.clone(),
                 why: "copied from Nacos".to_owned(),
@@ -194,31 +204,4 @@ impl Configs<'_> {
             )),
         }
     }
-}
-
-/// As in an import: Nacos checks no content, so a new one that is invalid in its format is a text. A document keeps its
-/// format, unless it gets several YAML documents that cannot be sections.
-fn format_of(
-    config: &Config,
-    (content, rules): (&str, v1::ConfigRules),
-    exists: bool,
-) -> ConfigFormat {
-    let suffix = format_of_file(&config.name());
-    if exists {
-        return if suffix == Some(ConfigFormat::Yaml) && foreign::is_only_text(content, rules) {
-            ConfigFormat::Text
-        } else {
-            ConfigFormat::Unspecified
-        };
-    }
-    let stated = config
-        .kind
-        .as_deref()
-        .and_then(|kind| format_named(kind).ok());
-    let format = stated
-        .filter(|format| *format != ConfigFormat::Text)
-        .or(suffix);
-    format
-        .filter(|format| foreign::is_valid(*format, content, rules))
-        .unwrap_or(ConfigFormat::Text)
 }

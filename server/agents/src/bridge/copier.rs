@@ -128,6 +128,7 @@ impl<'a> Copier<'a> {
         (listing.partial).retain(|service, _| !arguments.excludes(service));
         let gaps = listing.partial.iter();
         findings.extend(gaps.map(|(service, why)| Finding::new(Kind::Problem, service, "", why)));
+        findings.extend(listing.gap.iter().map(Finding::problem));
         Some(listing)
     }
 
@@ -138,7 +139,7 @@ impl<'a> Copier<'a> {
         services: &watch::Sender<Option<BTreeSet<String>>>,
     ) -> Vec<Finding> {
         let (origin, ttl, mut findings) = (&self.bridge.origin, self.arguments.keep, Vec::new());
-        let expected = BTreeSet::from_iter(here.kept.borrow().keys().map(|key| key.0.clone()));
+        let expected = &here.services() | &there.services();
         let mut old = self.read(there, expected, &mut findings).await;
         // A server in its warm-up lists no service that it has not heard of again.
         let copies = old.iter().flat_map(|old| old.copies(origin));
@@ -159,8 +160,9 @@ impl<'a> Copier<'a> {
             self.begin_warm_up();
         }
         if let Some(old) = &old {
-            let names = old.entries.iter().map(|one| one.service.clone());
-            services.send_replace(Some(names.collect()));
+            // A client can subscribe to a service that has no instance in Nacos.
+            let names = quorate.iter().chain([old]).flat_map(|one| &one.services);
+            services.send_replace(Some(names.cloned().collect()));
             findings.extend(quorate.iter().flat_map(|quorate| registered(old, quorate)));
         }
 
@@ -191,9 +193,9 @@ impl<'a> Copier<'a> {
                     list.iter()
                         .map(|one| Finding::new(Kind::Subscriber, service, one, "")),
                 ),
-                Err(Trouble::Rejected(403 | 404 | 410 | 501, _)) => {
+                Err(Trouble::Rejected(404 | 501, _)) => {
                     findings.push(Finding::unchecked(
-                        "subscribers: Nacos does not list them to this user",
+                        "subscribers: this Nacos does not list them",
                     ));
                 }
                 Err(trouble) => findings.push(Finding::problem(trouble)),
@@ -219,7 +221,7 @@ impl<'a> Copier<'a> {
             ..Report::new(self.arguments.old.kind.title(), copies, findings)
         };
         let problems = |report: &Report| {
-            let kinds = [Kind::Problem, Kind::ConfigConflict, Kind::ConfigNotCopied];
+            let kinds = [Kind::Problem, Kind::ConfigConflict];
             let all = report
                 .findings
                 .iter()

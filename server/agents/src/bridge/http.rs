@@ -1,16 +1,19 @@
 //! Requests to the servers of an old registry, over connections that are kept open.
 
 use std::cell::Cell;
+use std::io::Read as _;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flate2::read::GzDecoder;
 use http::Method;
-use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, USER_AGENT};
 use quorate_http::{Client, Response, Route, Target};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_tls::Connector;
 use quorate_types::input;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use url::{Url, form_urlencoded};
 
 use super::registry::Trouble;
@@ -43,6 +46,8 @@ pub(super) struct Request {
     body: Option<(&'static str, String)>,
     /// Texts that an error must not quote, should the response repeat them.
     secrets: Vec<String>,
+    /// Whether a server responds with 403 while it is starting.
+    is_forbidden_at_start: bool,
 }
 
 impl Request {
@@ -53,6 +58,7 @@ impl Request {
             query: String::new(),
             body: None,
             secrets: Vec::new(),
+            is_forbidden_at_start: false,
         }
     }
 
@@ -69,9 +75,19 @@ impl Request {
         self
     }
 
-    pub(super) fn json(mut self, body: &serde_json::Value) -> Self {
+    pub(super) fn json(mut self, body: &Value) -> Self {
         self.body = Some(("application/json", body.to_string()));
         self
+    }
+
+    pub(super) fn forbidden_at_start(mut self) -> Self {
+        self.is_forbidden_at_start = true;
+        self
+    }
+
+    /// Whether another server may respond differently.
+    fn is_unavailable(&self, status: u16) -> bool {
+        matches!(status, 429 | 502..=504) || (status == 403 && self.is_forbidden_at_start)
     }
 
     pub(super) fn hiding(mut self, secret: &str) -> Self {
@@ -127,21 +143,31 @@ impl Http {
         self
     }
 
-    /// The body of a successful response, from the first server that is available.
+    /// The body of a successful response.
     pub(super) async fn send(&self, request: &Request) -> Result<Bytes, Trouble> {
+        Ok(self.exchange(request).await?.body)
+    }
+
+    /// A successful response, from the first server that is available.
+    pub(super) async fn exchange(&self, request: &Request) -> Result<Response, Trouble> {
         let (title, first, mut why) = (self.title, self.current.get(), String::new());
         for index in (first..self.servers.len()).chain(0..first) {
             let server = &self.servers[index];
             let sent = self.addressed(server, request);
-            let error = match self.client.send(&sent).await {
-                Err(error) => error.to_string(),
-                Ok(response) if matches!(response.status.as_u16(), 429 | 502..=504) => {
+            let response = self
+                .client
+                .send(&sent)
+                .await
+                .map_err(|error| error.to_string());
+            let error = match response.and_then(inflated) {
+                Err(error) => error,
+                Ok(response) if request.is_unavailable(response.status.as_u16()) => {
                     describe(request, &sent, &response)
                 }
                 Ok(response) => {
                     self.current.set(index);
                     if response.status.is_success() {
-                        return Ok(response.body);
+                        return Ok(response);
                     }
                     let why = format!("{title}: {}", describe(request, &sent, &response));
                     return Err(Trouble::Rejected(response.status.as_u16(), why));
@@ -169,6 +195,7 @@ impl Http {
         url.set_query(Some(&*request.query).filter(|query| !query.is_empty()));
         let mut sent = quorate_http::Request::new(request.method.clone(), &url)
             .header(ACCEPT, "application/json")
+            .header(ACCEPT_ENCODING, "gzip")
             .header(
                 USER_AGENT,
                 concat!("quorate-bridge/", env!("CARGO_PKG_VERSION")),
@@ -188,13 +215,47 @@ impl Http {
     }
 }
 
+fn inflated(mut response: Response) -> Result<Response, String> {
+    let encoding = response.headers.get(CONTENT_ENCODING);
+    if encoding.is_some_and(|name| name == "gzip") && !response.body.is_empty() {
+        let mut body = Vec::new();
+        let mut reader = GzDecoder::new(&response.body[..]).take(MAX_RESPONSE_BYTES as u64 + 1);
+        let size = reader.read_to_end(&mut body);
+        if size.map_err(|error| format!("invalid gzip: {error}"))? > MAX_RESPONSE_BYTES {
+            return Err(format!(
+                "the response has more than {MAX_RESPONSE_BYTES} bytes"
+            ));
+        }
+        response.body = body.into();
+    }
+    Ok(response)
+}
+
+/// The message of an error in JSON, which may be nested. Spring's has a timestamp too, which would make each a new problem.
+fn message(body: &str) -> String {
+    let error: Value = serde_json::from_str(body).unwrap_or_default();
+    let mut texts = ["data", "message", "error"]
+        .into_iter()
+        .filter_map(|name| error[name].as_str());
+    texts
+        .find(|text| !text.is_empty())
+        .map_or_else(|| body.to_owned(), message)
+}
+
 fn describe(request: &Request, sent: &quorate_http::Request, response: &Response) -> String {
     let outcome = match response.status.as_u16() {
+        403 if request.is_forbidden_at_start => format!(
+            "{}; a server that has started empty responds so for some minutes; if it lasts, check --registry-credentials",
+            response.status
+        ),
         401 | 403 => format!(
             "{}; check --registry-credentials and its rights",
             response.status
         ),
-        _ => sent.explain(response),
+        _ => match sent.quote(&message(&String::from_utf8_lossy(&response.body))) {
+            Some(text) => format!("{}: {text}", response.status),
+            None => response.status.to_string(),
+        },
     };
     format!(
         "{} {} got {outcome}",
@@ -208,5 +269,22 @@ pub(super) fn unless_absent(response: Result<Bytes, Trouble>) -> Result<(), Trou
     match response {
         Ok(_) | Err(Trouble::Rejected(404, _)) => Ok(()),
         Err(trouble) => Err(trouble),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::message;
+
+    #[test]
+    fn an_error_keeps_its_message_and_loses_its_timestamp() {
+        let inner = json!({"code": 40000, "message": "set the switch", "data": null}).to_string();
+        for (given, expected) in [(&*inner, "set the switch"), ("", "Gone")] {
+            let body = json!({"timestamp": "12:00", "error": "Gone", "message": given});
+            assert_eq!(message(&body.to_string()), expected);
+        }
+        assert_eq!(message("plain"), "plain");
     }
 }

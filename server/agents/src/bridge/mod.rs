@@ -97,6 +97,13 @@ pub(super) async fn run(mut with: With<BridgeArguments>) -> Ending {
 async fn copy(context: &Context, arguments: &RunArguments) -> Ending {
     let bridge = Bridge::new(context, &arguments.old);
     let old = arguments.old.open(&bridge, &arguments.urls)?;
+    if bridge.kind == Kind::Nacos && arguments.keep.as_duration() > nacos::CLIENT_EXPIRY {
+        warn(format_args!(
+            "while no process runs, Nacos drops the copies after {:?}, before --keep ends, unless its \
+             nacos.naming.client.expired.time is raised",
+            nacos::CLIENT_EXPIRY
+        ));
+    }
     let copier = Copier::new(&bridge, &old, arguments);
     if let Some(address) = &arguments.metrics_listen {
         metrics::serve(address, copier.report.subscribe()).await?;
@@ -161,10 +168,18 @@ async fn remove_copies(
 ) -> Result<[usize; 2], Failure> {
     let read = async |side: &dyn Registry, advice: &str| {
         let why = match side.read(&BTreeSet::new()).await {
-            Ok(listing) => match listing.partial.first_key_value() {
-                Some((service, why)) => format!("{service}: {why}"),
-                None => return Ok(listing),
-            },
+            Ok(listing) => {
+                listing.gap.iter().for_each(warn);
+                // Consul's hidden copies leave with the bridge's node.
+                match listing
+                    .partial
+                    .iter()
+                    .find(|(_, why)| *why != consul::HIDES_INSTANCES)
+                {
+                    Some((service, why)) => format!("{service}: {why}"),
+                    None => return Ok(listing),
+                }
+            }
             Err(trouble) => trouble.to_string(),
         };
         let why = format!("{why}; nothing is removed: {advice}");

@@ -1,13 +1,12 @@
-//! What the bridge needs of each of its two registries, and the parts of a mapping that the old ones share.
+//! What the bridge needs of each of its two registries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, ok};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use quorate_server_base::address;
 use quorate_types::Instance;
-use quorate_types::instance::{DEFAULT_WEIGHT, MAX_LABEL};
+use quorate_types::instance::DEFAULT_WEIGHT;
 
 use super::plan::{Entry, Listing, Put, Target};
 
@@ -16,10 +15,7 @@ pub(super) const MAX_SERVICES: usize = 10_000;
 pub(super) const MAX_INSTANCES: usize = 100_000;
 /// For one registry and one kind of work.
 const MAX_IN_FLIGHT: usize = 16;
-/// The metadata key of the fields that only Eureka has.
-pub(super) const EUREKA_RECORD: &str = "eureka.instance";
 
-pub(super) type Metadata = BTreeMap<String, String>;
 pub(super) type Call<'a, T> = LocalBoxFuture<'a, Result<T, Trouble>>;
 
 /// Why a request failed. The text names the registry, and has no secret.
@@ -84,7 +80,10 @@ pub(super) async fn read_services<'a>(
     read: impl Fn(&'a str) -> Call<'a, Part>,
 ) -> Result<Listing, Trouble> {
     check_size(services.len(), MAX_SERVICES, "services")?;
-    let mut listing = Listing::default();
+    let mut listing = Listing {
+        services: services.clone(),
+        ..Listing::default()
+    };
     let parts =
         stream::iter(services).map(|service| read(service).map(move |part| (service, part)));
     let mut parts = parts.buffered(MAX_IN_FLIGHT);
@@ -111,53 +110,8 @@ pub(super) fn check_size(size: usize, limit: usize, what: &str) -> Result<(), Tr
     Err(Trouble::Unavailable(why))
 }
 
-/// An instance of an old registry, with the version that its metadata states.
-pub(super) fn instance(host: &str, port: u16, mut metadata: Metadata) -> Instance {
-    metadata.retain(|key, _| !key.is_empty());
-    Instance {
-        version: label(&metadata, "version"),
-        metadata,
-        ..Instance::new(address(host, port))
-    }
-}
-
-pub(super) fn address(host: &str, port: u16) -> String {
-    match host.trim_matches(['[', ']']) {
-        host if host.contains(':') => format!("[{host}]:{port}"),
-        host => format!("{host}:{port}"),
-    }
-}
-
-pub(super) fn label(metadata: &Metadata, key: &str) -> String {
-    let text = metadata.get(key).filter(|text| text.len() <= MAX_LABEL);
-    text.cloned().unwrap_or_default()
-}
-
-pub(super) fn host_and_port(instance: &Instance) -> (&str, u16) {
-    let (host, port) = address::split(&instance.address);
-    (host.trim_matches(['[', ']']), port.parse().unwrap_or(0))
-}
-
-/// The metadata for an old registry, with the version and, if it has no field for that, the zone.
-pub(super) fn exported(instance: &Instance, with_zone: bool) -> Metadata {
-    let mut metadata = instance.metadata.clone();
-    metadata.remove(EUREKA_RECORD);
-    let zone = if with_zone { &*instance.zone } else { "" };
-    for (key, value) in [("zone", zone), ("version", &instance.version)] {
-        if !value.is_empty() {
-            metadata.entry(key.into()).or_insert_with(|| value.into());
-        }
-    }
-    metadata
-}
-
-/// The weight on a scale of whole numbers whose default is 1.
+/// The weight on a scale of whole numbers whose default is 1. A front end can choose a finer scale, but a copy
+/// stands beside the old registry's own instances.
 pub(super) fn whole_weight(instance: &Instance) -> u16 {
     (instance.weight.saturating_add(DEFAULT_WEIGHT / 2) / DEFAULT_WEIGHT).max(1)
-}
-
-/// A metadata key with `_` for each character that is neither alphanumeric nor `allowed`.
-pub(super) fn respelled(key: &str, allowed: &str) -> String {
-    let is_legal = |one: char| one.is_ascii_alphanumeric() || allowed.contains(one);
-    key.replace(|one| !is_legal(one), "_")
 }

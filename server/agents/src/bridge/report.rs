@@ -16,7 +16,7 @@ const MAX_TEXT: usize = 400;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Kind {
-    /// The bridge's picture of a side is incomplete.
+    /// The bridge's picture of a side is incomplete, or it cannot copy something.
     Problem,
     OnlyInOld,
     Subscriber,

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::ok;
 use futures::{FutureExt as _, TryFutureExt as _};
-use quorate_server_base::failure::warn;
 use tokio::time::{Instant, sleep};
 
 use super::arguments::RunArguments;
@@ -47,6 +46,16 @@ struct Attempt {
     rejection: Option<String>,
 }
 
+/// The detail names the instance, because it is also a line of the log.
+fn problem(action: &str, entry: &Entry, why: &str) -> Finding {
+    let (service, address) = entry.place();
+    Finding::about(
+        Kind::Problem,
+        entry,
+        &format!("cannot {action} {address} in {service}: {why}"),
+    )
+}
+
 impl<'a> Side<'a> {
     pub(super) fn new(registry: &'a dyn Registry, difference: Kind) -> Self {
         Self {
@@ -58,6 +67,15 @@ impl<'a> Side<'a> {
             attempts: RefCell::default(),
             renewal_problem: RefCell::default(),
         }
+    }
+
+    /// The services that have copies here, or should.
+    pub(super) fn services(&self) -> BTreeSet<String> {
+        let (kept, witnessed) = (self.kept.borrow(), self.witnessed.borrow());
+        kept.keys()
+            .chain(&*witnessed)
+            .map(|key| key.0.clone())
+            .collect()
     }
 
     fn put<'b>(&'b self, put: &'b Put) -> Call<'b, ()> {
@@ -101,10 +119,10 @@ impl<'a> Side<'a> {
                     Some(last) if last.goal == goal && last.at.elapsed() < REPEAT_INTERVAL => {
                         attempts.insert(copy.key(), last);
                     }
-                    last => due.push((copy, put, goal, last.and_then(|last| last.rejection))),
+                    _ => due.push((copy, put, goal)),
                 }
             }
-            let results = each(&due, |(copy, put, goal, _)| match (put, goal) {
+            let results = each(&due, |(copy, put, goal)| match (put, goal) {
                 (Some(put), _) => self.put(put),
                 (None, Goal::Remove) => self.registry.remove(copy),
                 (None, _) => self.registry.retire(copy),
@@ -112,16 +130,8 @@ impl<'a> Side<'a> {
             let results = results
                 .await
                 .map_err(|trouble| findings.push(Finding::problem(trouble)));
-            for ((copy, _, goal, before), result) in
-                due.into_iter().zip(results.unwrap_or_default())
-            {
+            for ((copy, _, goal), result) in due.into_iter().zip(results.unwrap_or_default()) {
                 let (at, rejection) = (Instant::now(), result.err().map(|why| why.to_string()));
-                if let (None, Some(why)) = (before, &rejection) {
-                    warn(format_args!(
-                        "cannot change the copy of {} in {}: {why}",
-                        copy.instance.address, copy.service
-                    ));
-                }
                 attempts.insert(
                     copy.key(),
                     Attempt {
@@ -142,12 +152,16 @@ impl<'a> Side<'a> {
                 .get(&copy.key())
                 .and_then(|one| one.rejection.as_ref())
             {
-                Some(why) => format!("{state}: {why}"),
+                Some(why) => {
+                    findings.push(problem("change the copy of", copy, why));
+                    format!("{state}: {why}")
+                }
                 None => state.to_owned(),
             };
             findings.push(Finding::about(self.difference, copy, &detail));
         }
         for (original, why) in &plan.impossible {
+            findings.push(problem("copy", original, why));
             findings.push(Finding::about(
                 self.difference,
                 original,

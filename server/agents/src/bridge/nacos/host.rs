@@ -1,23 +1,17 @@
-//! An instance as Nacos lists it, and its mapping to Quorate's.
+//! An instance as Nacos lists it, with the bridge's marks.
 
 use std::collections::BTreeMap;
 
-use quorate_types::instance::DEFAULT_WEIGHT;
+use quorate_mapping::instance::{Metadata, address, host_and_port};
+use quorate_mapping::nacos::host::{self, DEFAULT_CLUSTER, Kind};
 use quorate_types::origin::ORIGIN_METADATA;
-use quorate_types::{Instance, InstanceStatus};
+use quorate_types::{Instance, Ttl};
 use serde::Deserialize;
+use serde_json::Value;
 
+use super::limits::is_timing;
 use crate::bridge::plan::{DIGEST, Entry};
-use crate::bridge::registry::{self, Metadata};
 
-pub(super) const DEFAULT_CLUSTER: &str = "DEFAULT";
-/// The metadata with the times in ms after which an instance without beats is unhealthy, and is removed.
-pub(super) const TIMEOUTS: [&str; 2] = [
-    "preserved.heart.beat.timeout",
-    "preserved.ip.delete.timeout",
-];
-/// Nacos requires that the timeouts exceed this entry, or else its default of 5 s.
-pub(super) const BEAT_INTERVAL: (&str, &str) = ("preserved.heart.beat.interval", "1000");
 /// The metadata key of the cluster that a copy in r-nacos was written with.
 pub(super) const WRITTEN_CLUSTER: &str = "quorate.cluster";
 
@@ -31,7 +25,7 @@ pub(super) struct Host {
     pub(super) enabled: Option<bool>,
     pub(super) ephemeral: Option<bool>,
     cluster_name: Option<String>,
-    metadata: Option<BTreeMap<String, Option<String>>>,
+    metadata: Option<BTreeMap<String, Value>>,
 }
 
 /// An address in a service.
@@ -49,7 +43,7 @@ impl Place {
     }
 
     pub(super) fn of(copy: &Entry) -> Self {
-        let (ip, port) = registry::host_and_port(&copy.instance);
+        let (ip, port) = host_and_port(&copy.instance);
         Self::new(&copy.service, ip, port)
     }
 }
@@ -68,67 +62,43 @@ impl Host {
     }
 
     pub(super) fn mark(&self, key: &str) -> Option<&str> {
-        self.metadata.as_ref()?.get(key)?.as_deref()
-    }
-
-    fn metadata(&self) -> Metadata {
-        let all = self.metadata.iter().flatten();
-        all.filter_map(|(key, value)| Some((key.clone(), value.clone()?)))
-            .collect()
+        self.metadata.as_ref()?.get(key)?.as_str()
     }
 
     /// The metadata without what the bridge adds to a copy.
     pub(super) fn unmarked(&self) -> Metadata {
-        let added = [
-            ORIGIN_METADATA,
-            DIGEST,
-            WRITTEN_CLUSTER,
-            TIMEOUTS[0],
-            TIMEOUTS[1],
-            BEAT_INTERVAL.0,
-        ];
-        let mut metadata = self.metadata();
-        metadata.retain(|key, _| !added.contains(&&**key));
+        let mut metadata = host::metadata(self.metadata.clone().unwrap_or_default());
+        metadata.retain(|key, _| !is_mark(key));
         metadata
     }
 
     /// `has_inherited` is for a program that got its marks from a copy.
     pub(super) fn instance(&self, has_inherited: bool) -> Instance {
-        let metadata = match has_inherited {
-            true => self.unmarked(),
-            false => self.metadata(),
+        let mut metadata = self.metadata.clone().unwrap_or_default();
+        metadata.retain(|key, _| !(has_inherited && is_mark(key)));
+        let given = host::Host {
+            ip: Some(self.ip.clone()),
+            port: Some(self.port),
+            weight: Some(self.weight),
+            healthy: Some(self.healthy),
+            enabled: self.enabled,
+            cluster_name: self.cluster_name.clone(),
+            metadata: Some(metadata.clone()),
+            ..host::Host::default()
         };
-        let mut instance = registry::instance(&self.ip, self.port, metadata);
-        if self.cluster() != DEFAULT_CLUSTER {
-            self.cluster().clone_into(&mut instance.zone);
-        }
-        let weight = (self.weight * f64::from(DEFAULT_WEIGHT)).round() as u16;
-        instance.weight = weight.max((self.weight > 0.0).into());
-        instance.status = match (self.enabled, self.healthy) {
-            (Some(false), _) => InstanceStatus::Draining,
-            (_, false) => InstanceStatus::Down,
-            _ => InstanceStatus::Up,
-        };
-        set_id(&mut instance);
-        instance
+        let (address, zone) = (address(&self.ip, self.port), given.zone().to_owned());
+        // An invalid one still keeps Nacos in use, and the plan reports why it has no copy.
+        given
+            .into_instance(Kind::Connection(Ttl::DEFAULT))
+            .unwrap_or_else(|_| Instance {
+                id: host::id(&address, &zone),
+                zone,
+                metadata: host::metadata(metadata),
+                ..Instance::new(address)
+            })
     }
 }
 
-pub(super) fn weight_of(instance: &Instance) -> f64 {
-    f64::from(instance.weight) / f64::from(DEFAULT_WEIGHT)
-}
-
-pub(super) fn cluster_of(instance: &Instance) -> &str {
-    match &*instance.zone {
-        "" => DEFAULT_CLUSTER,
-        zone => zone,
-    }
-}
-
-/// Nacos keeps no id of ours.
-pub(super) fn set_id(instance: &mut Instance) {
-    instance.id = match cluster_of(instance) {
-        DEFAULT_CLUSTER => instance.address.clone(),
-        cluster => format!("{}#{cluster}", instance.address),
-    };
+fn is_mark(key: &str) -> bool {
+    [ORIGIN_METADATA, DIGEST, WRITTEN_CLUSTER].contains(&key) || is_timing(key)
 }

@@ -16,15 +16,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
-use http::Method;
+use quorate_mapping::instance::address;
+use quorate_mapping::nacos::host::DEFAULT_CLUSTER;
 use quorate_server_base::failure::warn;
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::Nacos;
-use super::host::{DEFAULT_CLUSTER, Host, Place, WRITTEN_CLUSTER};
+use super::host::{Host, Place, WRITTEN_CLUSTER};
+use super::route::Route;
 use crate::bridge::plan::Entry;
-use crate::bridge::registry::{Registry as _, Trouble, address, each};
+use crate::bridge::registry::{Registry as _, Trouble, each};
 use crate::bridge::report::{Finding, Kind};
 
 /// The start of a hidden copy's cluster name, before the former one. Any registration or beat replaces it.
@@ -93,9 +95,9 @@ impl Nacos {
         if self.is_r_nacos.get().is_some() {
             return Ok(());
         }
-        let request = self.naming(Method::GET, &["operator", "switches"]);
-        match self.get::<Value>(request).await {
+        match self.api.get::<Value>(Route::Switches.with(&[])).await {
             Ok(switches) => self.is_r_nacos.set(Some(switches["name"] == "R-NACOS")),
+            Err(Trouble::Rejected(410, _)) => self.is_r_nacos.set(Some(false)),
             // r-nacos has the route, and lets every user read it.
             Err(Trouble::Rejected(..)) => {}
             Err(unavailable) => return Err(unavailable),
@@ -201,8 +203,8 @@ impl Nacos {
     }
 
     async fn start_timer(&self, place: &Place, timeout: Duration) -> Result<(), Trouble> {
-        let request = self.about(Method::POST, &["instance"], &place.timer(), DEFAULT_CLUSTER);
-        Box::pin(self.send(request.form(&[("enabled", "false")]))).await?;
+        let query = self.about(Route::Register, &place.timer(), DEFAULT_CLUSTER);
+        self.api.send(query.with(&[("enabled", "false")])).await?;
         if let Some(timer) = self.expiring.borrow_mut().get_mut(place) {
             let start = Instant::now();
             *timer = Some(Timer { start, timeout });

@@ -1,5 +1,8 @@
 //! Decides which copies one registry needs of the other's instances.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_types::{Instance, InstanceStatus, Ttl};
@@ -28,11 +31,15 @@ pub(super) struct Entry {
 }
 
 /// The contents of a registry.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Listing {
     pub(super) entries: Vec<Entry>,
     /// The services whose entries may be incomplete, each with the reason.
     pub(super) partial: BTreeMap<String, String>,
+    /// The services that were read, also the empty ones.
+    pub(super) services: BTreeSet<String>,
+    /// Why the registry may have other services too.
+    pub(super) gap: Option<String>,
 }
 
 /// The rules of the registry that takes the copies.
@@ -85,6 +92,10 @@ impl Entry {
 }
 
 impl Listing {
+    fn may_hide(&self, service: &str) -> bool {
+        self.gap.is_some() && !self.services.contains(service)
+    }
+
     /// The instances that programs have registered here.
     pub(super) fn originals(&self) -> impl Iterator<Item = &Entry> {
         let entries = self.entries.iter();
@@ -126,8 +137,15 @@ pub(super) fn plan(
     for original in originals {
         match copy_of(original, origin, ttl, rules) {
             Ok(Some(copy)) if !is_superseded(&copy) => {
-                if places.insert((copy.service.clone(), copy.instance.address.clone())) {
-                    wanted.entry(copy.key()).or_insert(copy);
+                if !places.insert((copy.service.clone(), copy.instance.address.clone())) {
+                    continue;
+                }
+                let address = copy.instance.address.clone();
+                let first = &wanted.entry(copy.key()).or_insert(copy).instance.address;
+                if *first != address {
+                    let why =
+                        format!("the copy of {first} has the same id; give one of them another");
+                    plan.impossible.push((original.clone(), why));
                 }
             }
             Ok(_) => {}
@@ -144,7 +162,8 @@ pub(super) fn plan(
     let partial = source.iter().flat_map(|source| source.partial.keys());
     let partial = BTreeSet::from_iter(partial.map(|service| service.to_ascii_lowercase()));
     for listed in target.copies(origin) {
-        let is_unknown = source.is_none() || partial.contains(&listed.service.to_ascii_lowercase());
+        let is_unknown = source.is_none_or(|source| source.may_hide(&listed.service))
+            || partial.contains(&listed.service.to_ascii_lowercase());
         let copy = wanted.remove(&listed.key());
         if copy.is_none() && (!is_unknown || is_superseded(listed)) {
             plan.removals.push(listed.clone());
@@ -166,6 +185,9 @@ pub(super) fn plan(
     if rules.is_keyed_by_address() {
         // They could replace a registration that the listing lacks.
         (plan.puts).retain(|put| !target.partial.contains_key(&put.copy.service));
+        // After a change of zone, the write replaces the old copy, and a removal would take the new one.
+        let written = BTreeSet::from_iter(plan.puts.iter().map(|put| put.copy.place()));
+        (plan.removals).retain(|copy| !written.contains(&copy.place()));
     }
     plan
 }
@@ -179,11 +201,17 @@ fn copy_of(
     let mut copy = original.clone();
     (copy.instance.metadata).retain(|key, _| !NOT_COPIED.contains(&&**key));
     (copy.instance.ttl, copy.instance.revision) = (ttl, 0);
-    let digest = digest(&serde_json::to_vec(&copy.instance).unwrap_or_default());
-    copy.instance.metadata.insert(DIGEST.to_owned(), digest);
+    // The checks of the size must count the digest, which is known only after them.
+    copy.instance
+        .metadata
+        .insert(DIGEST.to_owned(), digest(b""));
     let marked = copy.instance.into_copy(origin);
     copy.instance = marked.map_err(|error| error.message().to_owned())?;
-    rules.shape(copy)
+    Ok(rules.shape(copy)?.map(|mut copy| {
+        let digest = digest(&serde_json::to_vec(&copy.instance).unwrap_or_default());
+        copy.instance.metadata.insert(DIGEST.to_owned(), digest);
+        copy
+    }))
 }
 
 /// Whether a registry seems to have lost its instances, as after a restart. It had `originals` of its own before, and
