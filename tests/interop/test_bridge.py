@@ -279,6 +279,15 @@ def test_a_name_that_quorate_escapes_crosses_both_ways(servers, kind, start, cli
     until("both sides have both", lambda: sorted(old.ports("-a$b")) == sorted(new.ports("-a$b")) == [1, 2])
 
 
+def test_metadata_that_consul_cannot_store_is_reported(servers):
+    old, [member] = ConsulClient(consul(servers)), cluster(servers, 1)
+    assert Eureka(member.eureka).register("web", 1, metadata={"methods": "m" * 513}) == 204
+    bridge = Bridge(servers, member, "consul", f"http://{old.agent.address}")
+    bridge.start()
+    until("the status names the key", lambda: "cannot store: methods\n" in bridge.command("status").stdout)
+    assert old.ports("web") == [1]
+
+
 def test_changes_in_an_idle_consul_cross_at_once(servers):
     old, [member], paths = ConsulClient(consul(servers)), cluster(servers, 1), []
     bridge = Bridge(

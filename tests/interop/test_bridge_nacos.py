@@ -98,7 +98,8 @@ def test_copies_obey_the_limits_or_are_a_problem(sides):
     sides.native("DEFAULT_GROUP@@unnamed", 4)
     register(sides.theirs, "web", 5, {f"k{number}": "v" for number in range(100)})
     process = sides.start()
-    status = sides.bridge.expect(problem=3, differs_in_old=2, differs_in_quorate=1, only_in_old=1)
+    until("a copy has no timeouts", lambda: "cannot store: preserved." in json.dumps(sides.bridge.status()))
+    status = sides.bridge.expect(problem=3, differs_in_old=3, differs_in_quorate=1, only_in_old=1)
     assert names(status, "problem") == ["DEFAULT_GROUP@@unnamed", "large", "web"]
     hosts = sides.theirs.hosts("web")
     assert [hosts[1]["clusterName"], hosts[2]["clusterName"]] == ["dc-1", "eu-1"]

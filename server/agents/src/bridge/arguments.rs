@@ -183,7 +183,8 @@ impl RunArguments {
             Kind::Eureka => vec!["readers: Eureka does not list them; check its access log"],
             Kind::Nacos => vec![
                 "readers that poll over HTTP or only read configurations; check Nacos's access log",
-                "disabled instances, betas, subscribers of services that neither side has, and other namespaces",
+                "disabled instances, subscribers of services that neither side has, and other namespaces",
+                "betas, and a configuration's type, description and tags while its content stays the same",
             ],
         };
         let optional = [

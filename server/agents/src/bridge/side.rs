@@ -168,6 +168,10 @@ impl<'a> Side<'a> {
                 &format!("cannot be copied: {why}"),
             ));
         }
+        for (copy, keys) in &plan.shortened {
+            let detail = format!("the copy lacks metadata that the registry cannot store: {keys}");
+            findings.push(Finding::about(self.difference, copy, &detail));
+        }
         self.attempts.replace(attempts);
         findings
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use http::Method;
 use quorate_mapping::consul::{self, CheckStatus, SERVERS};
-use quorate_mapping::instance::host_and_port;
+use quorate_mapping::instance::{host_and_port, is_record};
 use quorate_mapping::name::unescape;
 use quorate_types::{Instance, InstanceStatus};
 use serde_json::{Value, json};
@@ -59,6 +59,13 @@ impl Target for Consul {
             instance.status = InstanceStatus::Down;
         }
         Ok((!copy.service.eq_ignore_ascii_case(SERVERS)).then_some(copy))
+    }
+
+    fn omitted<'a>(&self, copy: &'a Instance, _: &Instance) -> Vec<&'a str> {
+        let all = consul::meta(&copy.metadata, &copy.zone, &copy.version);
+        let omitted = all
+            .filter(|(key, value)| !is_record(key) && consul::storable_key(key, value).is_none());
+        omitted.map(|(key, _)| key).collect()
     }
 }
 

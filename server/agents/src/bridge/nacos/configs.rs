@@ -108,8 +108,8 @@ impl Nacos {
                 config::fields(|name| detail[name].as_str())
             }
             // r-nacos responds with the bare content.
-            Ok(_) | Err(Trouble::Rejected(..)) => config.fields.clone(),
-            Err(unavailable) => return Err(unavailable),
+            Ok(_) | Err(Trouble::Rejected(0, _)) => config.fields.clone(),
+            Err(trouble) => return Err(trouble),
         };
         // These routes decrypt the content.
         fields.remove(DATA_KEY);

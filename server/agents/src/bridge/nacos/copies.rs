@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::ok;
 use quorate_mapping::instance::{Metadata, is_record};
 use quorate_mapping::nacos::host::{self, MAX_WEIGHT, Shown};
-use quorate_types::InstanceStatus;
+use quorate_types::{Instance, InstanceStatus};
 use serde_json::json;
 
 use super::host::{Host, Place, WRITTEN_CLUSTER};
@@ -124,6 +124,12 @@ impl Target for Nacos {
         // Nacos keeps no id of ours.
         instance.id = host::id(&instance.address, &instance.zone);
         Ok(Some(copy))
+    }
+
+    fn omitted<'a>(&self, copy: &'a Instance, listed: &Instance) -> Vec<&'a str> {
+        let keys = copy.metadata.keys().map(String::as_str);
+        keys.filter(|key| limits::is_timing(key) && !listed.metadata.contains_key(*key))
+            .collect()
     }
 
     fn is_keyed_by_address(&self) -> bool {

@@ -47,6 +47,11 @@ pub(super) trait Target {
     /// A copy with the service, the id and the status that this registry will list. `None` if it needs none.
     fn shape(&self, copy: Entry) -> Result<Option<Entry>, String>;
 
+    /// The metadata keys of a copy that this registry has no room for. `listed` is that copy as it lists it.
+    fn omitted<'a>(&self, _copy: &'a Instance, _listed: &Instance) -> Vec<&'a str> {
+        Vec::new()
+    }
+
     /// Whether a write replaces any instance at the same address.
     fn is_keyed_by_address(&self) -> bool {
         false
@@ -70,6 +75,8 @@ pub(super) struct Plan {
     pub(super) served: BTreeSet<String>,
     /// The instances that cannot be copied, each with the reason.
     pub(super) impossible: Vec<(Entry, String)>,
+    /// The copies that lack metadata, each with its keys.
+    pub(super) shortened: Vec<(Entry, String)>,
 }
 
 impl Entry {
@@ -173,6 +180,11 @@ pub(super) fn plan(
         let is_outdated = |copy: &Entry| {
             copy.digest() != listed.digest() || copy.instance.status != listed.instance.status
         };
+        if let Some(copy) = copy.as_ref().filter(|copy| !is_outdated(copy)) {
+            let keys = rules.omitted(&copy.instance, &listed.instance);
+            plan.shortened
+                .extend((!keys.is_empty()).then(|| (listed.clone(), keys.join(", "))));
+        }
         plan.puts.extend(copy.filter(is_outdated).map(|copy| Put {
             copy,
             replaces: Some(listed.instance.clone()),
