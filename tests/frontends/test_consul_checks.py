@@ -67,7 +67,10 @@ def test_no_state_is_lost_when_members_write_an_instances_checks_at_once(servers
 
     with ThreadPoolExecutor(6) as pool:
         list(pool.map(start, range(30)))
-    until("all checks pass", lambda: all(len(one.get("health/state/passing?filter=CheckID!=serfHealth")) == 4 * 30 for one in members))
+    until(
+        "all checks pass",
+        lambda: all(len(one.get("health/state/passing?filter=CheckID!=serfHealth")) == 4 * 30 for one in members),
+    )
 
 
 def test_heartbeats_keep_a_check_passing_and_wake_no_blocking_query(agent):

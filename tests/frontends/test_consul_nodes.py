@@ -1,4 +1,4 @@
-"""Consul's nodes: their effect on other protocols, and their transactions. tests/interop compares them with Consul's."""
+"""Consul's nodes: their effect on other protocols, and their transactions. tests/interop has more."""
 
 import pytest
 from consul_support import Host, agents
@@ -72,3 +72,40 @@ def test_a_session_ends_with_its_check(agent):
     assert host.write(f"kv/leader?acquire={host.write('session/create', body)['ID']}", None)
     host.put("check/fail/service:worker")
     until("the lock is free", lambda: "Session" not in agent.get("kv/leader")[0])
+
+
+def test_cas_compares_each_objects_own_index(agent):
+    agent.write("catalog/register", {"Node": "cas", "Address": "127.0.0.24"})
+
+    def run(kind, verb, index, status=200, **fields):
+        fields |= {"Service": "s"} if kind == "Service" else {"Node": "cas", "CheckID": "c", "ServiceID": "s"}
+        operation = {kind: {"Verb": verb, "Node": "cas", kind: fields | {"ModifyIndex": index}}}
+        results = agent.write("txn", [operation], status)["Results"]
+        return results and results[0][kind]["ModifyIndex"]
+
+    service, check = run("Service", "cas", 0), run("Check", "cas", 0)
+    for kind, index, change in [("Check", check, {"Status": "passing"}), ("Service", service, {"Port": 1})]:
+        run(kind, "cas", 0, 409)
+        assert run(kind, "cas", index) == index
+        later = run(kind, "cas", index, **change)
+        run(kind, "delete-cas", index, 409)
+        run(kind, "delete-cas", later)
+    assert agent.statuses("s") == {}
+
+
+def test_deleting_a_node_spares_the_live_registrations_of_its_host(agent):
+    host = Host(agent, "127.0.0.14")
+    for status in ("passing", "critical"):
+        host.register({"Name": "spared", "ID": status, "Check": {"TTL": "10m", "Status": status}})
+    agent.write("catalog/deregister", {"Node": host.ip})
+    assert agent.statuses("spared") == {"passing": "passing"}
+
+
+def test_py_consul_changes_a_nodes_metadata_and_a_url_is_an_address(agent):
+    service = {"Service": "url", "Address": "https://localhost/a/", "Port": 443}
+    for rack in "ab":
+        agent.client.catalog.register("py", "127.0.0.25", service=service, node_meta={"rack": rack})
+        agent.write("catalog/register", {"Node": "py", "Address": "127.0.0.25", "NodeMeta": {"row": rack}})
+        assert agent.get(f"catalog/services?node-meta=row:{rack}") == {"url": []}
+    assert agent.get("catalog/service/url")[0]["ServiceAddress"] == service["Address"]
+    assert agent.native("url") == {"localhost:443": "up"}

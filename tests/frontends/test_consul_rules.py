@@ -54,7 +54,7 @@ def test_doctor_counts_what_is_left_out(agent, legacy):
     agent.put("check/register", {"Name": "script", "Args": ["true"], "Interval": "1s"}, expect=400)
     for path in ("acl/info/s3cret", "acl/info/other?token=s3cret", "query/s3cret/execute"):
         assert agent.http(path)[0] == 501
-    report = " ".join(agent.server.quorate("doctor", check=False).stdout.split())
+    report = agent.server.quorate("doctor", check=False).stderr
     for line in ("Connect (1 call)", "script checks (1 call)", "GET /v1/acl/info (2 calls)", "GET /v1/query (1 call)"):
         assert line in report
     assert "s3cret" not in report

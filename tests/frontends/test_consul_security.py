@@ -108,6 +108,8 @@ def test_a_node_needs_its_own_right_and_a_transaction_needs_all(agent):
     assert agent.statuses("SHOP", **SHOP) == {"x": "passing"}
     agent.write("catalog/deregister", node | {"ServiceID": "x"}, **SHOP)
     assert (agent.statuses("shop", **SHOP), agent.statuses("ledger", **ROOT)) == ({}, {"x": "passing"})
+    agent.register({"Name": "Ledger"}, **ROOT)
+    assert agent.statuses("ledger", **ROOT) == {"x": "passing"}
     assert agent.http("health/service/LEDGER", **SHOP)[0] == 403
 
 

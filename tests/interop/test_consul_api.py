@@ -1,4 +1,4 @@
-"""The tests of Consul's Go client against the server. They name outside addresses, so they get a network of their own."""
+"""The tests of Consul's Go client against the server. They name outside addresses, so they get their own network."""
 
 import os
 import re

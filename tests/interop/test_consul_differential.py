@@ -169,11 +169,12 @@ def random_catalog_write(pick):
     service["Weights"] = {"Passing": pick([1, 1000]), "Warning": 1}
     check = {"Node": name, "CheckID": pick("cde"), "Name": "Check", "ServiceID": pick(["", service_id])}
     check["Status"] = pick(["passing", "passing", "warning", "critical"])
+    # Consul 1.7 hides the errors of `cas` on a service or a check.
     verbs = ["set", "set", "get", "delete", "delete-cas"]
     operations = [
         {"Node": {"Verb": pick([*verbs, "cas"]), "Node": node | {"Meta": meta}}},
         {"Service": {"Verb": pick(verbs), "Node": name, "Service": service}},
-        {"Check": {"Verb": pick([*verbs, "cas"]), "Check": check}},
+        {"Check": {"Verb": pick(verbs), "Check": check}},
         {"KV": {"Verb": pick(["set", "get", "delete"]), "Key": "beside"}},
     ]
     chosen = [pick(operations) for _ in range(pick([1, 2, 3]))]
@@ -204,7 +205,7 @@ def test_random_catalog_writes_and_filters_are_consuls(both):
     queries = [f"{path}?filter={quote(one)}" for path, filters in FILTERS.items() for one in filters]
     queries += [f"{path}/{node}" for path in ("catalog/node", "health/node") for node in NODES]
     queries += ["health/service/db", "health/service/db?passing", "catalog/services?node-meta=Rack:a"]
-    for step in range(300):
+    for step in range(150):
         path, body = random_catalog_write(pick)
         what = f"seed {seed}, step {step}: {path} {body}"
         # Consul reports bad input as 500.

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from consul_support import Agent, agents
+from consul_support import Agent, Host, agents
 from edge_support import edge
 from servers import until
 
@@ -78,3 +78,15 @@ def test_concurrent_transactions_keep_a_key_and_a_node_in_step(servers):
     with ThreadPoolExecutor(6) as pool:
         list(pool.map(count_up, 2 * members))
     assert members[0].get("kv/k")[0]["Flags"] == 60
+
+
+def test_the_maintenance_mode_of_a_host_without_registrations_ends(servers):
+    [agent] = agents(servers, 1)
+    kept, gone = Host(agent, "127.0.0.11"), Host(agent, "127.0.0.12")
+    kept.register({"Name": "web"})
+    for host in (kept, gone):
+        host.put("maintenance?enable=true")
+    index = None
+    while gone.get("agent/checks"):
+        index = agent.client.health.node(gone.ip, index=index, wait="30s")[0]
+    assert list(kept.get("agent/checks")) == ["_node_maintenance"]

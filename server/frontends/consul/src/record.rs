@@ -135,6 +135,9 @@ pub(crate) struct Given {
     /// The service's name, if it is too long for the stored one to spell.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) name: Option<String>,
+    /// If it is a URL, of which the instance has only the host.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) address: Option<String>,
     /// In Consul's unit, if one is too large for an instance.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) weights: Option<[u16; 2]>,
@@ -242,7 +245,9 @@ impl Record {
     /// Whether the leader of its slot decides on its status. A single TTL check is the instance's lease instead.
     pub(crate) fn is_monitored(&self) -> bool {
         !self.more_checks.is_empty()
-            || self.checks().any(|check| check.kind != CheckKind::Ttl || check.details.ttl_ms > 0)
+            || self
+                .checks()
+                .any(|check| check.kind != CheckKind::Ttl || check.details.ttl_ms > 0)
     }
 
     pub(crate) fn reported_checks(&self) -> impl Iterator<Item = (&String, &ReportedCheck)> {
@@ -252,7 +257,9 @@ impl Record {
     /// The worst of `own`, its reported checks and its node's checks.
     pub(crate) fn overall(&self, own: CheckStatus) -> CheckStatus {
         let reported = self.reported_checks().map(|(_, check)| check.status);
-        reported.chain(self.node_failures.values().copied()).fold(own, Ord::max)
+        reported
+            .chain(self.node_failures.values().copied())
+            .fold(own, Ord::max)
     }
 
     /// Whether it or its node is in maintenance mode.
@@ -262,7 +269,9 @@ impl Record {
 
     /// `address` is the instance's.
     pub(crate) fn node_name<'a>(&'a self, address: &'a str) -> &'a str {
-        self.node.as_ref().map_or_else(|| host_of(address), |node| &node.name)
+        self.node
+            .as_ref()
+            .map_or_else(|| host_of(address), |node| &node.name)
     }
 
     /// The host that it belongs to. `address` is the instance's.
@@ -290,4 +299,3 @@ impl CheckKind {
         }
     }
 }
-

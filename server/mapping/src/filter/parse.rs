@@ -35,7 +35,7 @@ pub(super) fn expression(text: &str) -> Parsed<Expression> {
     if parser.rest.is_empty() {
         Ok(expression)
     } else {
-        parser.expected("'and' or 'or'")
+        parser.expected("'and', 'or', or quotes around the value")
     }
 }
 

@@ -56,9 +56,14 @@ impl ServiceDefinition {
             ));
         }
         reject_others(&self.others)?;
-        let service = ServiceKey::new(self.namespace.as_deref().unwrap_or(namespace), &escape(&self.name))?;
+        let service = ServiceKey::new(
+            self.namespace.as_deref().unwrap_or(namespace),
+            &escape(&self.name),
+        )?;
         if service.name() == NODES {
-            return Err(invalid(format!("the service {NODES} stores nodes; choose another Name")));
+            return Err(invalid(format!(
+                "the service {NODES} stores nodes; choose another Name"
+            )));
         }
         let (host, port) = self.host_and_port(source)?;
         if self.meta.keys().any(|key| key.starts_with(PREFIX)) {
@@ -68,10 +73,18 @@ impl ServiceDefinition {
         }
         let id = self.id.unwrap_or_else(|| self.name.clone());
         let mut instance = consul::instance(&host, port, self.tags, self.meta);
-        instance.id = if id.len() > MAX_ID { escape(&id).into_owned() } else { id.clone() };
-        let weights = self.weights.map_or([1, 1], |given| [given.passing, given.warning]);
+        instance.id = if id.len() > MAX_ID {
+            escape(&id).into_owned()
+        } else {
+            id.clone()
+        };
+        let weights = self
+            .weights
+            .map_or([1, 1], |given| [given.passing, given.warning]);
         if weights[0] == 0 {
-            return Err(invalid("Weights.Passing must be from 1 to 65535, and Weights.Warning from 0 to 65535"));
+            return Err(invalid(
+                "Weights.Passing must be from 1 to 65535, and Weights.Warning from 0 to 65535",
+            ));
         }
         let given = Vec::from_iter(self.check.iter().chain(&self.checks));
         let mut checks: Vec<NewCheck> = Vec::new();
@@ -88,15 +101,17 @@ impl ServiceDefinition {
         }
         let record = Record {
             weights: weights.map(consul::weight),
-id: Some(id).filter(|id| *id != instance.id),
+            id: Some(id).filter(|id| *id != instance.id),
             given: Given {
                 tagged_addresses: self.taggedaddresses,
                 enable_tag_override: self.enabletagoverride,
                 locality: self.locality,
-                name: Some(self.name).filter(|name| name != service.name() && *name != unescape(service.name())),
+                name: Some(self.name)
+                    .filter(|name| name != service.name() && *name != unescape(service.name())),
                 weights: Some(weights).filter(|all| all.iter().any(|one| *one > MAX_EXACT_WEIGHT)),
                 socket_path: self.socketpath,
                 has_no_address: self.address.is_empty(),
+                address: host_of_url(&self.address).and(Some(self.address)),
             },
             ..Record::default()
         };
@@ -112,11 +127,17 @@ id: Some(id).filter(|id| *id != instance.id),
     /// The ID and the namespace of a service in the catalog's form, which has its name in `Service`.
     pub(super) fn catalog_id(&self) -> (&str, Option<&str>) {
         let name = self.others.get("service").and_then(Value::as_str);
-        (self.id.as_deref().or(name).unwrap_or_default(), self.namespace.as_deref())
+        (
+            self.id.as_deref().or(name).unwrap_or_default(),
+            self.namespace.as_deref(),
+        )
     }
 
     pub(super) fn modify_index(&self) -> u64 {
-        self.others.get("modifyindex").and_then(Value::as_u64).unwrap_or_default()
+        self.others
+            .get("modifyindex")
+            .and_then(Value::as_u64)
+            .unwrap_or_default()
     }
 
     /// A service in the catalog's form. Without an address, it gets its node's when it is stored.
@@ -126,19 +147,25 @@ id: Some(id).filter(|id| *id != instance.id),
         };
         self.name = name;
         // A client may send back what it has read.
-        self.others.retain(|field, _| !["createindex", "modifyindex", "contenthash", "datacenter"].contains(&field.as_str()));
+        self.others.retain(|field, _| {
+            !["createindex", "modifyindex", "contenthash", "datacenter"].contains(&field.as_str())
+        });
         match self.registration(namespace, Some(Ipv4Addr::UNSPECIFIED.into()))? {
             (new, checks) if checks.is_empty() => Ok(new),
-            _ => Err(invalid("in the catalog, Check and Checks stand beside Service; move them out of it")),
+            _ => Err(invalid(
+                "in the catalog, Check and Checks stand beside Service; move them out of it",
+            )),
         }
     }
 
     fn host_and_port(&self, source: Option<IpAddr>) -> Result<(String, u16), Error> {
         let port = self.port.as_ref().map_or(Some(0), Value::as_u64);
         let port = port.and_then(|port| u16::try_from(port).ok());
-        let port =
-            port.ok_or_else(|| invalid("Port must be a number from 0 to 65535, without quotes"))?;
-        let host = input::trim(&self.address).trim_matches(['[', ']']);
+        let port = port.ok_or_else(|| {
+            invalid("Port must be a number from 0 to 65535, without quotes or a decimal point")
+        })?;
+        let of_url = host_of_url(&self.address);
+        let host = input::trim(of_url.as_ref().unwrap_or(&self.address)).trim_matches(['[', ']']);
         let ip = host.parse::<IpAddr>().ok();
         let ip = if host.is_empty() || ip.is_some_and(|ip| ip.is_unspecified()) {
             Some(source.ok_or_else(|| invalid("a registration through a proxy needs an Address"))?)
@@ -155,6 +182,11 @@ id: Some(id).filter(|id| *id != instance.id),
             None => (host.to_owned(), port),
         })
     }
+}
+
+/// Consul stores any text as an address, and some gateways expect a URL there.
+fn host_of_url(address: &str) -> Option<String> {
+    Some(url::Url::parse(address).ok()?.host_str()?.to_owned())
 }
 
 /// Consul's clients can send these two with their default values.

@@ -20,7 +20,7 @@ use crate::service::{Name, Subject};
 
 /// Ignoring one of these would return instances that the client has excluded.
 const UNSUPPORTED: [&str; 2] = ["peer", "sameness-group"];
-/// Only for the queries of the catalog, of health and of the agent.
+/// Only for the queries of the catalog, of health and of the agent. Their writes ignore them: py-consul sends one.
 const SELECTORS: [&str; 2] = ["filter", "node-meta"];
 
 /// A request of a known caller.
@@ -62,7 +62,7 @@ impl Query {
             namespace: String::new(),
             is_anonymous: false,
             origin: None,
-filter: None,
+            filter: None,
             parameters: pairs.into_owned().collect(),
         };
         let header = |name: &str| {
@@ -107,8 +107,13 @@ filter: None,
             .iter()
             .any(|it| parts.uri.path().starts_with(it));
         let is_read = parts.method == http::Method::GET;
-        query.check(api, is_read && (is_of_catalog || parts.uri.path().starts_with("/v1/agent/")))?;
-        let filter = query.get("filter").filter(|_| !query.is_anonymous);
+        query.check(
+            api,
+            is_of_catalog || parts.uri.path().starts_with("/v1/agent/"),
+        )?;
+        let filter = query
+            .get("filter")
+            .filter(|_| is_read && !query.is_anonymous);
         query.filter = filter.map(Filter::parse).transpose().map_err(bad_filter)?;
         query.origin = named_origin(api, query.get("dc"), is_of_catalog && is_read)?;
         if !is_of_catalog {
@@ -123,10 +128,14 @@ filter: None,
 
     fn check(&self, api: &Api, may_select: bool) -> Result<(), Error> {
         self.service("any")?;
-        let mut rejected = UNSUPPORTED.iter().chain(SELECTORS.iter().filter(|_| !may_select));
+        let mut rejected = UNSUPPORTED
+            .iter()
+            .chain(SELECTORS.iter().filter(|_| !may_select));
         if let Some(name) = rejected.find(|name| self.get(name).is_some()) {
             api.consul.count_unserved(&format!("the parameter {name}"));
-            return Err(invalid(format!("the parameter '{name}' is not supported on this route; remove it")));
+            return Err(invalid(format!(
+                "the parameter '{name}' is not supported on this route; remove it"
+            )));
         }
         Ok(())
     }
@@ -171,23 +180,24 @@ filter: None,
 }
 
 /// The origin of the instances in the datacenter that a request names.
-    pub(super) fn named_origin(api: &Api, named: Option<&str>, may_be_other: bool) -> Result<Option<String>, Error> {
-        let datacenter = &*api.datacenter;
-        let Some(other) = named
-            .filter(|it| !it.eq_ignore_ascii_case(datacenter))
-        else {
-            return Ok(None);
-        };
-        let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
-        match imported.contains(&name) {
-            true if may_be_other => Ok(Some(format!("{REGION}{name}"))),
-            true => Err(invalid(format!(
-                "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
-            ))),
-            false if own == Some(name) => Ok(Some(LOCAL.to_owned())),
-            false => Err(invalid(format!(
-                "unknown datacenter {other:?} (No path to datacenter); use {datacenter:?} or another of /v1/catalog/datacenters, or set the server's --consul-datacenter"
-            ))),
-        }
+pub(super) fn named_origin(
+    api: &Api,
+    named: Option<&str>,
+    may_be_other: bool,
+) -> Result<Option<String>, Error> {
+    let datacenter = &*api.datacenter;
+    let Some(other) = named.filter(|it| !it.eq_ignore_ascii_case(datacenter)) else {
+        return Ok(None);
+    };
+    let ((own, imported), name) = (api.consul.regions(), other.to_ascii_lowercase());
+    match imported.contains(&name) {
+        true if may_be_other => Ok(Some(format!("{REGION}{name}"))),
+        true => Err(invalid(format!(
+            "only the catalog and the health of datacenter {other:?} can be read here; send this request to its own cluster"
+        ))),
+        false if own == Some(name) => Ok(Some(LOCAL.to_owned())),
+        false => Err(invalid(format!(
+            "unknown datacenter {other:?} (No path to datacenter); use {datacenter:?} or another of /v1/catalog/datacenters, or set the server's --consul-datacenter"
+        ))),
     }
-
+}

@@ -9,8 +9,9 @@ use quorate_server_service::{Caller, Permitted};
 use quorate_types::{Error, ErrorCode};
 
 use super::draft::Draft;
-use super::{ConsulService, Registration, ServiceView, State};
+use super::{ConsulService, Name, Registration, ServiceView, State};
 use crate::node::{Node, ReportedCheck};
+use crate::record::CheckStatus;
 use crate::status::States;
 
 /// How often a transaction that only reads starts again, because the catalog changed while it read the keys.
@@ -36,9 +37,16 @@ pub(crate) struct Operation {
 pub(crate) enum Object {
     Node(Node),
     /// `new` is for [`Verb::Set`].
-    Service { id: String, new: Option<Box<Registration>> },
+    Service {
+        id: String,
+        new: Option<Box<Registration>>,
+    },
     /// `service` is an ID, or empty for a check of the node.
-    Check { id: String, service: String, new: ReportedCheck },
+    Check {
+        id: String,
+        service: String,
+        new: ReportedCheck,
+    },
 }
 
 /// For each operation, its failure or the registration that has its object. A deletion has neither.
@@ -79,7 +87,11 @@ impl ConsulService {
                 return Ok((before, keys));
             }
         }
-        Err(Error::new(ErrorCode::Unavailable, "the catalog keeps changing; try again").into())
+        Err(Error::new(
+            ErrorCode::Unavailable,
+            "the catalog keeps changing; try again",
+        )
+        .into())
     }
 
     /// A registration of an [`Outcome`], as clients see it.
@@ -103,12 +115,19 @@ pub(super) async fn write(
         return Err(super::commit::no_quorum());
     }
     let servers = state.server_instances(&state.servers())?;
+    let live = Box::pin(live_on_deleted_nodes(state, namespace, operations)).await?;
     let plan = || {
         let directory = state.directory();
         let mut draft = Draft::new(&directory, user, namespace, &servers);
+        draft.live = &live;
         let outcome = draft.run(operations);
         let changes = draft.changes();
-        let replacements = (!outcome.has_failed()).then(|| changes.iter().map(|one| one.replacement(user, &state.server)).collect());
+        let replacements = (!outcome.has_failed()).then(|| {
+            changes
+                .iter()
+                .map(|one| one.replacement(user, &state.server))
+                .collect()
+        });
         (directory.catalog.clone(), replacements, (outcome, changes))
     };
     let done = Box::pin(user.replace_with_keys(keys, plan)).await;
@@ -119,7 +138,10 @@ pub(super) async fn write(
     for change in changes {
         let _turn = state.instance_turns.first(&change.name).await;
         let current = state.directory().by_id.get(&change.name).cloned();
-        if let Some(gone) = change.old.filter(|old| current.is_none_or(|new| new.service != old.service)) {
+        if let Some(gone) = change
+            .old
+            .filter(|old| current.is_none_or(|new| new.service != old.service))
+        {
             let _turn = state.live_turns.first(&change.name).await;
             // If that fails, the slot's leader removes it.
             drop(state.server.deregister(&gone.removal()).await);
@@ -127,4 +149,44 @@ pub(super) async fn write(
         Box::pin(state.publish(&state.server, &change.name, &States::default(), false)).await;
     }
     Ok((outcome, keys))
+}
+
+/// The registrations of the agent routes on the nodes that operations delete, except those whose checks are all critical.
+async fn live_on_deleted_nodes(
+    state: &State,
+    namespace: &str,
+    operations: &[Operation],
+) -> Result<Vec<Name>, Error> {
+    let mut live = Vec::new();
+    for operation in operations {
+        if !matches!(
+            (operation.verb, &operation.object),
+            (Verb::Delete, Object::Node(_))
+        ) {
+            continue;
+        }
+        state
+            .server
+            .read_barrier()
+            .await
+            .map_err(|error| to_error(&error))?;
+        let mut all = Vec::from_iter(
+            state
+                .directory()
+                .by_node
+                .of(&Name::of_node(namespace, &operation.node))
+                .cloned(),
+        );
+        all.retain(|one| one.record.external.is_none());
+        for one in all {
+            let best = state
+                .statuses(&one)
+                .await
+                .and_then(|all| all.into_values().min());
+            if best.map_or(!one.is_node(), |best| best != CheckStatus::Critical) {
+                live.push(one.name());
+            }
+        }
+    }
+    Ok(live)
 }

@@ -329,7 +329,9 @@ impl Change {
         let new = self.edit.apply(directory, &self.name, at_ms)?;
         if let Some(new) = &new {
             let mut same_id = directory.by_client_id.of(&new.client_name());
-            if old.is_none() && same_id.any(|other| other.shares_host(new) && other.is_open_to(&self.user)) {
+            if old.is_none()
+                && same_id.any(|other| other.shares_host(new) && other.holds_ids_for(&self.user))
+            {
                 return Err(outdated());
             }
             self.check(directory, stored.as_deref(), new)?;
@@ -359,7 +361,7 @@ impl Change {
         let mut rivals = added.flat_map(|check| directory.by_check.of(&check));
         let has_rival = rivals.any(|rival| {
             rival.instance.id != self.name.id
-                && rival.is_open_to(&self.user)
+                && rival.holds_ids_for(&self.user)
                 && (new.record.host.is_none() || rival.shares_host(new))
         });
         if has_rival {

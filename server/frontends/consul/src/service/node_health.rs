@@ -8,7 +8,7 @@ use quorate_auth::ServiceRight::Register;
 use quorate_mapping::consul::{NODE_MAINTENANCE, NODES};
 use quorate_mapping::invalid;
 use quorate_types::{Error, ErrorCode};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
 use super::edit::Edit;
@@ -17,6 +17,9 @@ use crate::record::CheckStatus;
 use crate::sender::Sender;
 
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// In Consul, a host's checks and maintenance mode go with its agent. Here they would pass to the next host at its address.
+const ABANDONED_AFTER: Duration = Duration::from_secs(300);
+const ABANDONED_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The checks that do not pass, by ID.
 pub(super) type Failures = BTreeMap<String, CheckStatus>;
@@ -24,7 +27,12 @@ pub(super) type Failures = BTreeMap<String, CheckStatus>;
 type Failing = HashMap<Name, Option<Failures>>;
 
 impl ConsulService {
-    pub(crate) async fn add_node_check(&self, sender: &Sender<'_>, namespace: &str, mut check: NewCheck) -> Result<(), Error> {
+    pub(crate) async fn add_node_check(
+        &self,
+        sender: &Sender<'_>,
+        namespace: &str,
+        mut check: NewCheck,
+    ) -> Result<(), Error> {
         // As in Consul, it applies only to a service.
         check.0.check.deregister_after_s = None;
         let node = self.host_node(sender, namespace).await?;
@@ -34,13 +42,21 @@ impl ConsulService {
     }
 
     /// Starts maintenance mode for the sender's host, with a reason, or ends it.
-    pub(crate) async fn set_node_maintenance(&self, sender: &Sender<'_>, namespace: &str, reason: Option<String>) -> Result<(), Error> {
+    pub(crate) async fn set_node_maintenance(
+        &self,
+        sender: &Sender<'_>,
+        namespace: &str,
+        reason: Option<String>,
+    ) -> Result<(), Error> {
         let mut node = self.host_node(sender, namespace).await?;
         if reason.is_some() {
             node.record.maintenance = reason;
             Box::pin(self.register(sender, node, Vec::new(), false)).await?;
         } else {
-            match self.set_maintenance(sender, &Name::new(namespace, NODES), None).await {
+            match self
+                .set_maintenance(sender, &Name::new(namespace, NODES), None)
+                .await
+            {
                 Err(error) if error.code() == ErrorCode::NotFound => {}
                 ended => ended?,
             }
@@ -51,10 +67,14 @@ impl ConsulService {
 
     async fn host_node(&self, sender: &Sender<'_>, namespace: &str) -> Result<Registration, Error> {
         let source = sender.source().ok_or_else(|| {
-            invalid("a proxy hides which host sends this request; send it directly, or name a service")
+            invalid(
+                "a proxy hides which host sends this request; send it directly, or name a service",
+            )
         })?;
         let node = Registration::of_node(namespace, &self.host_at(source).await.to_string())?;
-        self.service.permit(sender.caller)?.require(&node.service, Register)?;
+        self.service
+            .permit(sender.caller)?
+            .require(&node.service, Register)?;
         Ok(node)
     }
 }
@@ -82,12 +102,75 @@ impl State {
         }
     }
 
+    /// Removes the nodes of hosts that stay critical and have no registration. Runs until it is dropped.
+    pub(super) async fn reap_abandoned_nodes(&self) {
+        let mut abandoned: HashMap<Name, (Arc<Registration>, Instant)> = HashMap::new();
+        loop {
+            sleep(ABANDONED_INTERVAL).await;
+            let before = std::mem::take(&mut abandoned);
+            let mut failing = self.failing().await;
+            failing.retain(|_, all| {
+                all.iter()
+                    .flatten()
+                    .any(|(_, status)| *status == CheckStatus::Critical)
+            });
+            if failing.is_empty() || !self.server.has_leader() {
+                continue;
+            }
+            let unused: Vec<_> = {
+                let directory = self.directory();
+                for one in directory
+                    .by_id
+                    .values()
+                    .filter(|one| !one.record.node_failures.is_empty())
+                {
+                    for node in directory.nodes.of(
+                        one.service.namespace(),
+                        &one.record,
+                        &one.instance.address,
+                    ) {
+                        failing.remove(&node.name());
+                    }
+                }
+                let nodes = failing.keys().filter_map(|name| directory.by_id.get(name));
+                nodes
+                    .filter(|node| node.record.external.is_none())
+                    .cloned()
+                    .collect()
+            };
+            for node in unused {
+                let known = before.get(&node.name()).filter(|(known, _)| *known == node);
+                let since = known.map_or_else(Instant::now, |(_, since)| *since);
+                if since.elapsed() >= ABANDONED_AFTER {
+                    let reap = Change::of(
+                        Arc::clone(&node),
+                        &self.server,
+                        Edit::Reap(Arc::clone(&node)),
+                    );
+                    drop(Box::pin(self.change(reap)).await);
+                }
+                abandoned.insert(node.name(), (node, since));
+            }
+        }
+    }
+
     /// The status of each of a registration's checks. `None` while this member cannot know.
-    pub(super) async fn statuses(&self, one: &Registration) -> Option<BTreeMap<String, CheckStatus>> {
-        let mut all = BTreeMap::from_iter(one.record.reported_checks().map(|(id, check)| (id.clone(), check.status)));
+    pub(super) async fn statuses(
+        &self,
+        one: &Registration,
+    ) -> Option<BTreeMap<String, CheckStatus>> {
+        let mut all = BTreeMap::from_iter(
+            one.record
+                .reported_checks()
+                .map(|(id, check)| (id.clone(), check.status)),
+        );
         if one.record.check.is_some() {
             let states = self.states(one).await?;
-            all.extend(one.record.checks().map(|check| (check.id.clone(), states.status(&check.id))));
+            all.extend(
+                one.record
+                    .checks()
+                    .map(|check| (check.id.clone(), states.status(&check.id))),
+            );
         }
         Some(all)
     }
@@ -103,7 +186,10 @@ impl State {
 
     /// Those that a new registration starts with.
     pub(super) async fn node_failures(&self, one: &Registration) -> Failures {
-        let nodes = self.directory().nodes.of(one.service.namespace(), &one.record, &one.instance.address);
+        let nodes =
+            self.directory()
+                .nodes
+                .of(one.service.namespace(), &one.record, &one.instance.address);
         let mut all = Failures::new();
         for node in nodes {
             all.extend(self.failures(&node).await.unwrap_or_default());
@@ -145,7 +231,10 @@ impl State {
         for one in candidates {
             tokio::task::consume_budget().await;
             let own = nodes.of(one.service.namespace(), &one.record, &one.instance.address);
-            let known: Option<Vec<Failures>> = own.iter().filter_map(|node| failing.get(&node.name()).cloned()).collect();
+            let known: Option<Vec<Failures>> = own
+                .iter()
+                .filter_map(|node| failing.get(&node.name()).cloned())
+                .collect();
             let wanted = known.map(|all| Failures::from_iter(all.into_iter().flatten()));
             if let Some(wanted) = wanted.filter(|wanted| *wanted != one.record.node_failures) {
                 let change = Change::of(one, &self.server, Edit::NodeFailures(own, wanted));

@@ -84,7 +84,7 @@ impl State {
             tokio::task::consume_budget().await;
             let stamp = self.stamp(&self.server, key).await?;
             views.push(match old.binary_search_by(|view| view.key.cmp(key)) {
-                Ok(index) if old[index].stamp == stamp => Arc::clone(&old[index]),
+                Ok(index) if old[index].is_current(&stamp) => Arc::clone(&old[index]),
                 _ => Arc::new(ServiceView::read(&self.server, key, stamp).await?),
             });
         }
@@ -100,7 +100,10 @@ impl State {
     }
 }
 
-pub(super) async fn live_services(server: &Trusted, namespace: &str) -> Result<BTreeSet<ServiceKey>, Error> {
+pub(super) async fn live_services(
+    server: &Trusted,
+    namespace: &str,
+) -> Result<BTreeSet<ServiceKey>, Error> {
     let mut request = v1::ListServicesRequest {
         namespace: namespace.to_owned(),
         ..Default::default()

@@ -10,6 +10,7 @@ use quorate_auth::ServiceRight::{Discover, Register};
 use quorate_mapping::name::escape;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
+use quorate_server_base::version;
 use quorate_server_service::Permitted;
 use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
@@ -80,9 +81,14 @@ pub(super) fn find(
 }
 
 impl Registration {
-    /// Whether a user may change it. Any other registration has no claim on that user's IDs.
+    /// Whether a user may change it.
     pub(super) fn is_open_to(&self, user: &Permitted) -> bool {
         user.require(&self.service, Register).is_ok()
+    }
+
+    /// Whether its IDs are in use for a user. Before cluster version 6, nothing tells two users' apart on one host.
+    pub(super) fn holds_ids_for(&self, user: &Permitted) -> bool {
+        self.is_open_to(user) || user.cluster_version() < version::PROTOCOL_EXTENSIONS
     }
 
     /// The error names the service only to a user who may discover it.
@@ -99,12 +105,18 @@ impl Registration {
 
 impl State {
     /// The registration that a new one replaces: its host's, or one of its service that has no passing check.
-    pub(super) async fn predecessor(&self, user: &Permitted, new: &Registration) -> Result<Version, Error> {
+    pub(super) async fn predecessor(
+        &self,
+        user: &Permitted,
+        new: &Registration,
+    ) -> Result<Version, Error> {
         let name = new.client_name();
         let mut all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
-        all.retain(|one| one.is_open_to(user));
+        all.retain(|one| one.holds_ids_for(user));
         let own = all.iter().filter(|one| one.shares_host(new));
-        if let Some(own) = own.min_by_key(|one| (one.host() != new.host(), one.service != new.service)) {
+        if let Some(own) =
+            own.min_by_key(|one| (one.host() != new.host(), one.service != new.service))
+        {
             return Ok(Some(Arc::clone(own)));
         }
         for one in &all {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::Discover;
 use quorate_mapping::consul::SERVERS;
-use quorate_server_service::consul::Server;
 use quorate_server_base::service_error::{server_stopped, to_error};
+use quorate_server_service::consul::Server;
 use quorate_server_service::{Caller, Permitted, RegistryWatch};
 use quorate_types::origin::LOCAL;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
@@ -69,7 +69,9 @@ impl Reader<'_> {
         match &self.subject {
             Subject::Service(key) => {
                 let mut views = self.read_all(self.spellings(key, false).await).await;
-                if !self.has_legacy_rules && views.as_ref().map_or_else(is_denial, |all| is_empty(all)) {
+                if !self.has_legacy_rules
+                    && views.as_ref().map_or_else(is_denial, |all| is_empty(all))
+                {
                     views = self.read_all(self.spellings(key, true).await).await;
                 }
                 Ok(Arc::clone(self.seen.insert(views?)))
@@ -92,9 +94,16 @@ impl Reader<'_> {
     /// in another letter case count only `with_listed`.
     async fn spellings(&self, key: &ServiceKey, with_listed: bool) -> BTreeSet<ServiceKey> {
         let mut all = BTreeSet::new();
-        if !self.has_legacy_rules {
+        // Rights are case-sensitive, so with users, another spelling may be another team's service.
+        if !self.has_legacy_rules && (with_listed || self.user.name().is_none()) {
             let name = Name::of_service(key);
-            all = self.state.directory().spellings.get(&name).cloned().unwrap_or_default();
+            all = self
+                .state
+                .directory()
+                .spellings
+                .get(&name)
+                .cloned()
+                .unwrap_or_default();
             if with_listed {
                 all.extend(self.state.listed_spellings(&name).await);
             }
@@ -119,7 +128,9 @@ impl Reader<'_> {
     pub(crate) async fn read_from(&mut self, origin: Option<&str>) -> Result<Views, Error> {
         let views = self.read_origin(origin).await?;
         let has_servers = match &self.subject {
-            Subject::Service(key) => key.namespace() == DEFAULT_NAMESPACE && key.name().eq_ignore_ascii_case(SERVERS),
+            Subject::Service(key) => {
+                key.namespace() == DEFAULT_NAMESPACE && key.name().eq_ignore_ascii_case(SERVERS)
+            }
             Subject::Namespace(namespace) => namespace == DEFAULT_NAMESPACE,
         };
         self.servers = None;
@@ -130,8 +141,12 @@ impl Reader<'_> {
         if self.user.require(&key, Discover).is_err() {
             return Ok(views);
         }
-        let all = self.state.server_instances(self.servers.insert(self.state.servers()))?;
-        let servers = self.state.view_of(&key, all.iter().map(|one| (&**one, States::default())));
+        let all = self
+            .state
+            .server_instances(self.servers.insert(self.state.servers()))?;
+        let servers = self
+            .state
+            .view_of(&key, all.iter().map(|one| (&**one, States::default())));
         Ok(views.iter().cloned().chain([Arc::new(servers)]).collect())
     }
 
@@ -149,7 +164,7 @@ impl Reader<'_> {
             selected.push(match is_wanted(view) {
                 true => Arc::clone(view),
                 false => {
-                    let stamp = view.stamp.clone();
+                    let stamp = view.stamp.lock().clone();
                     ServiceView::of_origin(&self.user, &view.key, stamp, origin)
                         .await?
                         .into()
@@ -167,7 +182,11 @@ impl Reader<'_> {
         self.has_waited = true;
         if let (Subject::Service(key), None) = (&self.subject, &self.watch) {
             // Further spellings are polled.
-            let largest = self.seen.iter().flat_map(|all| all.iter()).max_by_key(|view| view.entries.len());
+            let largest = self
+                .seen
+                .iter()
+                .flat_map(|all| all.iter())
+                .max_by_key(|view| view.entries.len());
             self.watch = Some(self.user.watch(largest.map_or(key, |view| &view.key))?);
         }
         let stopping = self.user.stopping();
@@ -192,15 +211,27 @@ impl Reader<'_> {
     async fn is_current(&self) -> bool {
         match (&self.subject, self.seen.as_ref()) {
             (_, None) => false,
-            _ if self.servers.as_ref().is_some_and(|seen| *seen != self.state.servers()) => false,
+            _ if self
+                .servers
+                .as_ref()
+                .is_some_and(|seen| *seen != self.state.servers()) =>
+            {
+                false
+            }
             (Subject::Service(key), Some(seen)) => {
                 for view in seen.iter() {
-                    if !self.state.stamp(&self.user, &view.key).await.is_ok_and(|now| now == view.stamp) {
+                    if !self
+                        .state
+                        .stamp(&self.user, &view.key)
+                        .await
+                        .is_ok_and(|now| view.is_current(&now))
+                    {
                         return false;
                     }
                 }
                 let keys = self.spellings(key, is_empty(seen)).await;
-                keys.iter().all(|key| seen.iter().any(|view| view.key == *key))
+                keys.iter()
+                    .all(|key| seen.iter().any(|view| view.key == *key))
             }
             (Subject::Namespace(namespace), Some(seen)) => {
                 let now = self.state.overview(namespace, true).await;

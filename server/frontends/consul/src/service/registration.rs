@@ -119,7 +119,8 @@ impl Registration {
             [only] if only.kind == CheckKind::Ttl => {
                 let ttl = Ttl::from_duration(Duration::from_millis(only.details.ttl_ms.into()));
                 // The slot's leader times a TTL that no lease can have.
-                ttl.inspect(|_| only.details.ttl_ms = 0).unwrap_or(Ttl::DEFAULT)
+                ttl.inspect(|_| only.details.ttl_ms = 0)
+                    .unwrap_or(Ttl::DEFAULT)
             }
             _ => Ttl::DEFAULT,
         };
@@ -138,6 +139,7 @@ impl Registration {
         let given = &self.record.given;
         self.record.is_node
             || given.name.is_some()
+            || given.address.is_some()
             || given.weights.is_some()
             || !given.socket_path.is_empty()
             || self.checks().iter().any(DefinedCheck::needs_version_6)
@@ -193,7 +195,10 @@ impl Registration {
 
     /// Its node's name, in lower case.
     pub(super) fn node_name(&self) -> Name {
-        Name::of_node(self.service.namespace(), self.record.node_name(&self.instance.address))
+        Name::of_node(
+            self.service.namespace(),
+            self.record.node_name(&self.instance.address),
+        )
     }
 
     pub(super) fn check_names(&self) -> impl Iterator<Item = Name> {

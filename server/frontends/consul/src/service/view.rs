@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quorate_mapping::consul::tags;
 use quorate_mapping::name::{escape, unescape};
 use quorate_proto::v1::r#override::Effect;
@@ -11,10 +12,10 @@ use quorate_server_service::Permitted;
 use quorate_types::origin::{self, ORIGIN_METADATA, REGION};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
+use super::directory::Registrations;
 use super::nodes::Nodes;
 use super::{Registration, State};
 use crate::node::External;
-use super::directory::Registrations;
 use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, host_of};
 use crate::sender::Sender;
 use crate::status::States;
@@ -25,7 +26,7 @@ pub(crate) struct ServiceView {
     pub(crate) name: String,
     /// Sorted by ID.
     pub(crate) entries: Vec<Entry>,
-    pub(super) stamp: Stamp,
+    pub(super) stamp: Mutex<Stamp>,
 }
 
 pub(crate) struct Entry {
@@ -48,6 +49,7 @@ pub(super) struct Stamp {
     revision: u64,
     registrations: Option<Registrations>,
     overrides: Arc<Vec<v1::Override>>,
+    /// Not compared: most changes of nodes concern other services.
     nodes: Arc<Nodes>,
 }
 
@@ -57,7 +59,6 @@ impl PartialEq for Stamp {
         self.revision == other.revision
             && registrations(self) == registrations(other)
             && Arc::ptr_eq(&self.overrides, &other.overrides)
-            && Arc::ptr_eq(&self.nodes, &other.nodes)
     }
 }
 
@@ -74,14 +75,40 @@ impl State {
     }
 
     /// A view of registrations, whatever the registry has.
-    pub(super) fn view_of<'a>(&self, key: &ServiceKey, all: impl IntoIterator<Item = (&'a Registration, States)>) -> ServiceView {
-        let stamp = Stamp { nodes: Arc::clone(&self.directory().nodes), ..Stamp::default() };
-        let all = all.into_iter().map(|(one, states)| ((&one.live(&states)).into(), Some(one.record.clone())));
+    pub(super) fn view_of<'a>(
+        &self,
+        key: &ServiceKey,
+        all: impl IntoIterator<Item = (&'a Registration, States)>,
+    ) -> ServiceView {
+        let stamp = Stamp {
+            nodes: Arc::clone(&self.directory().nodes),
+            ..Stamp::default()
+        };
+        let all = all
+            .into_iter()
+            .map(|(one, states)| ((&one.live(&states)).into(), Some(one.record.clone())));
         ServiceView::new(key, all, stamp)
     }
 }
 
 impl ServiceView {
+    /// Whether a read with this stamp would give the same. It then keeps that stamp, so that it compares its nodes only once.
+    pub(super) fn is_current(&self, now: &Stamp) -> bool {
+        let mut own = self.stamp.lock();
+        if *own != *now {
+            return false;
+        }
+        let is_same = |one: &Entry| {
+            let (stored, checked) = one.nodes_in(self.key.namespace(), &now.nodes);
+            stored == one.stored_node && checked == one.checked_nodes
+        };
+        if !Arc::ptr_eq(&own.nodes, &now.nodes) && !self.entries.iter().all(is_same) {
+            return false;
+        }
+        own.nodes = Arc::clone(&now.nodes);
+        true
+    }
+
     /// `stamp` must be taken first, so that a change in between leaves it outdated.
     pub(super) async fn read(
         user: &Permitted,
@@ -131,13 +158,26 @@ impl ServiceView {
         Ok(Self::new(key, all, stamp))
     }
 
-    fn new(key: &ServiceKey, all: impl Iterator<Item = (v1::Instance, Option<Record>)>, stamp: Stamp) -> Self {
-        let entries = Vec::from_iter(all.map(|(one, record)| Entry::of(one, record, key.namespace(), &stamp.nodes)));
-        let given = entries.iter().find_map(|one| one.record.as_ref()?.given.name.clone());
+    fn new(
+        key: &ServiceKey,
+        all: impl Iterator<Item = (v1::Instance, Option<Record>)>,
+        stamp: Stamp,
+    ) -> Self {
+        let entries = Vec::from_iter(
+            all.map(|(one, record)| Entry::of(one, record, key.namespace(), &stamp.nodes)),
+        );
+        let given = entries
+            .iter()
+            .find_map(|one| one.record.as_ref()?.given.name.clone());
         // Any provider can write a record, and must not pose as another service.
         let given = given.filter(|name| escape(name) == key.name());
         let name = given.unwrap_or_else(|| unescape(key.name()).into_owned());
-        Self { key: key.clone(), name, entries, stamp }
+        Self {
+            key: key.clone(),
+            name,
+            entries,
+            stamp: Mutex::new(stamp),
+        }
     }
 }
 
@@ -157,8 +197,11 @@ impl Entry {
             states = States::read(&instance, record);
             status = states.worst(record).unwrap_or(CheckStatus::Passing);
             // The checks of a registration know neither of an override of its weight, nor that its region is drained.
-            let is_drained = instance.status() == InstanceStatus::Draining && !record.is_in_maintenance();
-            if record.overall(status) == CheckStatus::Passing && CheckStatus::of(!is_drained, instance.weight) != status {
+            let is_drained =
+                instance.status() == InstanceStatus::Draining && !record.is_in_maintenance();
+            if record.overall(status) == CheckStatus::Passing
+                && CheckStatus::of(!is_drained, instance.weight) != status
+            {
                 (status, states) = (CheckStatus::Critical, States::default());
             }
         }
@@ -171,18 +214,33 @@ impl Entry {
             stored_node: None,
             checked_nodes: Vec::new(),
         };
-        if entry.region().is_none() {
-            entry.stored_node = nodes.named(namespace, entry.node_name()).cloned();
-            if let Some(record) = &entry.record {
-                entry.checked_nodes = nodes.of(namespace, record, &entry.instance.address);
-            }
-        }
+        (entry.stored_node, entry.checked_nodes) = entry.nodes_in(namespace, nodes);
         entry
+    }
+
+    fn nodes_in(
+        &self,
+        namespace: &str,
+        nodes: &Nodes,
+    ) -> (Option<Arc<Registration>>, Vec<Arc<Registration>>) {
+        if self.region().is_some() {
+            return (None, Vec::new());
+        }
+        let checked = self
+            .record
+            .as_ref()
+            .map(|record| nodes.of(namespace, record, &self.instance.address));
+        (
+            nodes.named(namespace, self.node_name()).cloned(),
+            checked.unwrap_or_default(),
+        )
     }
 
     pub(crate) fn node_name(&self) -> &str {
         let address = &self.instance.address;
-        self.record.as_ref().map_or_else(|| host_of(address), |record| record.node_name(address))
+        self.record
+            .as_ref()
+            .map_or_else(|| host_of(address), |record| record.node_name(address))
     }
 
     pub(crate) fn external(&self) -> Option<&External> {
@@ -191,7 +249,9 @@ impl Entry {
 
     /// The worst status, also of its reported checks and its node's.
     pub(crate) fn overall(&self) -> CheckStatus {
-        self.record.as_ref().map_or(self.status, |record| record.overall(self.status))
+        self.record
+            .as_ref()
+            .map_or(self.status, |record| record.overall(self.status))
     }
 
     /// The ID that Consul's clients know it by.

@@ -17,22 +17,37 @@ use crate::service::{Object, Registration, Verb};
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Item {
-    Node { verb: String, node: NodeBody },
-    Service { verb: String, node: String, service: Box<ServiceDefinition> },
-    Check { verb: String, check: CheckBody },
+    Node {
+        verb: String,
+        node: NodeBody,
+    },
+    Service {
+        verb: String,
+        node: String,
+        service: Box<ServiceDefinition>,
+    },
+    Check {
+        verb: String,
+        check: CheckBody,
+    },
 }
 
 impl Operations<'_> {
     pub(crate) fn add(&mut self, item: Value) -> Result<(), Error> {
         let item: Item = decode(self.api, item)?;
-        let (Item::Node { verb, .. } | Item::Service { verb, .. } | Item::Check { verb, .. }) = &item;
+        let (Item::Node { verb, .. } | Item::Service { verb, .. } | Item::Check { verb, .. }) =
+            &item;
         let (verb, is_cas) = match verb.as_str() {
             "get" => (Verb::Get, false),
             "set" => (Verb::Set, false),
             "cas" => (Verb::Set, true),
             "delete" => (Verb::Delete, false),
             "delete-cas" => (Verb::Delete, true),
-            _ => return Err(invalid("unknown Verb; use one of get, set, cas, delete, delete-cas")),
+            _ => {
+                return Err(invalid(
+                    "unknown Verb; use one of get, set, cas, delete, delete-cas",
+                ));
+            }
         };
         match item {
             Item::Node { node, .. } => self.node(verb, is_cas, node),
@@ -53,8 +68,16 @@ impl Operations<'_> {
             Object::Node(_) => json!({"Node": one.node(&self.api.datacenter)}),
             Object::Service { .. } => json!({"Service": one.node_service()}),
             Object::Check { id, .. } => {
-                let check = one.registered_checks().into_iter().find(|check| check.check_id == id.as_str());
-                json!({"Check": check})
+                let check = one
+                    .registered_checks()
+                    .into_iter()
+                    .find(|check| check.check_id == id.as_str());
+                let mut result = json!({"Check": check});
+                // Unlike Consul's queries, its transactions do not turn absent tags into a list.
+                if one.entry.tags.is_empty() {
+                    result["Check"]["ServiceTags"] = Value::Null;
+                }
+                result
             }
         })
     }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::Listed;
-use crate::node::{AGENT_CHECK, Indexes};
+use crate::node::AGENT_CHECK;
 use crate::record::{CheckStatus, Record};
 
 #[derive(Clone, Default, Serialize)]
@@ -32,14 +32,18 @@ pub(crate) struct Check<'a> {
     timeout: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     definition: Option<&'a Map<String, Value>>,
-    /// Traefik learns from them that the instance has changed.
-    #[serde(flatten)]
-    indexes: Indexes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    create_index: Option<u64>,
+    /// Traefik learns from it that the instance has changed.
+    modify_index: u64,
 }
 
 impl<'a> Listed<'a> {
     fn blank(self) -> Check<'a> {
-        Check { node: self.entry.node_name(), ..Check::default() }
+        Check {
+            node: self.entry.node_name(),
+            ..Check::default()
+        }
     }
 
     fn own_blank(self) -> Check<'a> {
@@ -50,7 +54,7 @@ impl<'a> Listed<'a> {
             service_id: self.entry.id(),
             service_name: self.service,
             service_tags: &self.entry.tags,
-            indexes: Indexes::at(self.entry.index()),
+            modify_index: self.entry.index(),
             ..self.blank()
         }
     }
@@ -58,17 +62,40 @@ impl<'a> Listed<'a> {
     /// Those that it was given, and that of its maintenance mode.
     pub(crate) fn registered_checks(self) -> Vec<Check<'a>> {
         let states = &self.entry.states;
-        let state = |id: &str| (states.status(id), states.0.get(id).map_or("", |it| it.output.as_str()));
-        self.entry.record.as_ref().map(|record| checks_of(record, &self.own_blank(), state)).unwrap_or_default()
+        let state = |id: &str| {
+            (
+                states.status(id),
+                states.0.get(id).map_or("", |it| it.output.as_str()),
+            )
+        };
+        self.entry
+            .record
+            .as_ref()
+            .map(|record| checks_of(record, &self.own_blank(), state))
+            .unwrap_or_default()
     }
 
     /// The same, after one that stands for its status if the servers run none for it.
     pub(crate) fn checks(self) -> Vec<Check<'a>> {
         let (entry, mut checks) = (self.entry, self.registered_checks());
-        let is_unchecked = entry.record.as_ref().is_none_or(|record| record.check.is_none());
-        if is_unchecked && !self.is_node() && (entry.external().is_none() || entry.status != CheckStatus::Passing) {
+        let is_unchecked = entry
+            .record
+            .as_ref()
+            .is_none_or(|record| record.check.is_none());
+        if is_unchecked
+            && !self.is_node()
+            && (entry.external().is_none() || entry.status != CheckStatus::Passing)
+        {
             let check_id = ["service:", entry.id()].concat().into();
-            checks.insert(0, Check { check_id, name: "Instance status", status: entry.status, ..self.own_blank() });
+            checks.insert(
+                0,
+                Check {
+                    check_id,
+                    name: "Instance status",
+                    status: entry.status,
+                    ..self.own_blank()
+                },
+            );
         }
         checks
     }
@@ -76,17 +103,38 @@ impl<'a> Listed<'a> {
     /// Its node's checks. Those that the servers run have no output here.
     pub(crate) fn node_checks(self) -> Vec<Check<'a>> {
         let (record, blank) = (self.entry.record.as_ref(), self.blank());
-        let status = |id: &str| record.and_then(|it| it.node_failures.get(id).copied()).unwrap_or(CheckStatus::Passing);
+        let status = |id: &str| {
+            record
+                .and_then(|it| it.node_failures.get(id).copied())
+                .unwrap_or(CheckStatus::Passing)
+        };
         let nodes = self.entry.checked_nodes.iter();
-        let mut all = Vec::from_iter(nodes.flat_map(|node| checks_of(&node.record, &blank, |id| (status(id), ""))));
-        let is_on_server = record.and_then(|it| it.node.as_ref()).is_some_and(|node| node.is_server);
+        let mut all = Vec::from_iter(
+            nodes.flat_map(|node| checks_of(&node.record, &blank, |id| (status(id), ""))),
+        );
+        let is_on_server = record
+            .and_then(|it| it.node.as_ref())
+            .is_some_and(|node| node.is_server);
         if is_on_server || self.entry.external().is_none() {
-            all.insert(0, Check { check_id: AGENT_CHECK.into(), name: "Serf Health Status", status: status(AGENT_CHECK), ..blank });
+            all.insert(
+                0,
+                Check {
+                    check_id: AGENT_CHECK.into(),
+                    name: "Serf Health Status",
+                    status: status(AGENT_CHECK),
+                    ..blank
+                },
+            );
         }
         // A copy from another region comes without its node.
         for (id, status) in record.into_iter().flat_map(|it| &it.node_failures) {
             if all.iter().all(|check| check.check_id != id.as_str()) {
-                all.push(Check { check_id: id.as_str().into(), name: id, status: *status, ..blank });
+                all.push(Check {
+                    check_id: id.as_str().into(),
+                    name: id,
+                    status: *status,
+                    ..blank
+                });
             }
         }
         all
@@ -94,7 +142,11 @@ impl<'a> Listed<'a> {
 }
 
 /// `state` gives the status and the output of a check that the servers run.
-fn checks_of<'a>(record: &'a Record, blank: &Check<'a>, state: impl Fn(&str) -> (CheckStatus, &'a str)) -> Vec<Check<'a>> {
+fn checks_of<'a>(
+    record: &'a Record,
+    blank: &Check<'a>,
+    state: impl Fn(&str) -> (CheckStatus, &'a str),
+) -> Vec<Check<'a>> {
     let run = record.checks().map(|check| {
         let (status, output) = state(&check.id);
         Check {
@@ -117,15 +169,26 @@ fn checks_of<'a>(record: &'a Record, blank: &Check<'a>, state: impl Fn(&str) -> 
         output: &check.output,
         kind: &check.kind,
         definition: Some(&check.definition),
-        indexes: check.indexes,
+        create_index: Some(check.indexes.create_index),
+        modify_index: check.indexes.modify_index,
         ..*blank
     });
     let maintenance = record.maintenance.as_deref().map(|notes| {
         let (check_id, name) = match blank.service_id {
             "" => (NODE_MAINTENANCE.into(), "Node Maintenance Mode"),
-            id => ([SERVICE_MAINTENANCE, id].concat().into(), "Service Maintenance Mode"),
+            id => (
+                [SERVICE_MAINTENANCE, id].concat().into(),
+                "Service Maintenance Mode",
+            ),
         };
-        Check { check_id, name, status: CheckStatus::Critical, notes, kind: "maintenance", ..*blank }
+        Check {
+            check_id,
+            name,
+            status: CheckStatus::Critical,
+            notes,
+            kind: "maintenance",
+            ..*blank
+        }
     });
     run.chain(reported).chain(maintenance).collect()
 }

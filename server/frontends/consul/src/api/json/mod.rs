@@ -60,7 +60,7 @@ pub(super) struct AgentService<'a> {
     tagged_addresses: Option<&'a BTreeMap<String, TaggedAddress>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     locality: Option<&'a Locality>,
-    /// Consul's catalog always has these two, and Go programs read through them.
+    /// Consul returns these two for what `catalog/register` has stored, and Go programs compare them.
     #[serde(skip_serializing_if = "Option::is_none")]
     proxy: Option<Empty>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +114,11 @@ struct Meta<'a>(&'a Entry);
 impl Serialize for Meta<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let instance = &self.0.instance;
-        serializer.collect_map(consul::meta(&instance.metadata, &instance.zone, &instance.version))
+        serializer.collect_map(consul::meta(
+            &instance.metadata,
+            &instance.zone,
+            &instance.version,
+        ))
     }
 }
 
@@ -127,10 +131,20 @@ impl<'a> Listed<'a> {
         self.entry.record.as_ref().map(|record| &record.given)
     }
 
+    fn address(self) -> &'a str {
+        self.given()
+            .and_then(|given| given.address.as_deref())
+            .unwrap_or(self.host)
+    }
+
     pub(super) fn health(self, datacenter: &'a str) -> Health<'a> {
         let mut checks = self.node_checks();
         checks.extend(self.checks());
-        Health { node: self.node(datacenter), service: self.node_service(), checks }
+        Health {
+            node: self.node(datacenter),
+            service: self.node_service(),
+            checks,
+        }
     }
 
     /// As it was registered.
@@ -141,7 +155,11 @@ impl<'a> Listed<'a> {
             id: entry.id(),
             service: self.service,
             tags: &entry.tags,
-            address: if given.is_some_and(|given| given.has_no_address) { "" } else { self.host },
+            address: if given.is_some_and(|given| given.has_no_address) {
+                ""
+            } else {
+                self.address()
+            },
             port: self.port,
             socket_path: given.map_or("", |given| &given.socket_path),
             meta: Meta(entry),
@@ -151,15 +169,24 @@ impl<'a> Listed<'a> {
             locality: given.and_then(|given| given.locality.as_ref()),
             proxy: None,
             connect: None,
-            indexes: Some(entry.external().map_or(Indexes::at(entry.index()), |it| it.indexes)),
+            indexes: Some(
+                entry
+                    .external()
+                    .map_or(Indexes::at(entry.index()), |it| it.indexes),
+            ),
         }
     }
 
     /// As the catalog has it. Only an external instance is sure to have its node's address, and may leave out its own.
     pub(super) fn node_service(self) -> AgentService<'a> {
         let service = self.agent_service();
+        if self.entry.external().is_none() {
+            return AgentService {
+                address: self.address(),
+                ..service
+            };
+        }
         AgentService {
-            address: self.entry.external().map_or(self.host, |_| service.address),
             proxy: Some(Empty {}),
             connect: Some(Empty {}),
             ..service
@@ -191,12 +218,17 @@ impl<'a> Listed<'a> {
         let (current, record) = (self.entry.instance.weight, self.entry.record.as_ref());
         let stored = record.map_or([current; 2], |record| record.weights.map(u32::from));
         let large = self.given().and_then(|given| given.weights);
-        let mut weights = large.map_or(stored, |all| all.map(|one| u32::from(one) * u32::from(consul::weight(1))));
+        let mut weights = large.map_or(stored, |all| {
+            all.map(|one| u32::from(one) * u32::from(consul::weight(1)))
+        });
         let in_use = usize::from(self.entry.overall() == CheckStatus::Warning);
         if stored[in_use] != current {
             weights[in_use] = current;
         }
         let [passing, warning] = weights.map(|weight| weight / self.weight_unit);
-        Weights { passing: passing.max(1), warning }
+        Weights {
+            passing: passing.max(1),
+            warning,
+        }
     }
 }

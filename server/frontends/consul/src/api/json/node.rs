@@ -28,7 +28,7 @@ pub(crate) struct NodeWithMeta<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     locality: Option<&'a Locality>,
     #[serde(flatten)]
-    indexes: Indexes,
+    indexes: Option<Indexes>,
 }
 
 impl<'a> Listed<'a> {
@@ -40,7 +40,11 @@ impl<'a> Listed<'a> {
 
     pub(crate) fn node(self, datacenter: &'a str) -> NodeWithMeta<'a> {
         let known = self.known_node();
-        let stored = self.entry.stored_node.as_ref().and_then(|one| one.record.external.as_ref());
+        let stored = self
+            .entry
+            .stored_node
+            .as_ref()
+            .and_then(|one| one.record.external.as_ref());
         NodeWithMeta {
             node: Node {
                 id: known.map_or("", |node| &node.id),
@@ -51,7 +55,7 @@ impl<'a> Listed<'a> {
             },
             meta: known.map_or(&NO_ENTRIES, |node| &node.meta),
             locality: known.and_then(|node| node.locality.as_ref()),
-            indexes: stored.map(|stored| stored.indexes).unwrap_or_default(),
+            indexes: stored.map(|stored| stored.indexes),
         }
     }
 }

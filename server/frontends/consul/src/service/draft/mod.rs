@@ -21,6 +21,8 @@ pub(super) struct Draft<'a> {
     namespace: &'a str,
     /// The instances of the service `consul`.
     servers: &'a [Arc<Registration>],
+    /// The registrations that outlast the deletion of their node, because an agent of Consul's would restore them.
+    pub(super) live: &'a [Name],
     /// By the instance's ID.
     changed: BTreeMap<String, Changed>,
 }
@@ -53,14 +55,30 @@ impl Changed {
             is_repeat: self.old == self.new,
             must_write: false,
             author: CONSUL_AUTHOR,
-            why: if is_health { "change of its node's health" } else { "" },
+            why: if is_health {
+                "change of its node's health"
+            } else {
+                ""
+            },
         }
     }
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(directory: &'a Directory, user: &'a Permitted, namespace: &'a str, servers: &'a [Arc<Registration>]) -> Self {
-        Self { directory, user, namespace, servers, changed: BTreeMap::new() }
+    pub(super) fn new(
+        directory: &'a Directory,
+        user: &'a Permitted,
+        namespace: &'a str,
+        servers: &'a [Arc<Registration>],
+    ) -> Self {
+        Self {
+            directory,
+            user,
+            namespace,
+            servers,
+            live: &[],
+            changed: BTreeMap::new(),
+        }
     }
 
     pub(super) fn run(&mut self, operations: &[Operation]) -> Outcome {
@@ -69,7 +87,11 @@ impl<'a> Draft<'a> {
 
     /// Removals come first, because they make room.
     pub(super) fn changes(self) -> Vec<Changed> {
-        let mut all = Vec::from_iter(self.changed.into_values().filter(|one| one.old.is_some() || one.new.is_some()));
+        let mut all = Vec::from_iter(
+            self.changed
+                .into_values()
+                .filter(|one| one.old.is_some() || one.new.is_some()),
+        );
         all.sort_by_key(|one| one.new.is_some());
         all
     }
@@ -82,22 +104,36 @@ impl<'a> Draft<'a> {
     /// The stored registrations on a node, and those of the node itself.
     fn on_node(&self, node: &str) -> Vec<Arc<Registration>> {
         let name = Name::of_node(self.namespace, node);
-        let kept = self.directory.by_node.of(&name).filter(|one| !self.changed.contains_key(&one.instance.id));
+        let kept = self
+            .directory
+            .by_node
+            .of(&name)
+            .filter(|one| !self.changed.contains_key(&one.instance.id));
         let changed = self.changed.values().filter_map(|one| one.new.as_ref());
-        kept.chain(changed.filter(|one| one.node_name() == name)).cloned().collect()
+        kept.chain(changed.filter(|one| one.node_name() == name))
+            .cloned()
+            .collect()
     }
 
     /// Stores a registration in the place of `old`.
-    fn put(&mut self, old: Option<&Arc<Registration>>, new: Registration, cause: Cause) -> Result<Arc<Registration>, Error> {
+    fn put(
+        &mut self,
+        old: Option<&Arc<Registration>>,
+        new: Registration,
+        cause: Cause,
+    ) -> Result<Arc<Registration>, Error> {
         let name = match old {
             Some(old) => old.name(),
-            None => self.directory.unused_name(&new, |id| self.changed.contains_key(id)),
+            None => self
+                .directory
+                .unused_name(&new, |id| self.changed.contains_key(id)),
         };
         let mut new = new.renamed(&name.id);
         let new = match old.filter(|old| new.repeats(old)) {
             Some(same) => Arc::clone(same),
             None => {
-                new.record.changed_at_ms = now_ms().max(self.directory.changed_at_ms(&name).saturating_add(1));
+                new.record.changed_at_ms =
+                    now_ms().max(self.directory.changed_at_ms(&name).saturating_add(1));
                 new.instance.revision = self.index();
                 Arc::new(new.settled()?)
             }
@@ -119,9 +155,20 @@ impl<'a> Draft<'a> {
         if self.directory.held.contains_key(&name) {
             return Err(no_quorum());
         }
-        let cause = self.changed.get(&name.id).map_or(cause, |earlier| earlier.cause.max(cause));
+        let cause = self
+            .changed
+            .get(&name.id)
+            .map_or(cause, |earlier| earlier.cause.max(cause));
         let old = self.directory.stored(&name);
-        self.changed.insert(name.id.clone(), Changed { name, old, new, cause });
+        self.changed.insert(
+            name.id.clone(),
+            Changed {
+                name,
+                old,
+                new,
+                cause,
+            },
+        );
         Ok(())
     }
 }
