@@ -181,6 +181,8 @@ def test_a_split_is_pushed_as_weights_and_explain_names_the_rest(servers, member
     consumer.subscribe("split")
     split(member, "split", sticky="labels.user")
     assert [host["weight"] for host in consumer.push()["serviceInfo"]["hosts"]] == [1.8, 1.8, 0.4, 0]
+    for_brpc = api.hosts("split", headers={"User-Agent": "brpc/1.0 curl/7.0"})
+    assert [host["weight"] for host in for_brpc.values()] == [180, 180, 40, 0]
     explained = cli(member, "policy", "explain", "split").stdout
     assert "routes.main.sticky: each call is split at random" in explained
     assert "spring.cloud.loadbalancer.nacos.enabled" in explained

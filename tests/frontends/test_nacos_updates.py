@@ -1,9 +1,12 @@
 """Nacos's updates of instances, and several connections at one address."""
 
+import json
+
 import pytest
 import quorate
 from canary import cli
 from consul_support import Backend
+from edge_support import edge
 from migration_support import Eureka, Nacos, cluster
 from nacos_grpc import Connection
 from servers import until
@@ -19,16 +22,17 @@ def sees(member, service, field, values):
     until(f"{field} is {values}", lambda: [one[field] for one in api.hosts(service).values()] == values)
 
 
-def test_an_update_reaches_all_members_and_sdks_and_outlasts_a_registration(servers, members):
+def test_an_update_reaches_all_members_and_edge_nodes_and_outlasts_a_registration(servers, members):
     def picked():
         return [(one.weight, one.version) for one in client.discover("warm").instances if one.status == "up"]
 
     provider, api = Connection(servers, members[0]), Nacos(members[1].nacos)
-    client = servers.enter_context(quorate.Client(members[2].client))
+    client = servers.enter_context(quorate.Client(edge(servers, members[2]).client))
     provider.register("warm", 1, enabled=False, metadata={"a": "b"})
     assert picked() == []
     api.instance("PUT", "warm", 1, enabled="true", weight=5, metadata="version=2")
     until("the SDK has it", lambda: picked() == [(500, "2")])
+    sees(members[2], "warm", "weight", [5])
     assert "127.0.0.1:1" in cli(members[2], "instances", "warm", "--select", "version=2").stdout
     provider.register("warm", 1, enabled=False, metadata={"a": "c"})
     sees(members[1], "warm", "metadata", [{"a": "c", "version": "2"}])
@@ -61,17 +65,34 @@ def test_a_persistent_instance_is_probed_once_it_is_enabled(servers, members):
     sees(members[1], "db", "healthy", [True])
 
 
-@pytest.mark.parametrize(("other", "zone"), [(0, "DEFAULT"), (0, "eu"), (1, "DEFAULT")])
-def test_an_address_stays_while_any_connection_holds_it(servers, members, other, zone):
-    service = f"workers-{other}-{zone}"
+@pytest.mark.parametrize("other", [0, 1])
+def test_an_address_stays_while_any_connection_holds_it(servers, members, other):
+    service = f"workers-{other}"
     old, new = Connection(servers, members[0]), Connection(servers, members[other])
-    old.register(service, 5, clusterName=zone, weight=2)
+    old.register(service, 5, weight=2)
     sees(members[other], service, "weight", [2])
-    new.register(service, 5, clusterName=zone, weight=4)
+    new.register(service, 5, weight=4)
     sees(members[2], service, "weight", [3])
     for leaving, weights in (new, [2]), (old, []):
         leaving.ok("InstanceRequest", type="deregisterInstance", serviceName=service)
         sees(members[2], service, "weight", weights)
+
+
+def test_the_connections_at_an_address_in_a_cluster_are_hidden_and_removed_together(servers, members):
+    def counts():
+        services = json.loads(members[0].http("/v1/services")[1])["services"]
+        return [(one["instances"], one["up"]) for one in services if one["name"] == "zoned"]
+
+    target = "--service", "zoned", "--instance", "127.0.0.1:6#eu"
+    for weight in 2, 4:
+        Connection(servers, members[0]).register("zoned", 6, clusterName="eu", weight=weight)
+    sees(members[0], "zoned", "weight", [3])
+    until("they are one endpoint for other protocols", lambda: counts() == [(1, 1)])
+    for verb, ports in ("out", []), ("clear", [6]):
+        cli(members[0], "override", verb, *target)
+        sees(members[0], "zoned", "port", ports)
+    Nacos(members[0].nacos).instance("DELETE", "zoned", 6, clusterName="eu")
+    sees(members[0], "zoned", "port", [])
 
 
 def test_legacy_rules_set_overrides_which_an_update_under_current_rules_clears(servers):
@@ -86,6 +107,9 @@ def test_legacy_rules_set_overrides_which_an_update_under_current_rules_clears(s
     sees(member, "updated", "port", [])
     api.instance("PUT", "updated", 1, enabled="true")
     sees(member, "updated", "weight", [5])
+    for enabled, ports in (False, []), (True, [1]):
+        provider.register("updated", 1, enabled=enabled)
+        sees(member, "updated", "port", ports)
     assert api.http("PUT", "v1/ns/instance", serviceName="updated", ip="127.0.0.1", port=2, weight=1)[0] == 404
 
     eureka = Eureka(member.eureka)

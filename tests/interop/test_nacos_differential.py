@@ -9,6 +9,7 @@ import random
 import time
 import urllib.parse
 import uuid
+import warnings
 
 import pytest
 from migration_support import Nacos
@@ -186,8 +187,9 @@ def test_random_lives_look_the_same(sides, seed):
     stories = {service: [service] for service in lives}
     # It ends before an update can expire, which the servers do not do in the same second.
     deadline = time.monotonic() + 55
-    for _ in range(28):
+    for number in range(28):
         if time.monotonic() > deadline:
+            warnings.warn(f"this machine is too slow for more than {number} rounds", stacklevel=1)
             break
         for service, life in lives.items():
             description, send = next(life)

@@ -241,7 +241,7 @@ def test_nacos_reads_and_updates_only_its_regions_instance(servers):
     register(eu, "shop", LOCAL, zone="DEFAULT")
     register(eu, "shop", NEAR)
     connect(eu, us)
-    assert [fetch(nacos)[0], fetch(f"{nacos}&enabled=false", method="PUT")[0]] == [404, 404]
+    assert [fetch(nacos)[0], fetch(f"{nacos}&enabled=false", method="PATCH")[0]] == [404, 404]
     assert fetch(nacos, method="POST")[0] == 200
     link(us, "drain", "--over", "0")
     until("the drain is in force", lambda: NEAR in listed(us, "shop"))

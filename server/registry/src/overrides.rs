@@ -191,13 +191,23 @@ impl<'a> Rules<'a> {
     /// Those for one instance, the oldest first.
     pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> + use<'a> {
         let (id, address, (host, zone)) = (record.id(), record.address(), record.place());
+        // The id that a Nacos client's instance had before it became a worker.
+        let former = record
+            .worker()
+            .filter(|_| !zone.is_empty() && record.region().is_none())
+            .map(|_| [address, b"#", zone].concat());
         let applies = |target: &OverrideTarget| {
-            (fits(&target.id, id) || input::address(&target.id).as_bytes() == address)
+            (fits(&target.id, id)
+                || former.as_deref() == Some(target.id.as_bytes())
+                || input::address(&target.id).as_bytes() == address)
                 && is_at(target, record)
         };
         let mut found: Vec<usize> = Vec::new();
         for matches in self.matches() {
-            for name in [id, address, host, zone, &[]] {
+            for name in [id, address, host, zone, &[]]
+                .into_iter()
+                .chain(former.as_deref())
+            {
                 let candidates = matches.by_instance.get(name).into_iter().flatten();
                 found.extend(candidates.filter(|index| self.target(**index).is_some_and(applies)));
             }

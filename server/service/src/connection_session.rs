@@ -117,9 +117,11 @@ impl ConnectionSession {
         self.held.get(service).is_some_and(|ids| ids.contains(id))
     }
 
-    /// Whether an instance is registered, and no other client has taken its id.
-    pub fn owns(&self, service: &ServiceKey, id: &str) -> bool {
-        self.session.owns(service, id)
+    /// Whether another client has taken an instance's id, or that id keeps it apart from the workers at its address.
+    pub fn is_displaced(&self, service: &ServiceKey, instance: &Instance) -> bool {
+        !self.session.owns(service, &instance.id)
+            || (instance.endpoint_id() != instance.address
+                && self.session.sees_workers_at(service, &instance.address))
     }
 
     fn note_removals(&mut self, response: &v1::SessionResponse) {

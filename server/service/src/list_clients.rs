@@ -19,17 +19,6 @@ pub static GAPS: PolicyGaps = PolicyGaps {
 /// A field of a policy, and what the client does instead.
 type Gap = (String, &'static str);
 
-/// Whether a metadata entry is a front end's own record of an instance, which no other protocol's list needs.
-pub fn is_record(key: &str) -> bool {
-    [
-        "eureka.instance",
-        "nacos.instance",
-        "consul.registration",
-        "consul.checks",
-    ]
-    .contains(&key)
-}
-
 /// The steps of `policy explain`. `weights` says which of the clients obey a split.
 pub fn explain(stage: &str, weights: &'static str, policy: &Policy) -> Vec<PolicyStep> {
     let splits = policy

@@ -186,6 +186,20 @@ impl Selection {
         serde_json::to_string(&Vec::from_iter(hosts)).unwrap_or_default()
     }
 
+    /// A JSON array for brpc, which truncates weights to integers.
+    pub(crate) fn hosts_with_whole_weights(&self, list: &List) -> String {
+        if self.of(list).all(|(host, _)| host.weight.fract() == 0.0) {
+            return self.hosts(list);
+        }
+        let is_protected = self.is_protected(list);
+        let hosts = self.of(list).map(|(host, _)| Shown {
+            weight: (host.weight * 100.0).round().max(host.weight.ceil()),
+            healthy: host.healthy || is_protected,
+            ..host.clone()
+        });
+        serde_json::to_string(&Vec::from_iter(hosts)).unwrap_or_default()
+    }
+
     /// A JSON array.
     pub(crate) fn hosts(&self, list: &List) -> String {
         if self.is_protected(list) {

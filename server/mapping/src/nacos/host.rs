@@ -17,6 +17,8 @@ const RECORD: &str = "nacos.instance";
 pub(super) const EXACT_WEIGHT: &str = "nacos.weight";
 /// Of an instance that has registered as disabled: the status that the registry shows once an update enables it.
 const STATUS_IF_ENABLED: &str = "nacos.disabled";
+/// The lowest number in the id of a connection's worker. It is above the process ids of the SDKs' workers.
+pub const FIRST_WORKER: u32 = 1 << 30;
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 /// Nacos checks it only over HTTP.
 pub const MAX_WEIGHT: f64 = 10_000.0;
@@ -89,6 +91,15 @@ pub fn id(address: &str, zone: &str) -> String {
         "" => address.to_owned(),
         zone => format!("{address}#{zone}"),
     }
+}
+
+/// Whether an instance has an id that Nacos's API gives.
+pub fn has_own_id(instance: &Instance) -> bool {
+    let number = instance
+        .id
+        .strip_prefix(&instance.address)
+        .and_then(|rest| rest.strip_prefix('#')?.parse().ok());
+    number >= Some(FIRST_WORKER) || instance.id == id(&instance.address, &instance.zone)
 }
 
 pub fn cluster(zone: &str) -> &str {

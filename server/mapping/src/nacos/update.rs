@@ -41,6 +41,10 @@ impl Change {
             .enabled
             .or(update.enabled)
             .or(has_defaults.then_some(true));
+        if rules == Rules::Legacy && self.enabled == Some(false) {
+            // An override hides the instance, and its own status counts again after that.
+            update.enabled = None;
+        }
         let entries = &mut update.metadata.get_or_insert_default().entries;
         let old_weight = entries
             .remove(EXACT_WEIGHT)

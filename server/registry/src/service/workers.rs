@@ -31,9 +31,13 @@ impl Workers {
         self.by_address.is_empty()
     }
 
+    pub(crate) fn are_at(&self, address: &[u8]) -> bool {
+        self.by_address.contains_key(address)
+    }
+
     /// Whether an instance is a worker, and its address has a registered one.
     pub(super) fn has_address_of(&self, record: &Record) -> bool {
-        record.worker().is_some() && self.by_address.contains_key(record.address())
+        record.worker().is_some() && self.are_at(record.address())
     }
 
     /// Adds (1) or removes (-1) an instance. Returns whether that changes [`extra`](Self::extra).

@@ -90,6 +90,14 @@ impl Registry {
 }
 
 impl Session {
+    /// Whether this node knows of a worker at an address.
+    #[must_use]
+    pub fn sees_workers_at(&self, service: &ServiceKey, address: &str) -> bool {
+        let slot = self.plane.slots.lock(service);
+        slot.get(service)
+            .is_some_and(|service| service.workers.are_at(address.as_bytes()))
+    }
+
     /// Whether an instance is this session's. No event tells it that a client of another node has taken one.
     #[must_use]
     pub fn owns(&self, service: &ServiceKey, id: &str) -> bool {

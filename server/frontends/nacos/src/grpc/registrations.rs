@@ -126,16 +126,15 @@ impl Task {
         let (session, mut all) = (&self.session, Vec::new());
         for (service, held) in &mut self.instances {
             held.retain(|one| session.wants(service, &one.id));
-            if held.iter().all(|one| session.owns(service, &one.id)) {
+            if held.iter().all(|one| !session.is_displaced(service, one)) {
                 continue;
             }
             let mut instances = held.clone();
             for one in instances
                 .iter_mut()
-                .filter(|one| !session.owns(service, &one.id))
+                .filter(|one| session.is_displaced(service, one))
             {
-                // Above the process ids of the SDKs' workers.
-                one.id = format!("{}#{}", one.address, fastrand::u32(1 << 30..));
+                one.id = format!("{}#{}", one.address, fastrand::u32(host::FIRST_WORKER..));
             }
             all.push((service.clone(), instances));
         }

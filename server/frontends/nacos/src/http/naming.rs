@@ -45,7 +45,11 @@ pub(super) async fn route(
             let list = api
                 .list(&api.service.permit(caller)?, &selection.name)
                 .await?;
-            let hosts = within_budget(|| selection.hosts(&list)).await;
+            let hosts = within_budget(|| match request.header("user-agent").starts_with("brpc/") {
+                true => selection.hosts_with_whole_weights(&list),
+                false => selection.hosts(&list),
+            })
+            .await;
             return Ok(request.json(if request.version == 3 {
                 hosts
             } else {

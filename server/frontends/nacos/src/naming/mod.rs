@@ -89,21 +89,44 @@ impl Api {
         kind: Kind,
     ) -> Result<(), Error> {
         self.service.permit(caller)?.require(service, Register)?;
-        let mut id = host.id()?;
-        // Nacos finds the instance by its address alone, so scripts leave the cluster out.
-        if host.zone().is_empty()
-            && self.rules() == Rules::Current
-            && self.server.instance(service, &id).await.is_none()
-        {
-            let all = Box::pin(self.registered(service)).await.unwrap_or_default();
-            let found = all.into_iter().find(|one| {
-                one.id == host::id(&id, &one.zone)
-                    && host::is_persistent(&one.metadata) == (kind == Kind::Persistent)
-            });
-            id = found.map_or(id, |one| one.id);
+        let (id, address) = (host.id()?, host.address()?);
+        let is_registered = self.server.instance(service, &id).await.is_some();
+        let had_connection = self.deregister_id(caller, service, id, kind).await?;
+        if is_registered && !had_connection {
+            return Ok(());
         }
+        let mut others = Box::pin(self.registered(service)).await.unwrap_or_default();
+        others.retain(|one| {
+            one.address == address
+                && host::has_own_id(one)
+                && host::is_persistent(&one.metadata) == (kind == Kind::Persistent)
+        });
+        // Nacos finds the instance by its address alone, so scripts leave the cluster out.
+        let is_any_zone =
+            host.zone().is_empty() && !is_registered && self.rules() == Rules::Current;
+        let first_zone = others.iter().map(|one| &*one.zone).min();
+        let zone = first_zone.filter(|_| is_any_zone).unwrap_or(host.zone());
+        for one in &others {
+            if one.zone == zone {
+                self.deregister_id(caller, service, one.id.clone(), kind)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a connection has held the instance, so that others may hold its address.
+    async fn deregister_id(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        id: String,
+        kind: Kind,
+    ) -> Result<bool, Error> {
         if kind == Kind::Persistent {
-            return Box::pin(self.define(caller, service, &id, None)).await;
+            return Box::pin(self.define(caller, service, &id, None))
+                .await
+                .map(|()| false);
         }
         let request = v1::DeregisterRequest {
             service: Some(service.into()),
@@ -113,7 +136,7 @@ impl Api {
             Err(error) if error.code() == ErrorCode::FailedPrecondition => {
                 Err(invalid("the instance is persistent; pass ephemeral=false"))
             }
-            response => response.map(drop),
+            response => Ok(!response?.warning.is_empty()),
         }
     }
 }

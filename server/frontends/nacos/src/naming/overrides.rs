@@ -8,46 +8,29 @@ use quorate_proto::v1::decision::What;
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::{convert, v1};
 use quorate_server_base::version::PROTOCOL_EXTENSIONS;
-use quorate_server_catalog::catalog::{self, NACOS_AUTHOR};
+use quorate_server_catalog::catalog::{self, NACOS_AUTHOR, updates};
 use quorate_server_service::{Caller, RegistryChange};
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
 
-use super::updates::no_instance;
+use super::updates::{empty_update, no_instance};
 use crate::host::{self, Shown};
 use crate::{Api, failed, signature};
 
-/// The targets that cover some instances. A worker's id is new with each connection, so its target has its address.
+/// The targets that cover some instances. The id of a connection's worker does not last.
 fn targets<'a>(
     service: &ServiceKey,
     instances: impl IntoIterator<Item = &'a Instance>,
 ) -> HashSet<v1::OverrideTarget> {
-    HashSet::from_iter(instances.into_iter().map(|one| {
-        v1::OverrideTarget {
-            namespace: service.namespace().to_owned(),
-            service: service.name().to_owned(),
-            id: one.endpoint_id().into_owned(),
-            zone: if one.endpoint_id() == one.id {
-                ""
-            } else {
-                &one.zone
-            }
-            .to_owned(),
-            ..Default::default()
-        }
+    HashSet::from_iter(instances.into_iter().map(|one| v1::OverrideTarget {
+        namespace: service.namespace().to_owned(),
+        service: service.name().to_owned(),
+        id: if host::has_own_id(one) {
+            host::id(&one.address, &one.zone)
+        } else {
+            one.id.clone()
+        },
+        ..Default::default()
     }))
-}
-
-/// Also those of the instances that may have left the address since.
-fn possible_targets(
-    service: &ServiceKey,
-    named: &Instance,
-    live: &[Instance],
-) -> HashSet<v1::OverrideTarget> {
-    let worker = Instance {
-        id: format!("{}#{}", named.address, u32::MAX),
-        ..named.clone()
-    };
-    targets(service, live.iter().chain([named, &worker]))
 }
 
 impl Api {
@@ -101,8 +84,15 @@ impl Api {
             && live
                 .iter()
                 .any(|one| one.status == InstanceStatus::Draining);
+        let stored = updates::get(
+            &self.server.catalog(),
+            &empty_update(service, &named.address, &named.zone),
+        );
+        let was_enabled = stored.is_some_and(|update| update.enabled());
         let rest = Change {
-            enabled: change.enabled.filter(|enabled| *enabled && can_enable),
+            enabled: change
+                .enabled
+                .filter(|enabled| if *enabled { can_enable } else { was_enabled }),
             weight: None,
             metadata: change.metadata.filter(|(_, given)| {
                 !given.is_empty()
@@ -127,7 +117,7 @@ impl Api {
             let all = if is_set {
                 targets(service, &live)
             } else {
-                possible_targets(service, named, &live)
+                targets(service, live.iter().chain([named]))
             };
             for target in all {
                 let one = v1::Override {
@@ -152,7 +142,7 @@ impl Api {
     ) -> Result<Vec<v1::Override>, Error> {
         let (mut all, targets) = (
             catalog::overrides(&self.server.catalog()),
-            possible_targets(service, named, live),
+            targets(service, live.iter().chain([named])),
         );
         all.retain(|one| {
             let is_changed = match one.effect {
