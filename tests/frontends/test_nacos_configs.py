@@ -158,7 +158,8 @@ def test_legacy_rules_keep_paused_releases_histories_and_imports(servers, flag):
     assert api.content("new", "G", show="all") == api.content("new", "G", export="true") == 404
     api.publish("a.yaml", "a: ${secret:x}", type="text", desc="d")
     assert 'type: "yaml"' in download(api, "", "export")[".metadata.yml"]
-    assert api.json("POST", "v1/console/namespaces", customNamespaceId="dev")
+    assert api.json("POST", "v1/console/namespaces", customNamespaceId="dev", namespaceDesc="d" * 2000)
+    assert api.json("GET", "v1/cs/configs", search="blur", appName="shop", config_tags="x")["totalCount"] == 2
     for given in {"content": "a: ["}, {"content": "a: 1", "encryptedDataKey": "k"}:
         assert api.http("POST", "v1/cs/configs", dataId="a.yaml", **given)[0] == (200 if "legacy" in flag else 400)
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::routes::result;
 use crate::http::request::Request;
 use crate::http::unsupported;
-use crate::{Api, failed, invalid, names, signature};
+use crate::{Api, Rules, failed, invalid, names, signature};
 
 /// Nacos reports this number of configurations, and by default does not enforce it either.
 const QUOTA: u32 = 200;
@@ -86,13 +86,15 @@ async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<(), Error>
     }
     // A namespace is usable without a description, and pipelines rely on the success of v1 and v3 for any valid id.
     let is_optional = request.version != 2;
+    ServiceKey::new(&names::namespace(api.rules(), id), "any")?;
     if is_optional && !api.service.has_config_extensions() {
-        return ServiceKey::new(&names::namespace(api.rules(), id), "any").map(drop);
+        return Ok(());
     }
     match change(api, request, NamespaceAction::Create, id).await {
         Ok(false) if !is_optional => Err(invalid(format!(
             "the namespace {id} exists; edit it with PUT"
         ))),
+        Err(_) if is_optional && api.rules() == Rules::Legacy => Ok(()),
         Err(error) if is_optional && error.code() == ErrorCode::PermissionDenied => Ok(()),
         result => result.map(drop),
     }
