@@ -130,7 +130,9 @@ def test_gray_versions_last_beside_the_current_one_until_they_are_stopped(server
     assert statuses == [200] * 9 + [400]
     cli(member, "config", "abort", "gray")
     assert contents() == ["main"] * 3
-    api.publish("gray", "tagged", tag="blue")
+    api.publish("gray", "beta", betaIps="127.0.0.1")
+    readers = {}, {"X-Real-IP": "10.0.0.8"}, {"X-Forwarded-For": "10.0.0.8"}
+    assert [api.content("gray", headers=headers) for headers in readers] == ["beta", "main", "main"]
     api.text("DELETE", "v2/cs/config", dataId="gray")
     assert contents() == [300] * 3
 

@@ -1,5 +1,6 @@
 //! The HTTP routes of configurations, and the reads and changes of one.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
@@ -53,9 +54,13 @@ async fn configs(
     api: &Arc<Api>,
     method: &str,
     path: &[&str],
-    request: Request<'_>,
+    mut request: Request<'_>,
     is_admin: bool,
 ) -> Result<Response, Error> {
+    // As with X-Forwarded-For: a beta for a proxy's own host must not reach all clients behind it.
+    if api.rules() == Rules::Current && request.header("x-real-ip").parse::<IpAddr>().is_ok() {
+        request.caller.source = None;
+    }
     let (caller, name) = (&request.caller, request.name("dataId"));
     // v1 names these by parameters.
     let has = |name: &str| request.get(&[name]) == "true";
