@@ -103,8 +103,12 @@ impl FrontEnd for Consul {
             meta: self.0.consul_node_meta.iter().cloned().collect(),
             ..Node::default()
         };
-        check_node_meta(&node.meta)
-            .map_err(|error| Failure::new(Exit::Usage, format!("--consul-node-meta: {}", error.message())))?;
+        check_node_meta(&node.meta).map_err(|error| {
+            Failure::new(
+                Exit::Usage,
+                format!("--consul-node-meta: {}", error.message()),
+            )
+        })?;
         let consul = if server.is_edge() {
             if node != Node::default() {
                 let why = "--consul-node-meta and --consul-node-id are for members; send this edge node's name, \

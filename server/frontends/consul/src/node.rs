@@ -36,12 +36,19 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(name: &str, address: &str) -> Self {
-        Self { name: name.to_owned(), address: address.to_owned(), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            address: address.to_owned(),
+            ..Self::default()
+        }
     }
 
     /// The part that its instances keep.
     pub(crate) fn reference(&self) -> Self {
-        Self { is_server: self.is_server, ..Self::new(&self.name, &self.address) }
+        Self {
+            is_server: self.is_server,
+            ..Self::new(&self.name, &self.address)
+        }
     }
 }
 
@@ -65,7 +72,10 @@ pub(crate) struct Indexes {
 
 impl Indexes {
     pub(crate) fn at(index: u64) -> Self {
-        Self { create_index: index, modify_index: index }
+        Self {
+            create_index: index,
+            modify_index: index,
+        }
     }
 }
 

@@ -56,7 +56,8 @@ impl Sender<'_> {
 
     /// The client of a load balancer, or of a pool of edge nodes, may have another source with each request.
     pub(crate) fn may_change(&self, record: &Record, address: &str) -> bool {
-        let may_be_own = self.agent.is_none() || (self.local_agent().is_none() && record.agent.is_none());
+        let may_be_own =
+            self.agent.is_none() || (self.local_agent().is_none() && record.agent.is_none());
         self.sees(record, address) || (may_be_own && !record.is_node)
     }
 }

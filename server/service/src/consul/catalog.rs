@@ -69,12 +69,19 @@ impl Combined {
 
 impl Service {
     /// Admits a transaction that writes to the catalog or to keys. Returns its operations on keys, if it has any.
-    pub async fn admit_consul_writes(&self, caller: &Caller, mut keys: ConsulTxn) -> Result<Option<ConsulTxn>, ServiceError> {
+    pub async fn admit_consul_writes(
+        &self,
+        caller: &Caller,
+        mut keys: ConsulTxn,
+    ) -> Result<Option<ConsulTxn>, ServiceError> {
         caller.require_writable()?;
         if keys.operations.is_empty() {
             return Ok(None);
         }
-        self.admit_keys(caller, |rights: &Rights<'_>| may_run(rights, &keys, &|_| true)).await?;
+        self.admit_keys(caller, |rights: &Rights<'_>| {
+            may_run(rights, &keys, &|_| true)
+        })
+        .await?;
         keys.max_response_bytes = self.max_response_bytes() as u64;
         Ok(Some(keys))
     }
@@ -89,7 +96,9 @@ impl Permitted {
         plan: impl Fn() -> (Catalog, Option<Vec<Replacement>>, T),
     ) -> Result<(T, ConsulOutcome), ServiceError> {
         let member = self.site.member()?;
-        member.require_version(version::PROTOCOL_EXTENSIONS, "Consul's nodes").await?;
+        member
+            .require_version(version::PROTOCOL_EXTENSIONS, "Consul's nodes")
+            .await?;
         member.read_barrier().await?;
         let holder = Holder::new(self.name().unwrap_or_default(), "");
         let mut turn = member.catalog_turn(Some(holder)).await;
@@ -99,12 +108,18 @@ impl Permitted {
                 return Ok((result, ConsulOutcome::default()));
             };
             let mut combined = Combined::new(before);
-            replacements.into_iter().try_for_each(|one| combined.add(one))?;
+            replacements
+                .into_iter()
+                .try_for_each(|one| combined.add(one))?;
             let amendment = combined.amendment();
             let outcome = match &keys {
-                Some(txn) => Box::pin(turn.amend_with_keys(self.actor(), txn.clone(), amendment)).await?,
+                Some(txn) => {
+                    Box::pin(turn.amend_with_keys(self.actor(), txn.clone(), amendment)).await?
+                }
                 None if combined.is_empty() => Some(ConsulOutcome::default()),
-                None => Box::pin(turn.amend(Actor::Server, Vec::new(), amendment)).await?.then(ConsulOutcome::default),
+                None => Box::pin(turn.amend(Actor::Server, Vec::new(), amendment))
+                    .await?
+                    .then(ConsulOutcome::default),
             };
             if let Some(outcome) = outcome {
                 if outcome.failures.is_empty() {

@@ -88,7 +88,8 @@ async fn every_route_follows_its_rule() -> Result<()> {
             // As in Consul with ACLs, a query of services finds nothing without a token.
             if caller.is_empty() && method == "GET" && matches!(rule, Rule::Right) {
                 let (status, body) = (response.status(), response.body().await?);
-                let is_empty = status == 404 || (status == 200 && ["[]", "{}", "null"].contains(&&*body));
+                let is_empty =
+                    status == 404 || (status == 200 && ["[]", "{}", "null"].contains(&&*body));
                 ensure!(is_empty, "{line} without a token: {status} {body}");
                 continue;
             }

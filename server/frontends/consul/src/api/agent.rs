@@ -18,31 +18,58 @@ use crate::service::ServiceView;
 /// The entries that a sender's lists have. A host's own come last, so they win among those with one ID.
 fn registered<'a>(all: impl Iterator<Item = Listed<'a>>, sender: &Sender<'_>) -> Vec<Listed<'a>> {
     let mut all = Vec::from_iter(all.filter(|one| {
-        (one.entry.record.as_ref()).is_some_and(|record| sender.sees(record, &one.entry.instance.address))
+        (one.entry.record.as_ref())
+            .is_some_and(|record| sender.sees(record, &one.entry.instance.address))
     }));
     all.sort_by_cached_key(|one| one.entry.is_from(sender));
     all
 }
 
 /// The registrations that a query can name. At a member these are all hosts', because a load balancer asks from its own.
-pub(super) fn nameable<'a>(views: &'a [Arc<ServiceView>], query: &'a Query, sender: &Sender<'_>) -> std::vec::IntoIter<Listed<'a>> {
-    registered(query.instances(views), &Sender { has_legacy_rules: true, ..sender.clone() }).into_iter()
+pub(super) fn nameable<'a>(
+    views: &'a [Arc<ServiceView>],
+    query: &'a Query,
+    sender: &Sender<'_>,
+) -> std::vec::IntoIter<Listed<'a>> {
+    registered(
+        query.instances(views),
+        &Sender {
+            has_legacy_rules: true,
+            ..sender.clone()
+        },
+    )
+    .into_iter()
 }
 
 pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) -> Reply {
     let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
-        let found = query.filtered_by(registered(query.instances(views), &sender), |one| one.agent_service())?;
-        encode(&BTreeMap::from_iter(found.iter().map(|one| (one.entry.id(), one.agent_service()))))
+        let found = query.filtered_by(registered(query.instances(views), &sender), |one| {
+            one.agent_service()
+        })?;
+        encode(&BTreeMap::from_iter(
+            found
+                .iter()
+                .map(|one| (one.entry.id(), one.agent_service())),
+        ))
     })
     .await
 }
 
-pub(super) async fn service(State(api): State<Api>, Listing(query): Listing, Path(id): Path<String>) -> Reply {
+pub(super) async fn service(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    Path(id): Path<String>,
+) -> Reply {
     let sender = query.sender(&api)?;
     respond_hashed(&api, &query, query.all_services(), &|views| {
         let found = nameable(views, &query, &sender).rfind(|one| one.entry.id() == id);
-        let unknown = || Error::new(ErrorCode::NotFound, "unknown service ID; /v1/agent/services lists them");
+        let unknown = || {
+            Error::new(
+                ErrorCode::NotFound,
+                "unknown service ID; /v1/agent/services lists them",
+            )
+        };
         let mut service = found.ok_or_else(unknown)?.agent_service();
         service.indexes.take_if(|_| !sender.has_legacy_rules);
         let mut document = json!(service);
@@ -58,9 +85,17 @@ pub(super) async fn checks(State(api): State<Api>, Listing(query): Listing) -> R
     let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
         let all = registered(query.entries(views), &sender).into_iter();
-        let all = all.flat_map(|one| if sender.has_legacy_rules { one.checks() } else { one.registered_checks() });
+        let all = all.flat_map(|one| {
+            if sender.has_legacy_rules {
+                one.checks()
+            } else {
+                one.registered_checks()
+            }
+        });
         let found = query.filtered_by(all, Check::clone)?;
-        encode(&BTreeMap::from_iter(found.iter().map(|check| (&check.check_id, check))))
+        encode(&BTreeMap::from_iter(
+            found.iter().map(|check| (&check.check_id, check)),
+        ))
     })
     .await
 }

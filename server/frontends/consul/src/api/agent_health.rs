@@ -9,9 +9,9 @@ use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 
 use super::Api;
+use super::agent::nameable;
 use super::error::Rejection;
 use super::json::{AgentService, Check, Listed};
-use super::agent::nameable;
 use super::request::{Listing, Query};
 use crate::record::{CheckStatus, Record};
 use crate::service::Subject;
@@ -82,7 +82,13 @@ async fn respond(
 }
 
 fn severity(one: &Listed<'_>) -> (bool, CheckStatus) {
-    (one.entry.record.as_ref().is_some_and(Record::is_in_maintenance), one.entry.overall())
+    (
+        one.entry
+            .record
+            .as_ref()
+            .is_some_and(Record::is_in_maintenance),
+        one.entry.overall(),
+    )
 }
 
 fn aggregated(one: &Listed<'_>) -> (StatusCode, &'static str) {

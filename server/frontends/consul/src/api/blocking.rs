@@ -83,9 +83,14 @@ pub(super) async fn respond_hashed(
         match Box::pin(reader.read_from(query.origin.as_deref())).await {
             Ok(views) => {
                 let (body, hash) = render(&views)?;
-                let seed = if service.is_none() { externals(&views) } else { 0 };
+                let seed = if service.is_none() {
+                    externals(&views)
+                } else {
+                    0
+                };
                 let index = next_index(known, crc32c::crc32c_append(seed, &body));
-                let is_known = index == known || (hash.is_some() && hash.as_deref() == query.get("hash"));
+                let is_known =
+                    index == known || (hash.is_some() && hash.as_deref() == query.get("hash"));
                 if !is_known || !may_wait {
                     let staleness = service.as_ref().and_then(|key| api.consul.staleness(key));
                     let mut response = with_index(index, body, staleness);
@@ -113,8 +118,13 @@ pub(super) async fn respond_hashed(
 
 /// A checksum of the external instances, whose changes need not show in the lists of services and checks that Traefik watches.
 fn externals(views: &[Arc<ServiceView>]) -> u32 {
-    let all = views.iter().flat_map(|view| &view.entries).filter_map(Entry::external);
-    all.fold(0, |sum, one| crc32c::crc32c_append(sum, &one.indexes.modify_index.to_le_bytes()))
+    let all = views
+        .iter()
+        .flat_map(|view| &view.entries)
+        .filter_map(Entry::external);
+    all.fold(0, |sum, one| {
+        crc32c::crc32c_append(sum, &one.indexes.modify_index.to_le_bytes())
+    })
 }
 
 fn next_index(known: u64, checksum: u32) -> u64 {

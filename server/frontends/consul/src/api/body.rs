@@ -15,7 +15,11 @@ const MAX_BODY: usize = 64 << 10;
 /// Reads JSON of any content type.
 pub(super) async fn read<T: DeserializeOwned>(api: &Api, body: Body) -> Result<T, Error> {
     let bytes = axum::body::to_bytes(body, MAX_BODY).await;
-    let bytes = bytes.map_err(|error| invalid(format!("cannot read the body, which may have 64 KiB: {error}")))?;
+    let bytes = bytes.map_err(|error| {
+        invalid(format!(
+            "cannot read the body, which may have 64 KiB: {error}"
+        ))
+    })?;
     let text = quorate_server_config::decode(&bytes).map_err(invalid)?;
     decode(api, serde_json::from_str(&text).map_err(bad_body)?)
 }

@@ -69,7 +69,10 @@ impl CheckDefinition {
     }
 
     /// A check by itself, after its namespace and the ID of its instance. A check of the node has none.
-    pub(super) fn separate(&self, namespace: &str) -> Result<(String, Option<String>, NewCheck), Error> {
+    pub(super) fn separate(
+        &self,
+        namespace: &str,
+    ) -> Result<(String, Option<String>, NewCheck), Error> {
         let name = self.name.clone();
         let name = name.ok_or_else(|| invalid("the check needs a Name"))?;
         let id = self.id.as_ref().or(self.checkid.as_ref()).unwrap_or(&name);
@@ -228,8 +231,9 @@ impl CheckDefinition {
         Ok(Probe {
             kind: Some(kind),
             interval_ms: match millis("Interval", interval)? {
-0 => 0,
-ms => ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS)},
+                0 => 0,
+                ms => ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS),
+            },
             timeout_ms: timeout
                 .transpose()?
                 .filter(|ms| *ms > 0)
@@ -244,8 +248,12 @@ ms => ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS)},
 pub(super) fn duration(field: &str, value: &Value) -> Result<Duration, Error> {
     match value.as_u64() {
         Some(nanoseconds) => Ok(Duration::from_nanos(nanoseconds)),
-        None => input::duration(value.as_str().unwrap_or_default(), None)
-            .map_err(|error| invalid(format!("invalid {field}: invalid duration; {}", error.message()))),
+        None => input::duration(value.as_str().unwrap_or_default(), None).map_err(|error| {
+            invalid(format!(
+                "invalid {field}: invalid duration; {}",
+                error.message()
+            ))
+        }),
     }
 }
 

@@ -39,10 +39,21 @@ fn port_of(server: &str) -> u16 {
 }
 
 pub(super) async fn agent(State(api): State<Api>, _: Query) -> Json<Value> {
-    let (server, node) = api.consul.servers().into_iter().find(|(one, _)| one.is_self).unzip();
-    let mut node = node.or_else(|| api.consul.stored_node(&api.node_name)).unwrap_or_default();
+    let (server, node) = api
+        .consul
+        .servers()
+        .into_iter()
+        .find(|(one, _)| one.is_self)
+        .unzip();
+    let mut node = node
+        .or_else(|| api.consul.stored_node(&api.node_name))
+        .unwrap_or_default();
     node.name = api.node_name.to_string();
-    node.address = api.consul.host_at(Ipv4Addr::LOCALHOST.into()).await.to_string();
+    node.address = api
+        .consul
+        .host_at(Ipv4Addr::LOCALHOST.into())
+        .await
+        .to_string();
     Json(json!({
         "Config": {
             "Datacenter": &*api.datacenter,
@@ -62,7 +73,10 @@ pub(super) async fn version(_: Query) -> Json<Value> {
 }
 
 /// The members, and the edge node that has forwarded the request.
-pub(super) async fn members(State(api): State<Api>, query: Query) -> Result<Json<Vec<Value>>, Rejection> {
+pub(super) async fn members(
+    State(api): State<Api>,
+    query: Query,
+) -> Result<Json<Vec<Value>>, Rejection> {
     let is_wan = query.flag("wan")?.unwrap_or_default();
     let servers = api.consul.servers().into_iter().map(|(one, mut node)| {
         if is_wan {
@@ -76,19 +90,40 @@ pub(super) async fn members(State(api): State<Api>, query: Query) -> Result<Json
 }
 
 pub(super) async fn peers(State(api): State<Api>, _: Query) -> Json<Vec<String>> {
-    let voters = api.consul.servers().into_iter().filter(|(one, _)| one.is_voter);
+    let voters = api
+        .consul
+        .servers()
+        .into_iter()
+        .filter(|(one, _)| one.is_voter);
     Json(voters.map(|(one, _)| one.address).collect())
 }
 
 pub(super) async fn datacenters(State(api): State<Api>) -> Json<Vec<String>> {
-    let others = api.consul.regions().1.into_iter().filter(|it| !it.eq_ignore_ascii_case(&api.datacenter));
-    Json([api.datacenter.to_string()].into_iter().chain(others).collect())
+    let others = api
+        .consul
+        .regions()
+        .1
+        .into_iter()
+        .filter(|it| !it.eq_ignore_ascii_case(&api.datacenter));
+    Json(
+        [api.datacenter.to_string()]
+            .into_iter()
+            .chain(others)
+            .collect(),
+    )
 }
 
 /// Clients only test whether it is empty. It needs no user, so it repeats the address that the client has used.
-pub(super) async fn leader(State(api): State<Api>, RawQuery(query): RawQuery, headers: HeaderMap) -> Result<Json<String>, Rejection> {
-    let query = query.filter(|_| !api.consul.has_legacy_rules()).unwrap_or_default();
-    let named = url::form_urlencoded::parse(query.as_bytes()).find(|(key, value)| key == "dc" && !value.is_empty());
+pub(super) async fn leader(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Json<String>, Rejection> {
+    let query = query
+        .filter(|_| !api.consul.has_legacy_rules())
+        .unwrap_or_default();
+    let named = url::form_urlencoded::parse(query.as_bytes())
+        .find(|(key, value)| key == "dc" && !value.is_empty());
     named_origin(&api, named.as_ref().map(|(_, name)| &**name), true)?;
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     let leader = api.consul.has_leader().then(|| host.unwrap_or("localhost"));

@@ -13,14 +13,31 @@ const CONNECT: &str = "Connect";
 /// The fields of each feature.
 const FEATURES: [(&str, &[&str]); 5] = [
     (CONNECT, &["connect", "proxy", "kind"]),
-    ("script checks", &["args", "script", "scriptargs", "shell", "dockercontainerid"]),
+    (
+        "script checks",
+        &["args", "script", "scriptargs", "shell", "dockercontainerid"],
+    ),
     ("alias checks", &["aliasnode", "aliasservice"]),
-    ("UDP, H2PING and OSService checks", &["udp", "h2ping", "osservice"]),
+    (
+        "UDP, H2PING and OSService checks",
+        &["udp", "h2ping", "osservice"],
+    ),
     ("peering", &["peername"]),
 ];
 /// The paths whose second segment is a fixed word. Any later one may be a name or a token.
 const GROUPS: [&str; 12] = [
-    "acl", "agent", "catalog", "config", "connect", "coordinate", "event", "health", "internal", "operator", "session", "status",
+    "acl",
+    "agent",
+    "catalog",
+    "config",
+    "connect",
+    "coordinate",
+    "event",
+    "health",
+    "internal",
+    "operator",
+    "session",
+    "status",
 ];
 
 pub(super) async fn fallback(State(api): State<Api>, method: Method, uri: Uri) -> Rejection {
@@ -45,8 +62,11 @@ pub(super) fn route(api: &Api, route: &str) -> Rejection {
 }
 
 fn feature(api: &Api, feature: &str, field: &str) -> Error {
-    api.consul.count_unserved(&format!("registration with {feature}"));
-    invalid(format!("the field {field:?} is not supported, because Quorate leaves out {feature}; remove it"))
+    api.consul
+        .count_unserved(&format!("registration with {feature}"));
+    invalid(format!(
+        "the field {field:?} is not supported, because Quorate leaves out {feature}; remove it"
+    ))
 }
 
 /// An empty `SidecarService` is no default: it requests a proxy. Legacy rules register the service without one.
@@ -55,23 +75,42 @@ pub(super) fn check_sidecar(api: &Api, document: &Value) -> Result<(), Error> {
     while let Some(inner) = field(service, "service") {
         service = inner;
     }
-    if field(service, "connect").and_then(|connect| field(connect, "sidecarservice")).is_none() {
+    if field(service, "connect")
+        .and_then(|connect| field(connect, "sidecarservice"))
+        .is_none()
+    {
         return Ok(());
     }
     let error = feature(api, CONNECT, "connect");
-    if api.consul.has_legacy_rules() { Ok(()) } else { Err(error) }
+    if api.consul.has_legacy_rules() {
+        Ok(())
+    } else {
+        Err(error)
+    }
 }
 
 fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
-    let found = object.as_object()?.iter().find(|(given, value)| value.is_object() && field_name(given) == name);
+    let found = object
+        .as_object()?
+        .iter()
+        .find(|(given, value)| value.is_object() && field_name(given) == name);
     Some(found?.1)
 }
 
 /// `document` has no empty values, and its field names are in lower case.
 pub(super) fn check_fields(api: &Api, document: &Value) -> Result<(), Error> {
-    document.as_array().into_iter().flatten().try_for_each(|one| check_fields(api, one))?;
+    document
+        .as_array()
+        .into_iter()
+        .flatten()
+        .try_for_each(|one| check_fields(api, one))?;
     for (name, value) in document.as_object().into_iter().flatten() {
-        match (name.as_str(), FEATURES.iter().find(|(_, fields)| fields.contains(&name.as_str()))) {
+        match (
+            name.as_str(),
+            FEATURES
+                .iter()
+                .find(|(_, fields)| fields.contains(&name.as_str())),
+        ) {
             ("service" | "check" | "checks", _) => check_fields(api, value)?,
             ("kind", _) if value == "typical" => {}
             (_, Some((left_out, _))) => return Err(feature(api, left_out, name)),

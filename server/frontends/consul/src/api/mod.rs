@@ -7,21 +7,21 @@
 //! - `agent_health`: an instance's health as a status code.
 
 mod agent;
-mod body;
-mod catalog;
-mod cluster;
-mod left_out;
-mod nodes;
-mod select;
 mod agent_health;
 mod blocking;
+mod body;
+mod catalog;
 mod check;
+mod cluster;
 mod error;
 mod json;
 pub(crate) mod kv;
+mod left_out;
+mod nodes;
 mod reads;
 mod registration;
 mod request;
+mod select;
 mod writes;
 
 use std::sync::Arc;
@@ -60,7 +60,10 @@ pub(crate) fn routes(
         .route("/v1/catalog/services", get(reads::services))
         .route("/v1/catalog/nodes", get(nodes::list))
         .route("/v1/catalog/node/{*node}", get(nodes::services_by_id))
-        .route("/v1/catalog/node-services/{*node}", get(nodes::service_list))
+        .route(
+            "/v1/catalog/node-services/{*node}",
+            get(nodes::service_list),
+        )
         .route("/v1/health/node/{*node}", get(nodes::checks))
         .route("/v1/catalog/register", put(catalog::register))
         .route("/v1/catalog/deregister", put(catalog::deregister))

@@ -18,44 +18,90 @@ use crate::service::ServiceView;
 /// The servers come last in a list, and know most of their nodes.
 pub(super) async fn list(State(api): State<Api>, Listing(query): Listing) -> Reply {
     respond(&api, &query, query.all_services(), &|views| {
-        let named = query.entries(views).map(|one| ((one.entry.node_name().to_lowercase(), one.entry.region()), one));
-        query.encode_filtered(BTreeMap::from_iter(named).into_values().map(|one| one.node(&api.datacenter)))
+        let named = query.entries(views).map(|one| {
+            (
+                (one.entry.node_name().to_lowercase(), one.entry.region()),
+                one,
+            )
+        });
+        query.encode_filtered(
+            BTreeMap::from_iter(named)
+                .into_values()
+                .map(|one| one.node(&api.datacenter)),
+        )
     })
     .await
 }
 
-pub(super) async fn services_by_id(State(api): State<Api>, Listing(query): Listing, Path(node): Path<String>) -> Reply {
-    services(&api, &query, &node, |all| json!(BTreeMap::from_iter(all.iter().map(|one| (one.entry.id(), one.node_service()))))).await
+pub(super) async fn services_by_id(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    Path(node): Path<String>,
+) -> Reply {
+    services(&api, &query, &node, |all| {
+        json!(BTreeMap::from_iter(
+            all.iter().map(|one| (one.entry.id(), one.node_service()))
+        ))
+    })
+    .await
 }
 
-pub(super) async fn service_list(State(api): State<Api>, Listing(query): Listing, Path(node): Path<String>) -> Reply {
-    services(&api, &query, &node, |all| json!(Vec::from_iter(all.iter().map(|one| one.node_service())))).await
+pub(super) async fn service_list(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    Path(node): Path<String>,
+) -> Reply {
+    services(&api, &query, &node, |all| {
+        json!(Vec::from_iter(all.iter().map(|one| one.node_service())))
+    })
+    .await
 }
 
 /// `null` for an unknown node.
-async fn services(api: &Api, query: &Query, node: &str, render: fn(&[Listed<'_>]) -> Value) -> Reply {
+async fn services(
+    api: &Api,
+    query: &Query,
+    node: &str,
+    render: fn(&[Listed<'_>]) -> Value,
+) -> Reply {
     respond(api, query, query.all_services(), &|views| {
         let all = on_node(query, views, node);
         let instances = all.iter().copied().filter(|one| !one.is_node());
         let services = render(&query.filtered_by(instances, |one| one.node_service())?);
-        encode(&all.last().map(|one| json!({"Node": one.node(&api.datacenter), "Services": services})))
+        encode(
+            &all.last()
+                .map(|one| json!({"Node": one.node(&api.datacenter), "Services": services})),
+        )
     })
     .await
 }
 
-pub(super) async fn checks(State(api): State<Api>, Listing(query): Listing, Path(node): Path<String>) -> Reply {
-    respond(&api, &query, query.all_services(), &|views| query.encode_filtered(all_checks(on_node(&query, views, &node)))).await
+pub(super) async fn checks(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    Path(node): Path<String>,
+) -> Reply {
+    respond(&api, &query, query.all_services(), &|views| {
+        query.encode_filtered(all_checks(on_node(&query, views, &node)))
+    })
+    .await
 }
 
-pub(super) async fn checks_in_state(State(api): State<Api>, Listing(query): Listing, Path(state): Path<String>) -> Reply {
+pub(super) async fn checks_in_state(
+    State(api): State<Api>,
+    Listing(query): Listing,
+    Path(state): Path<String>,
+) -> Reply {
     let wanted = CheckStatus::from_name(&state);
     if wanted.is_none() && state != "any" {
         return Err(invalid("the state must be any, passing, warning or critical").into());
     }
     let lists_agents = !api.consul.has_legacy_rules();
     respond(&api, &query, query.all_services(), &|views| {
-        let all = all_checks(query.entries(views)).filter(|check| lists_agents || check.check_id != AGENT_CHECK);
-        query.encode_filtered(all.filter(|check| wanted.is_none_or(|wanted| check.status == wanted)))
+        let all = all_checks(query.entries(views))
+            .filter(|check| lists_agents || check.check_id != AGENT_CHECK);
+        query
+            .encode_filtered(all.filter(|check| wanted.is_none_or(|wanted| check.status == wanted)))
     })
     .await
 }
@@ -63,17 +109,30 @@ pub(super) async fn checks_in_state(State(api): State<Api>, Listing(query): List
 /// `node` is a name or an ID.
 fn on_node<'a>(query: &'a Query, views: &'a [Arc<ServiceView>], node: &str) -> Vec<Listed<'a>> {
     let mut known = query.entries(views).filter_map(Listed::known_node);
-    let name = known.find(|one| one.id.eq_ignore_ascii_case(node)).map_or(node, |one| &one.name).to_lowercase();
-    query.entries(views).filter(|one| one.entry.node_name().to_lowercase() == name).collect()
+    let name = known
+        .find(|one| one.id.eq_ignore_ascii_case(node))
+        .map_or(node, |one| &one.name)
+        .to_lowercase();
+    query
+        .entries(views)
+        .filter(|one| one.entry.node_name().to_lowercase() == name)
+        .collect()
 }
 
 /// Each node's checks once, and then those of the instances.
-fn all_checks<'a>(entries: impl IntoIterator<Item = Listed<'a>>) -> impl Iterator<Item = Check<'a>> {
-    let (mut of_nodes, mut with_outputs, mut of_instances) = (BTreeMap::new(), Vec::new(), Vec::new());
+fn all_checks<'a>(
+    entries: impl IntoIterator<Item = Listed<'a>>,
+) -> impl Iterator<Item = Check<'a>> {
+    let (mut of_nodes, mut with_outputs, mut of_instances) =
+        (BTreeMap::new(), Vec::new(), Vec::new());
     let keyed = |check: Check<'a>| ((check.node, check.check_id.clone()), check);
     for one in entries {
         of_nodes.extend(one.node_checks().into_iter().map(keyed));
-        let own = if one.is_node() { &mut with_outputs } else { &mut of_instances };
+        let own = if one.is_node() {
+            &mut with_outputs
+        } else {
+            &mut of_instances
+        };
         own.extend(one.checks());
     }
     of_nodes.extend(with_outputs.into_iter().map(keyed));

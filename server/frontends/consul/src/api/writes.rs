@@ -5,14 +5,14 @@ use axum::extract::{Path, State};
 use quorate_types::Error;
 use serde::Deserialize;
 
+use super::body::read;
 use super::check::CheckDefinition;
 use super::error::{Rejection, invalid};
 use super::registration::ServiceDefinition;
 use super::request::Query;
-use super::body::read;
 use super::{Api, left_out};
-use crate::service::Name;
 use crate::record::CheckStatus;
+use crate::service::Name;
 use crate::status::CheckState;
 
 type Reply = Result<(), Rejection>;
@@ -57,7 +57,11 @@ pub(super) async fn maintenance(
 
 pub(super) async fn node_maintenance(State(api): State<Api>, query: Query) -> Reply {
     let (sender, reason) = (query.sender(&api)?, maintenance_reason(&query)?);
-    Ok(Box::pin(api.consul.set_node_maintenance(&sender, &query.namespace, reason)).await?)
+    Ok(Box::pin(
+        api.consul
+            .set_node_maintenance(&sender, &query.namespace, reason),
+    )
+    .await?)
 }
 
 /// `None` ends maintenance mode.
@@ -68,10 +72,18 @@ fn maintenance_reason(query: &Query) -> Result<Option<String>, Error> {
 }
 
 pub(super) async fn add_check(State(api): State<Api>, query: Query, body: Body) -> Reply {
-    let (namespace, service, new) = read::<CheckDefinition>(&api, body).await?.separate(&query.namespace)?;
+    let (namespace, service, new) = read::<CheckDefinition>(&api, body)
+        .await?
+        .separate(&query.namespace)?;
     let sender = query.sender(&api)?;
     match service {
-        Some(id) => Box::pin(api.consul.add_check(&sender, &Name::new(&namespace, &id), new)).await?,
+        Some(id) => {
+            Box::pin(
+                api.consul
+                    .add_check(&sender, &Name::new(&namespace, &id), new),
+            )
+            .await?
+        }
         None => Box::pin(api.consul.add_node_check(&sender, &namespace, new)).await?,
     }
     Ok(())
@@ -106,4 +118,3 @@ pub(super) async fn heartbeat(
     let (sender, id) = (query.sender(&api)?, query.name(&id));
     Ok(Box::pin(api.consul.heartbeat(&sender, &id, state)).await?)
 }
-

@@ -100,7 +100,10 @@ impl ConsulService {
     async fn place(&self, user: &Permitted, sender: &Sender<'_>, new: &mut Registration) {
         let has_nodes = user.cluster_version() >= version::PROTOCOL_EXTENSIONS;
         if has_nodes && !self.has_legacy_rules() {
-            new.record.node = self.state.node_of(sender, new.service.namespace()).map(Box::new);
+            new.record.node = self
+                .state
+                .node_of(sender, new.service.namespace())
+                .map(Box::new);
         } else {
             new.record.given.has_no_address = false;
         }
@@ -108,13 +111,16 @@ impl ConsulService {
             new.record.node_failures = self.state.node_failures(new).await;
             let directory = self.state.directory();
             let mut same_id = directory.by_client_id.of(&new.client_name());
-            new.record.shares_id = same_id.any(|one| one.is_version_of(new) && !one.is_open_to(user));
+            new.record.shares_id =
+                same_id.any(|one| one.is_version_of(new) && !one.is_open_to(user));
         }
     }
 
     /// Keeps a host's clean-up away from another host's instance that has a passing check.
     async fn check_removable(&self, sender: &Sender<'_>, one: &Registration) -> Result<(), Error> {
-        let is_foreign = sender.host.is_some() && one.record.host.is_some() && !sender.sees(&one.record, &one.instance.address);
+        let is_foreign = sender.host.is_some()
+            && one.record.host.is_some()
+            && !sender.sees(&one.record, &one.instance.address);
         if is_foreign && !sender.has_legacy_rules && Box::pin(self.state.may_be_alive(one)).await {
             let why = "this ID belongs to a live instance of another host; send the request from there, or use /v1/catalog/deregister";
             return Err(Error::new(ErrorCode::NotFound, why));

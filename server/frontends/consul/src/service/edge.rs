@@ -20,7 +20,12 @@ impl ConsulService {
         server: Trusted,
         datacenter: String,
     ) -> (Self, impl Future<Output = ()>) {
-        let state = State::new(server, Journal::default(), batch::Queue::new().0, Node::default());
+        let state = State::new(
+            server,
+            Journal::default(),
+            batch::Queue::new().0,
+            Node::default(),
+        );
         *state.last_contact.lock() = Some(Instant::now());
         let observed = Arc::clone(&state);
         let task = async move {

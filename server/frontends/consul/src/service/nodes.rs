@@ -36,19 +36,34 @@ impl Nodes {
     fn places(&mut self, one: &Registration) -> (&mut Users, Vec<Name>) {
         match one.record.external {
             Some(_) => (&mut self.by_name, vec![one.node_name()]),
-            None => (&mut self.by_host, hosts(one.service.namespace(), &one.record, &one.instance.address)),
+            None => (
+                &mut self.by_host,
+                hosts(one.service.namespace(), &one.record, &one.instance.address),
+            ),
         }
     }
 
     /// Those that apply to the instance with this record and address.
-    pub(super) fn of(&self, namespace: &str, record: &Record, address: &str) -> Vec<Arc<Registration>> {
+    pub(super) fn of(
+        &self,
+        namespace: &str,
+        record: &Record,
+        address: &str,
+    ) -> Vec<Arc<Registration>> {
         if self.by_name.is_empty() && self.by_host.is_empty() {
             return Vec::new();
         }
-        let mut all = Vec::from_iter(self.by_name.of(&Name::of_node(namespace, record.node_name(address))));
+        let mut all = Vec::from_iter(
+            self.by_name
+                .of(&Name::of_node(namespace, record.node_name(address))),
+        );
         for host in hosts(namespace, record, address) {
             for one in self.by_host.of(&host) {
-                let is_same_host = one.record.agent.as_ref().is_none_or(|agent| agent.has(record, address));
+                let is_same_host = one
+                    .record
+                    .agent
+                    .as_ref()
+                    .is_none_or(|agent| agent.has(record, address));
                 if is_same_host && record.external.is_none() && !all.contains(&one) {
                     all.push(one);
                 }
@@ -73,7 +88,11 @@ fn hosts(namespace: &str, record: &Record, address: &str) -> Vec<Name> {
         (!is_local(address)).then(|| host_of(address)),
         record.agent.as_ref().map(|agent| agent.address.as_str()),
     ];
-    hosts.into_iter().flatten().map(|host| Name::new(namespace, host)).collect()
+    hosts
+        .into_iter()
+        .flatten()
+        .map(|host| Name::new(namespace, host))
+        .collect()
 }
 
 impl Registration {
@@ -87,7 +106,11 @@ impl Registration {
         Ok(Self {
             service: ServiceKey::new(namespace, NODES)?,
             instance,
-            record: Record { weights: [consul::weight(1); 2], is_node: true, ..Record::default() },
+            record: Record {
+                weights: [consul::weight(1); 2],
+                is_node: true,
+                ..Record::default()
+            },
             probe: None,
         })
     }
@@ -104,6 +127,10 @@ impl Registration {
     /// Its node, as far as it has recorded that.
     pub(super) fn node(&self) -> Node {
         let host = host_of(&self.instance.address);
-        self.record.node.as_deref().cloned().unwrap_or_else(|| Node::new(host, host))
+        self.record
+            .node
+            .as_deref()
+            .cloned()
+            .unwrap_or_else(|| Node::new(host, host))
     }
 }

@@ -28,19 +28,34 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) fn new(settings: Node) -> Self {
-        Self { settings, recent: Mutex::default() }
+        Self {
+            settings,
+            recent: Mutex::default(),
+        }
     }
 }
 
 impl ConsulService {
     pub(crate) fn servers(&self) -> Vec<(Server, Node)> {
-        let with_node = |one: &Server| (one.clone(), self.stored_node(&one.name).unwrap_or_else(|| self.state.server_node(one)));
+        let with_node = |one: &Server| {
+            (
+                one.clone(),
+                self.stored_node(&one.name)
+                    .unwrap_or_else(|| self.state.server_node(one)),
+            )
+        };
         self.state.servers().iter().map(with_node).collect()
     }
 
     /// In the default namespace.
     pub(crate) fn stored_node(&self, name: &str) -> Option<Node> {
-        Some(self.state.directory().nodes.named(DEFAULT_NAMESPACE, name)?.node())
+        Some(
+            self.state
+                .directory()
+                .nodes
+                .named(DEFAULT_NAMESPACE, name)?
+                .node(),
+        )
     }
 }
 
@@ -48,19 +63,29 @@ impl State {
     pub(super) fn servers(&self) -> Arc<[Server]> {
         let mut recent = self.servers.recent.lock();
         recent.take_if(|(at, all)| at.elapsed() > MAX_AGE || all.is_empty());
-        Arc::clone(&recent.get_or_insert_with(|| (Instant::now(), self.server.consul_servers().into())).1)
+        Arc::clone(
+            &recent
+                .get_or_insert_with(|| (Instant::now(), self.server.consul_servers().into()))
+                .1,
+        )
     }
 
     fn server_node(&self, one: &Server) -> Node {
         let host = host_of(&one.address);
-        let mut node = if one.is_self { self.servers.settings.clone() } else { Node::default() };
+        let mut node = if one.is_self {
+            self.servers.settings.clone()
+        } else {
+            Node::default()
+        };
         (node.name, node.address, node.is_server) = (one.name.clone(), host.to_owned(), true);
         if node.id.is_empty() {
             let hex = format!("{:016x}", one.id);
             node.id = format!("00000000-0000-0000-{}-{}", &hex[..4], &hex[4..]);
         }
         let family = if host.contains(':') { "ipv6" } else { "ipv4" };
-        let tags = ["lan", "wan"].into_iter().flat_map(|tag| [tag.to_owned(), format!("{tag}_{family}")]);
+        let tags = ["lan", "wan"]
+            .into_iter()
+            .flat_map(|tag| [tag.to_owned(), format!("{tag}_{family}")]);
         node.tagged_addresses = Metadata::from_iter(tags.map(|tag| (tag, host.to_owned())));
         for (key, value) in [("consul-network-segment", ""), ("consul-version", VERSION)] {
             node.meta.insert(key.to_owned(), value.to_owned());
@@ -69,7 +94,10 @@ impl State {
     }
 
     /// The instances of the service `consul`. They are not stored, and no other protocol sees them.
-    pub(super) fn server_instances(&self, servers: &[Server]) -> Result<Vec<Arc<Registration>>, Error> {
+    pub(super) fn server_instances(
+        &self,
+        servers: &[Server],
+    ) -> Result<Vec<Arc<Registration>>, Error> {
         let instance = |one: &Server| {
             let mut new = Registration::of_node(DEFAULT_NAMESPACE, "")?;
             new.service = ServiceKey::new(DEFAULT_NAMESPACE, SERVERS)?;
@@ -78,7 +106,9 @@ impl State {
             new.record.node = Some(Box::new(self.server_node(one)));
             new.record.external = Some(External::default());
             if !one.is_alive {
-                new.record.node_failures.insert(AGENT_CHECK.to_owned(), CheckStatus::Critical);
+                new.record
+                    .node_failures
+                    .insert(AGENT_CHECK.to_owned(), CheckStatus::Critical);
             }
             Ok(Arc::new(new))
         };
@@ -89,17 +119,26 @@ impl State {
     pub(super) fn node_of(&self, sender: &Sender<'_>, namespace: &str) -> Option<Node> {
         if let Some(agent) = sender.local_agent() {
             // Cloned hosts have one name, and clients tell instances apart by node and ID.
-            let is_namesake = |one: &Server| one.name.eq_ignore_ascii_case(&agent.name) && host_of(&one.address) != agent.address;
+            let is_namesake = |one: &Server| {
+                one.name.eq_ignore_ascii_case(&agent.name) && host_of(&one.address) != agent.address
+            };
             let is_taken = self.servers().iter().any(is_namesake)
-                || (self.directory().by_node.of(&Name::of_node(namespace, &agent.name)))
-                    .any(|one| one.record.agent.is_some() && !agent.has(&one.record, &one.instance.address));
+                || (self
+                    .directory()
+                    .by_node
+                    .of(&Name::of_node(namespace, &agent.name)))
+                .any(|one| {
+                    one.record.agent.is_some() && !agent.has(&one.record, &one.instance.address)
+                });
             return (!is_taken).then(|| Node::new(&agent.name, &agent.address));
         }
         let (host, servers) = (sender.host.as_deref()?, self.servers());
         let is_loopback = sender.caller.source?.is_loopback();
         // The members of one host must agree, or a repeated registration would move between them.
         let found = match self.server.is_on_one_host() {
-            true => servers.first().filter(|one| [host_of(&one.address), "127.0.0.1"].contains(&host)),
+            true => servers
+                .first()
+                .filter(|one| [host_of(&one.address), "127.0.0.1"].contains(&host)),
             false if is_loopback => servers.iter().find(|one| one.is_self),
             false => servers.iter().find(|one| host_of(&one.address) == host),
         };
@@ -111,20 +150,41 @@ impl State {
         let nodes = Arc::clone(&self.directory().nodes);
         let has_settings = self.servers.settings != Node::default();
         let stored = Vec::from_iter(nodes.by_name.all().filter(|one| one.is_on_server()));
-        if (stored.is_empty() && !has_settings) || self.server.cluster_version() < version::PROTOCOL_EXTENSIONS {
+        if (stored.is_empty() && !has_settings)
+            || self.server.cluster_version() < version::PROTOCOL_EXTENSIONS
+        {
             return Ok(());
         }
         let servers = self.server.consul_servers();
         for one in stored {
             let name = one.node().name;
-            if !servers.iter().any(|server| server.name == name && (has_settings || !server.is_self)) {
-                Box::pin(self.change(Change::of(Arc::clone(one), &self.server, Edit::Deregister))).await?;
+            if !servers
+                .iter()
+                .any(|server| server.name == name && (has_settings || !server.is_self))
+            {
+                Box::pin(self.change(Change::of(Arc::clone(one), &self.server, Edit::Deregister)))
+                    .await?;
             }
         }
-        let own = servers.iter().find(|one| one.is_self && has_settings).map(|one| self.server_node(one));
-        if let Some(own) = own.filter(|own| nodes.named(DEFAULT_NAMESPACE, &own.name).is_none_or(|one| one.node() != *own)) {
-            let set = [Operation { verb: Verb::Set, index: None, node: own.name.clone(), object: Object::Node(own) }];
-            Box::pin(write(self, &self.server, DEFAULT_NAMESPACE, &set, None)).await?.0.into_result()?;
+        let own = servers
+            .iter()
+            .find(|one| one.is_self && has_settings)
+            .map(|one| self.server_node(one));
+        if let Some(own) = own.filter(|own| {
+            nodes
+                .named(DEFAULT_NAMESPACE, &own.name)
+                .is_none_or(|one| one.node() != *own)
+        }) {
+            let set = [Operation {
+                verb: Verb::Set,
+                index: None,
+                node: own.name.clone(),
+                object: Object::Node(own),
+            }];
+            Box::pin(write(self, &self.server, DEFAULT_NAMESPACE, &set, None))
+                .await?
+                .0
+                .into_result()?;
         }
         Ok(())
     }

@@ -21,9 +21,15 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 impl ConsulService {
     /// Finds the registration of each of a new session's checks: on its node, or if that `is_local`, on the sender's host.
-    pub(crate) async fn bind_checks(&self, sender: &Sender<'_>, session: &mut ConsulSession, is_local: bool) -> Result<(), Error> {
+    pub(crate) async fn bind_checks(
+        &self,
+        sender: &Sender<'_>,
+        session: &mut ConsulSession,
+        is_local: bool,
+    ) -> Result<(), Error> {
         let user = self.service.permit(sender.caller)?;
-        let gate = user.require_version(version::PROTOCOL_EXTENSIONS, "sessions with health checks");
+        let gate =
+            user.require_version(version::PROTOCOL_EXTENSIONS, "sessions with health checks");
         gate.await.map_err(|error| to_error(&error))?;
         self.service.catch_up().await;
         for check in &mut session.checks {
@@ -31,15 +37,30 @@ impl ConsulService {
             let owner = {
                 let directory = self.state.directory();
                 let own = directory.by_check.of(&Name::new(namespace, id));
-                let own = own.filter(|one| is_local && sender.owns(&one.record, &one.instance.address));
-                let on_node = directory.by_node.of(&Name::of_node(namespace, &session.node));
-                let on_node = on_node.filter(|one| one.record.has_check(id) || one.record.reported_checks().any(|(own, _)| own == id));
-                own.chain(on_node).find(|one| user.require(&one.service, Discover).is_ok()).map(Arc::clone)
+                let own =
+                    own.filter(|one| is_local && sender.owns(&one.record, &one.instance.address));
+                let on_node = directory
+                    .by_node
+                    .of(&Name::of_node(namespace, &session.node));
+                let on_node = on_node.filter(|one| {
+                    one.record.has_check(id)
+                        || one.record.reported_checks().any(|(own, _)| own == id)
+                });
+                own.chain(on_node)
+                    .find(|one| user.require(&one.service, Discover).is_ok())
+                    .map(Arc::clone)
             };
-            let missing = || invalid(format!("Missing check '{id}' registration; register the health check on the session's node first"));
+            let missing = || {
+                invalid(format!(
+                    "Missing check '{id}' registration; register the health check on the session's node first"
+                ))
+            };
             check.instance = owner.ok_or_else(missing)?.instance.id.clone();
             if self.state.has_failed(check).await {
-                return Err(invalid(format!("Check '{}' is in critical state; wait until it passes", check.id)));
+                return Err(invalid(format!(
+                    "Check '{}' is in critical state; wait until it passes",
+                    check.id
+                )));
             }
         }
         Ok(())
@@ -49,10 +70,17 @@ impl ConsulService {
 impl State {
     /// False while this member cannot know.
     async fn has_failed(&self, check: &ConsulSessionCheck) -> bool {
-        let owner = self.directory().by_id.get(&Name::new(&check.namespace, &check.instance)).cloned();
+        let owner = self
+            .directory()
+            .by_id
+            .get(&Name::new(&check.namespace, &check.instance))
+            .cloned();
         let Some(owner) = owner else { return true };
         let statuses = self.statuses(&owner).await;
-        statuses.is_some_and(|all| all.get(&check.id).is_none_or(|status| *status == CheckStatus::Critical))
+        statuses.is_some_and(|all| {
+            all.get(&check.id)
+                .is_none_or(|status| *status == CheckStatus::Critical)
+        })
     }
 
     /// Runs until it is dropped.
@@ -78,7 +106,10 @@ impl State {
                         && before.contains(&id.lease)
                         && Box::pin(self.server.end_consul_session(id)).await.is_ok()
                     {
-                        tracing::info!(check = check.id, "a Consul session has ended with its health check");
+                        tracing::info!(
+                            check = check.id,
+                            "a Consul session has ended with its health check"
+                        );
                     }
                 }
             }

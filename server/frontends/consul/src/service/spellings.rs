@@ -30,12 +30,18 @@ impl State {
         let mut index = self.spellings.0.lock().await;
         let is_edge = self.server.is_edge();
         let max_age = if is_edge { MAX_AGE_AT_EDGE } else { MAX_AGE };
-        if index.made.is_none_or(|made| made.elapsed() > max_age) && (!is_edge || self.server.has_leader()) {
+        if index.made.is_none_or(|made| made.elapsed() > max_age)
+            && (!is_edge || self.server.has_leader())
+        {
             let listing = Box::pin(live_services(&self.server, ALL_NAMESPACES));
             if let Ok(Ok(all)) = timeout(LISTING_TIMEOUT, listing).await {
                 index.services.clear();
                 for key in all {
-                    index.services.entry(Name::of_service(&key)).or_default().push(key);
+                    index
+                        .services
+                        .entry(Name::of_service(&key))
+                        .or_default()
+                        .push(key);
                 }
             }
             index.made = Some(Instant::now());

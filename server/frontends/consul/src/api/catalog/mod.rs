@@ -48,10 +48,21 @@ struct Deregistration {
 pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -> Reply {
     let given: Registration = read(&api, body).await?;
     if given.checks.len() > MAX_CHECKS {
-        return Err(invalid(format!("a registration may have {MAX_CHECKS} checks; remove some")).into());
+        return Err(invalid(format!(
+            "a registration may have {MAX_CHECKS} checks; remove some"
+        ))
+        .into());
     }
     let (mut operations, node) = (Operations::new(&api, &query), given.node.node.clone());
-    operations.node(if given.skipnodeupdate { Verb::Ensure } else { Verb::Set }, false, given.node)?;
+    operations.node(
+        if given.skipnodeupdate {
+            Verb::Ensure
+        } else {
+            Verb::Set
+        },
+        false,
+        given.node,
+    )?;
     if let Some(service) = given.service {
         operations.service(Verb::Set, false, &node, service)?;
     }
@@ -72,7 +83,11 @@ pub(super) async fn deregister(State(api): State<Api>, query: Query, body: Body)
     let name = node.name.clone();
     let object = match (given.serviceid, given.checkid) {
         (Some(id), _) => Object::Service { id, new: None },
-        (None, Some(id)) => Object::Check { id, service: String::new(), new: ReportedCheck::default() },
+        (None, Some(id)) => Object::Check {
+            id,
+            service: String::new(),
+            new: ReportedCheck::default(),
+        },
         (None, None) => Object::Node(node),
     };
     operations.push(Verb::Delete, None, name, object)?;

@@ -22,7 +22,13 @@ use crate::status::CheckState;
 /// The fields of a check's definition. The first of `KINDS` that it has is its type.
 const KINDS: [&str; 7] = ["HTTP", "TCP", "UDP", "GRPC", "H2PING", "OSService", "TTL"];
 const TEXTS: [&str; 3] = ["Method", "Body", "TLSServerName"];
-const FLAGS: [&str; 5] = ["TLSSkipVerify", "TCPUseTLS", "GRPCUseTLS", "H2PingUseTLS", "DisableRedirects"];
+const FLAGS: [&str; 5] = [
+    "TLSSkipVerify",
+    "TCPUseTLS",
+    "GRPCUseTLS",
+    "H2PingUseTLS",
+    "DisableRedirects",
+];
 const TIMES: [&str; 3] = ["Interval", "Timeout", "DeregisterCriticalServiceAfter"];
 
 #[derive(Default, Deserialize)]
@@ -67,11 +73,27 @@ pub(in crate::api) struct Operations<'a> {
 
 impl<'a> Operations<'a> {
     pub(crate) fn new(api: &'a Api, query: &'a Query) -> Self {
-        Self { api, query, namespace: None, all: Vec::new() }
+        Self {
+            api,
+            query,
+            namespace: None,
+            all: Vec::new(),
+        }
     }
 
-    pub(crate) async fn run(&self, keys: ConsulTxn, is_stale: bool) -> Result<(Outcome, ConsulOutcome), ServiceError> {
-        Box::pin(self.api.consul.transact(&self.query.caller, self.namespace(), &self.all, keys, is_stale)).await
+    pub(crate) async fn run(
+        &self,
+        keys: ConsulTxn,
+        is_stale: bool,
+    ) -> Result<(Outcome, ConsulOutcome), ServiceError> {
+        Box::pin(self.api.consul.transact(
+            &self.query.caller,
+            self.namespace(),
+            &self.all,
+            keys,
+            is_stale,
+        ))
+        .await
     }
 
     fn namespace(&self) -> &str {
@@ -87,12 +109,23 @@ impl<'a> Operations<'a> {
         }
     }
 
-    pub(super) fn push(&mut self, verb: Verb, index: Option<u64>, node: String, object: Object) -> Result<(), Error> {
+    pub(super) fn push(
+        &mut self,
+        verb: Verb,
+        index: Option<u64>,
+        node: String,
+        object: Object,
+    ) -> Result<(), Error> {
         // A node can also be read by its ID.
         if node.is_empty() && verb != Verb::Get {
             return Err(invalid("Must provide node: set Node to its name"));
         }
-        self.all.push(Operation { verb, index, node, object });
+        self.all.push(Operation {
+            verb,
+            index,
+            node,
+            object,
+        });
         Ok(())
     }
 
@@ -113,21 +146,36 @@ impl<'a> Operations<'a> {
         let index = is_cas.then_some(given.modifyindex);
         let node = self.read_node(given)?;
         if verb == Verb::Set && node.address.is_empty() {
-            return Err(invalid("Must provide address: set the node's Address, or SkipNodeUpdate"));
+            return Err(invalid(
+                "Must provide address: set the node's Address, or SkipNodeUpdate",
+            ));
         }
         self.push(verb, index, node.name.clone(), Object::Node(node))
     }
 
-    pub(super) fn service(&mut self, verb: Verb, is_cas: bool, node: &str, given: ServiceDefinition) -> Result<(), Error> {
+    pub(super) fn service(
+        &mut self,
+        verb: Verb,
+        is_cas: bool,
+        node: &str,
+        given: ServiceDefinition,
+    ) -> Result<(), Error> {
         let (id, namespace) = given.catalog_id();
         let namespace = namespace.unwrap_or(self.namespace()).to_owned();
         self.use_namespace(Some(&namespace))?;
         let (id, index) = (id.to_owned(), is_cas.then(|| given.modify_index()));
-        let new = (verb == Verb::Set).then(|| given.external(&namespace).map(Box::new)).transpose()?;
+        let new = (verb == Verb::Set)
+            .then(|| given.external(&namespace).map(Box::new))
+            .transpose()?;
         self.push(verb, index, node.to_owned(), Object::Service { id, new })
     }
 
-    pub(super) fn check(&mut self, verb: Verb, is_cas: bool, given: CheckBody) -> Result<(), Error> {
+    pub(super) fn check(
+        &mut self,
+        verb: Verb,
+        is_cas: bool,
+        given: CheckBody,
+    ) -> Result<(), Error> {
         self.use_namespace(given.namespace.as_deref())?;
         let id = given.checkid.unwrap_or_else(|| given.name.clone());
         if id.is_empty() {
@@ -140,12 +188,24 @@ impl<'a> Operations<'a> {
             name: given.name,
             notes: given.notes,
             output: CheckState::new(given.status, &given.output).output,
-            kind: given.r#type.or(kind.map(|kind| kind.to_lowercase())).unwrap_or_default(),
+            kind: given
+                .r#type
+                .or(kind.map(|kind| kind.to_lowercase()))
+                .unwrap_or_default(),
             definition,
             ..ReportedCheck::default()
         };
-        let object = Object::Check { id, service: given.serviceid, new };
-        self.push(verb, is_cas.then_some(given.modifyindex), given.node, object)
+        let object = Object::Check {
+            id,
+            service: given.serviceid,
+            new,
+        };
+        self.push(
+            verb,
+            is_cas.then_some(given.modifyindex),
+            given.node,
+            object,
+        )
     }
 }
 
@@ -153,8 +213,16 @@ impl<'a> Operations<'a> {
 fn definition(given: Map<String, Value>) -> Result<Map<String, Value>, Error> {
     let mut all = Map::new();
     for (field, value) in given {
-        let among = |names: &[&'static str]| names.iter().copied().find(|name| name.eq_ignore_ascii_case(&field));
-        let is_texts = |one: &Value| one.as_array().is_some_and(|all| all.iter().all(Value::is_string));
+        let among = |names: &[&'static str]| {
+            names
+                .iter()
+                .copied()
+                .find(|name| name.eq_ignore_ascii_case(&field))
+        };
+        let is_texts = |one: &Value| {
+            one.as_array()
+                .is_some_and(|all| all.iter().all(Value::is_string))
+        };
         if let Some(name) = among(&TIMES) {
             let time = duration(name, &value)?;
             all.extend((!time.is_zero()).then(|| (name.to_owned(), go_duration(time).into())));

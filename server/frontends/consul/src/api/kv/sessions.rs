@@ -20,7 +20,11 @@ pub(super) async fn create(
     query: Query,
     body: Body,
 ) -> Reply {
-    let mut session = wire::new_session(&read_body(body, MAX_BODY).await?, &api.node_name, &query.namespace)?;
+    let mut session = wire::new_session(
+        &read_body(body, MAX_BODY).await?,
+        &api.node_name,
+        &query.namespace,
+    )?;
     if !session.checks.is_empty() {
         let (sender, is_local) = (query.sender(&api)?, session.node == *api.node_name);
         Box::pin(api.consul.bind_checks(&sender, &mut session, is_local)).await?;

@@ -16,7 +16,12 @@ use crate::api::error::invalid;
 use crate::api::request::Query;
 use crate::service::Outcome;
 
-pub(super) async fn run(State(api): State<Api>, Extension(service): Extension<Service>, query: Query, body: Body) -> Reply {
+pub(super) async fn run(
+    State(api): State<Api>,
+    Extension(service): Extension<Service>,
+    query: Query,
+    body: Body,
+) -> Reply {
     let is_stale = read_options(&query)?.is_stale;
     let body = read_body(body, service.max_message_bytes()).await?;
     let (mut request, command) = Transaction::parse(&body)?;
@@ -26,17 +31,26 @@ pub(super) async fn run(State(api): State<Api>, Extension(service): Extension<Se
         added.map_err(|error| invalid(format!("operation {position}: {}", error.message())))?;
     }
     let (others, keys) = if request.others.is_empty() {
-        (Outcome(Vec::new()), Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?)
+        (
+            Outcome(Vec::new()),
+            Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?,
+        )
     } else {
         catalog.run(command, is_stale).await?
     };
-    let status = if others.has_failed() || !keys.failures.is_empty() { StatusCode::CONFLICT } else { StatusCode::OK };
+    let status = if others.has_failed() || !keys.failures.is_empty() {
+        StatusCode::CONFLICT
+    } else {
+        StatusCode::OK
+    };
     let mut results = Vec::new();
     for (position, result) in others.0.into_iter().enumerate() {
         results.push(match result {
             Ok(Some(found)) => Ok(Box::pin(catalog.result(position, found)).await),
             Ok(None) => Ok(None),
-            Err(error) if error.code() == ErrorCode::InvalidArgument => Err(error.message().to_owned()),
+            Err(error) if error.code() == ErrorCode::InvalidArgument => {
+                Err(error.message().to_owned())
+            }
             Err(error) => return Err(error.into()),
         });
     }

@@ -86,7 +86,11 @@ impl LockDelay {
 }
 
 /// The session that a body defines, without an ID. An empty body has the defaults.
-pub(crate) fn new_session(body: &[u8], default_node: &str, namespace: &str) -> Result<ConsulSession, Invalid> {
+pub(crate) fn new_session(
+    body: &[u8],
+    default_node: &str,
+    namespace: &str,
+) -> Result<ConsulSession, Invalid> {
     let given: Definition = if body.trim_ascii().is_empty() {
         Definition::default()
     } else {
@@ -94,14 +98,24 @@ pub(crate) fn new_session(body: &[u8], default_node: &str, namespace: &str) -> R
     };
     let reject = |why: &str| Invalid::Request(why.to_owned());
     let of_node = BTreeSet::from_iter(given.checks.iter().chain(&given.nodechecks).flatten());
-    let of_node = of_node.into_iter().filter(|id| *id != AGENT_CHECK).map(|id| (id, "", false));
-    let of_services = given.servicechecks.iter().map(|one| (&one.id, one.namespace.as_str(), true));
-    let checks = Vec::from_iter(of_node.chain(of_services).map(|(id, named, is_of_service)| ConsulSessionCheck {
-        namespace: if named.is_empty() { namespace } else { named }.to_owned(),
-        id: id.clone(),
-        instance: String::new(),
-        is_of_service,
-    }));
+    let of_node = of_node
+        .into_iter()
+        .filter(|id| *id != AGENT_CHECK)
+        .map(|id| (id, "", false));
+    let of_services = given
+        .servicechecks
+        .iter()
+        .map(|one| (&one.id, one.namespace.as_str(), true));
+    let checks = Vec::from_iter(
+        of_node
+            .chain(of_services)
+            .map(|(id, named, is_of_service)| ConsulSessionCheck {
+                namespace: if named.is_empty() { namespace } else { named }.to_owned(),
+                id: id.clone(),
+                instance: String::new(),
+                is_of_service,
+            }),
+    );
     let lock_delay = given
         .lockdelay
         .as_ref()
@@ -175,10 +189,16 @@ pub(crate) struct Session<'a> {
 
 impl<'a> From<&'a ConsulSession> for Session<'a> {
     fn from(session: &'a ConsulSession) -> Self {
-        let of_services = session.checks.iter().filter(|one| one.is_of_service).map(|one| ServiceCheck {
-            id: one.id.clone(),
-            namespace: Some(one.namespace.clone()).filter(|it| it != DEFAULT_NAMESPACE).unwrap_or_default(),
-        });
+        let of_services = session
+            .checks
+            .iter()
+            .filter(|one| one.is_of_service)
+            .map(|one| ServiceCheck {
+                id: one.id.clone(),
+                namespace: Some(one.namespace.clone())
+                    .filter(|it| it != DEFAULT_NAMESPACE)
+                    .unwrap_or_default(),
+            });
         Self {
             id: uuid(session.id.unwrap_or_default()),
             name: &session.name,

@@ -9,7 +9,7 @@ use quorate_server_service::consul::holder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Entry, Invalid, MAX_VALUE, from_value, parse, no_session, session_id, uuid};
+use super::{Entry, Invalid, MAX_VALUE, from_value, no_session, parse, session_id, uuid};
 
 const MAX_OPERATIONS: usize = 64;
 const VERBS: [(&str, Verb); 13] = [
@@ -78,7 +78,9 @@ impl Transaction {
     /// Also returns the command.
     pub(crate) fn parse(body: &[u8]) -> Result<(Self, ConsulTxn), Invalid> {
         let Value::Array(items) = parse(body)? else {
-            return Err(Invalid::Request("the body must be a JSON array of operations".to_owned()));
+            return Err(Invalid::Request(
+                "the body must be a JSON array of operations".to_owned(),
+            ));
         };
         if items.len() > MAX_OPERATIONS {
             return Err(Invalid::TooLarge(format!(
@@ -88,8 +90,13 @@ impl Transaction {
         let (mut keys, mut others, mut operations) = (Vec::new(), Vec::new(), Vec::new());
         for (position, item) in items.into_iter().enumerate() {
             let reject = |why: &str| Invalid::Request(format!("operation {position} {why}"));
-            let is_key = |(name, value): (&String, &Value)| name.eq_ignore_ascii_case("kv") && !value.is_null();
-            if !item.as_object().is_some_and(|fields| fields.iter().any(is_key)) {
+            let is_key = |(name, value): (&String, &Value)| {
+                name.eq_ignore_ascii_case("kv") && !value.is_null()
+            };
+            if !item
+                .as_object()
+                .is_some_and(|fields| fields.iter().any(is_key))
+            {
                 others.push((position, item));
                 continue;
             }
@@ -130,15 +137,27 @@ impl Transaction {
     }
 
     /// `others` has the result or the failure of each operation on the catalog.
-    pub(crate) fn response<'a>(&self, outcome: &'a ConsulOutcome, others: Vec<Result<Option<Value>, String>>) -> impl Serialize + use<'a> {
-        let named = (0..).zip(&outcome.results).filter(|(_, kv)| str::from_utf8(&kv.key).is_ok());
+    pub(crate) fn response<'a>(
+        &self,
+        outcome: &'a ConsulOutcome,
+        others: Vec<Result<Option<Value>, String>>,
+    ) -> impl Serialize + use<'a> {
+        let named = (0..)
+            .zip(&outcome.results)
+            .filter(|(_, kv)| str::from_utf8(&kv.key).is_ok());
         let mut results = Vec::from_iter(named.map(|(number, kv)| {
             let operation = outcome.result_ends.partition_point(|end| *end <= number);
-            (self.keys.get(operation).map_or(0, |one| one.0), Returned::Key(kv.into()))
+            (
+                self.keys.get(operation).map_or(0, |one| one.0),
+                Returned::Key(kv.into()),
+            )
         }));
         let mut errors = Vec::from_iter(outcome.failures.iter().filter_map(|failure| {
             let (position, verb, operation) = self.keys.get(failure.operation as usize)?;
-            Some(Failed { op_index: *position, what: describe(*verb, operation, failure) })
+            Some(Failed {
+                op_index: *position,
+                what: describe(*verb, operation, failure),
+            })
         }));
         for (&(op_index, _), result) in self.others.iter().zip(others) {
             match result {
@@ -149,7 +168,9 @@ impl Transaction {
         results.sort_by_key(|(position, _)| *position);
         errors.sort_by_key(|one| one.op_index);
         Response {
-            results: errors.is_empty().then(|| results.into_iter().map(|(_, one)| one).collect()),
+            results: errors
+                .is_empty()
+                .then(|| results.into_iter().map(|(_, one)| one).collect()),
             errors: Some(errors).filter(|errors| !errors.is_empty()),
         }
     }
