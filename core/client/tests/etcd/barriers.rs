@@ -254,7 +254,7 @@ async fn waits_outlast_a_restart_of_the_server() {
     let leaving = tokio::spawn(one.unwrap().leave(None));
     until_keys(&client, "pair/waiters/", 1).await;
 
-    etcd.kill();
+    etcd.kill().await;
     let done = tokio::spawn(run.unwrap().done());
     let also_leaving = tokio::spawn(two.unwrap().leave(None));
     etcd.run().await;

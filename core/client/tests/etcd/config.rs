@@ -132,7 +132,7 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
     assert_eq!(text(&config, "n").as_deref(), Some("3"));
     let running = plain.config("app").open().await.unwrap();
     drop(config);
-    etcd.kill();
+    etcd.kill().await;
     until(|| running.freshness().state == CacheState::Stale).await;
     let patient = builder.request_timeout(Duration::from_secs(600));
     let config = soon(open(&patient.build().unwrap())).await.unwrap();

@@ -45,7 +45,7 @@ async fn leaders_follow_one_another_and_observers_see_each() {
 
     let campaign = tokio::spawn(async move { two.election("e").campaign("second").await });
     until_in_line(&one, "e", 2).await;
-    etcd.kill();
+    etcd.kill().await;
     etcd.run().await;
     assert!(!campaign.is_finished());
     first.resign().await.unwrap();

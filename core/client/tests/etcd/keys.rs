@@ -81,7 +81,7 @@ async fn a_watch_survives_a_killed_server_without_gap_or_duplicate() {
     for n in 0..5 {
         client.put("k/a", n.to_string()).await.unwrap();
     }
-    etcd.kill();
+    etcd.kill().await;
     etcd.run().await;
     for n in 5..10 {
         client.put("k/a", n.to_string()).await.unwrap();
@@ -174,7 +174,7 @@ async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
         (lease.ttl(), &["k".into()][..])
     );
     // Longer than it would live by itself, also over a restart.
-    etcd.kill();
+    etcd.kill().await;
     etcd.run().await;
     tokio::time::sleep(lease.ttl() * 2).await;
     assert!(!lease.is_lost());

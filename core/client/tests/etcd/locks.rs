@@ -135,7 +135,7 @@ async fn a_waiter_survives_a_killed_server_and_a_deleted_key_is_a_lost_lock() {
     let guard = one.lock("l").acquire().await.unwrap();
     let waiting = tokio::spawn(two.lock("l").acquire());
     until_in_line(&one, "l", 2).await;
-    etcd.kill();
+    etcd.kill().await;
     etcd.run().await;
     assert_eq!(in_line(&one, "l").await, 2);
     assert!(!guard.is_lost() && !waiting.is_finished());

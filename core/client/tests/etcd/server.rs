@@ -93,7 +93,14 @@ impl Etcd {
         output.unwrap().stdout.starts_with(b"etcd Version: 3.5.1\n")
     }
 
-    pub(crate) fn kill(&mut self) {
+    /// A single etcd 3.5.1 acknowledges a write before its log has it (etcd-io/etcd#14370). It applies the next one only
+    /// afterwards, so a write that changes nothing goes last.
+    pub(crate) async fn kill(&mut self) {
+        self.client().delete("absent").await.unwrap();
+        self.end();
+    }
+
+    fn end(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
             child.wait().unwrap();
@@ -190,7 +197,7 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        self.kill();
+        self.end();
     }
 }
 
