@@ -32,6 +32,8 @@ class Judge:
             except Failed:
                 pass
             except Exception as failure:
+                # The plan raises it only after its current step.
+                print(time.strftime("%H:%M:%S"), check.__name__, "found", failure, flush=True)
                 self.failure = self.failure or failure
                 return
 
