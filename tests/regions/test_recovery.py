@@ -100,3 +100,29 @@ def test_both_directions_follow_a_new_member_that_is_forced_into_a_cluster_and_r
     register(new.start().wait(), "shop", B)
     expect(us, "shop", B)
     expect(new, "cart", C)
+
+
+def test_a_member_that_has_not_applied_a_link_yet_keeps_its_copies(servers):
+    eu, (current, lagging, *others) = region(servers, "eu")[0], region(servers, "us", size=4)
+    # Enough that the lagging member leads the slots of some.
+    services = [f"shop{number}" for number in range(24)]
+    for service in services:
+        register(eu, service, A)
+    lagging.quorate("get", "any", check=False)
+    lagging.stop()
+    link(current, "import", "-", "--no-wait", stdin=link(eu, "export", "us", "*/*", "--new-token").stdout)
+    # Without a leader, the link's entry cannot reach the lagging member.
+    current.stop()
+    for member in others:
+        member.kill()
+    current.start().wait(quorum=False)
+    for service in services:
+        expect(current, service, A, origin="region:eu")
+    lagging.start().wait(quorum=False)
+
+    def has_audited():
+        done = "keeping the copies" in lagging.output()
+        assert [service for service in services if not listed(current, service, "region:eu")] == []
+        return done
+
+    until("the lagging member has found the copies", has_audited)

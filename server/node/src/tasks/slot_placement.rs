@@ -22,7 +22,7 @@ pub fn hand_over(catalog: &Catalog, registry: &Registry) {
     }
     registry.set_overrides(catalog::overrides(catalog));
     registry.set_updates(catalog::updates::all(catalog));
-    registry.set_region(links::region(catalog), links::imported_regions(catalog));
+    registry.set_region(links::region(catalog));
 }
 
 /// Does that with every change, and removes the updates of departed instances, until this future is dropped.

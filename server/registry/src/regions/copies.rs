@@ -1,6 +1,7 @@
 //! The instances of other regions. The leader of a slot is the owner node of its copies, and they replicate like any
 //! other instance. They have limits of their own, so a link cannot keep a local instance from registering.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -261,42 +262,44 @@ impl Plane {
         ))
     }
 
-    /// Notes if another node has changed a slot's copies. Returns its services that have copies from a region which is
-    /// not linked.
-    pub(super) fn audit_slot(&self, number: u16) -> Vec<(Arc<ServiceKey>, String)> {
+    /// Notes if another node has changed a slot's copies. Returns the regions that they are from.
+    pub(super) fn audit_slot(&self, number: u16) -> BTreeSet<String> {
         let mut slot = self.slots.lock_number(number);
-        let state = self.regions.state.read();
-        let (mut has_drifted, mut unlinked) = (false, Vec::new());
-        for service in slot.services_mut().filter(|it| it.copies.is_some()) {
-            let key = Arc::clone(service.key());
-            let copies = service.copies.get_or_insert_default();
+        let (mut has_drifted, mut regions) = (false, BTreeSet::new());
+        for copies in slot.services_mut().filter_map(|it| it.copies.as_mut()) {
             has_drifted |= std::mem::replace(&mut copies.imported, copies.digest) != copies.digest;
             for (region, _) in &copies.by_region {
-                let region = String::from_utf8_lossy(region);
-                if !state.linked.iter().any(|it| *it == region) {
-                    unlinked.push((Arc::clone(&key), region.into_owned()));
-                }
+                regions.insert(String::from_utf8_lossy(region).into_owned());
             }
         }
         slot.drifts += u32::from(has_drifted);
-        unlinked
+        regions
+    }
+
+    fn slots_with_own_copies(&self) -> impl Iterator<Item = u16> {
+        let (routes, me) = (self.nodes.routes(), self.options.member_id);
+        (0..SLOTS).filter(move |number| routes.of(*number).leader == Some(me))
     }
 }
 
 impl Registry {
-    /// In the slots that this node leads, removes the copies of regions that are not linked, and has the imports read a
-    /// slot again if another node has changed its copies. It looks at every service, but not at its instances.
-    pub fn audit_copies(&self) {
+    /// Has the imports read a slot again if this node leads it and another node has changed its copies. Returns the
+    /// regions that have copies in those slots. It looks at every service, but not at its instances.
+    pub fn audit_copies(&self) -> BTreeSet<String> {
         let plane = &self.plane;
-        if plane.regions.state.read().linked.is_empty() && plane.copy_count() == 0 {
-            return;
+        if plane.regions.imports.lock().is_empty() && plane.copy_count() == 0 {
+            return BTreeSet::new();
         }
-        let routes = plane.nodes.routes();
-        for number in 0..SLOTS {
-            if routes.of(number).leader == Some(plane.options.member_id) {
-                for (key, region) in plane.audit_slot(number) {
-                    plane.remove_copies(&key, &region, RemovalReason::Operator);
-                }
+        let slots = plane.slots_with_own_copies();
+        slots.flat_map(|number| plane.audit_slot(number)).collect()
+    }
+
+    /// Removes the copies of a region that is no longer linked, in the slots that this node leads.
+    pub fn remove_unlinked(&self, region: &str) {
+        let plane = &self.plane;
+        for number in plane.slots_with_own_copies() {
+            for (key, _) in plane.copied_services(number, region) {
+                plane.remove_copies(&key, region, RemovalReason::Operator);
             }
         }
     }

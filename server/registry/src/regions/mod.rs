@@ -41,8 +41,6 @@ pub(crate) struct Regions {
 #[derive(Default)]
 struct State {
     settings: Option<v1::RegionSettings>,
-    /// The regions that are imported.
-    linked: Vec<String>,
     drained: u8,
     /// When `drained` last moved, or got a new target; on the lease clock.
     moved_at: u64,
@@ -81,9 +79,9 @@ impl Regions {
 }
 
 impl Registry {
-    /// Sets the cluster's region, and the regions that it imports. A node that starts during a drain goes straight to
-    /// its end. It may look at every service.
-    pub fn set_region(&self, settings: Option<v1::RegionSettings>, linked: Vec<String>) {
+    /// Sets the cluster's region. A node that starts during a drain goes straight to its end.
+    /// It may look at every service.
+    pub fn set_region(&self, settings: Option<v1::RegionSettings>) {
         let (plane, mut state) = (&self.plane, self.plane.regions.state.write());
         let before = state.drained;
         if state.settings.is_none() {
@@ -95,7 +93,6 @@ impl Registry {
         if state.settings != settings {
             (state.settings, state.moved_at) = (settings, now);
         }
-        state.linked = linked;
         state.advance(now);
         let has_moved = state.drained != before;
         drop(state);

@@ -140,11 +140,7 @@ impl Simulation {
         let (link, (home, other)) = (&mut self.links[index], LINKS[index]);
         for to in (0..SIZES[other]).filter(|to| self.clusters[other].is_up(*to)) {
             let registry = &self.clusters[other].world(to).registry;
-            let linked = LINKS.iter().filter(|it| it.1 == other);
-            registry.set_region(
-                Some(Default::default()),
-                linked.map(|it| NAMES[it.0].to_owned()).collect(),
-            );
+            registry.set_region(Some(Default::default()));
             registry.audit_copies();
             let import = (link.imports.entry(to))
                 .or_insert_with(|| registry.import(NAMES[home], Duration::from_millis(KEEP)));

@@ -135,29 +135,52 @@ async fn store_home(
 /// Runs each import, and starts it again when an operator changes it.
 async fn supervise(member: Member, registry: Registry, server: Handle) {
     let (mut catalog, mut tasks) = (member.store().catalog(), Vec::<Running>::new());
-    let mut audits = interval(AUDIT_INTERVAL);
-    audits.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let audits = audit(member.clone(), registry.clone(), server.clone());
+    let _audits = AbortOnDropHandle::new(tokio::spawn(audits));
     catalog.mark_changed();
-    loop {
-        tokio::select! {
-            biased;
-            Ok(()) = catalog.changed() => {
-                let current = catalog.borrow().clone();
-                let wanted = links::imports(&current);
-                let is_wanted = |it: &Running| wanted.iter().any(|one| links::has_same_settings(one, &it.document));
-                for task in Vec::from_iter(tasks.extract_if(.., |it| !is_wanted(it))) {
-                    task.following.abort();
-                    drop(task.following.await);
-                }
-                for one in wanted {
-                    match tasks.iter_mut().find(|it| links::has_same_settings(&one, &it.document)) {
-                        Some(task) => task.update(one.home),
-                        None => tasks.push(Running::start(one, &member, &registry, &server)),
-                    }
-                }
-            }
-            _ = audits.tick() => registry.audit_copies(),
+    while catalog.changed().await.is_ok() {
+        let current = catalog.borrow().clone();
+        let wanted = links::imports(&current);
+        let is_wanted = |it: &Running| {
+            wanted
+                .iter()
+                .any(|one| links::has_same_settings(one, &it.document))
+        };
+        for task in Vec::from_iter(tasks.extract_if(.., |it| !is_wanted(it))) {
+            task.following.abort();
+            drop(task.following.await);
         }
+        for one in wanted {
+            match tasks
+                .iter_mut()
+                .find(|it| links::has_same_settings(&one, &it.document))
+            {
+                Some(task) => task.update(one.home),
+                None => tasks.push(Running::start(one, &member, &registry, &server)),
+            }
+        }
+    }
+}
+
+/// Finds the copies that other nodes have changed, and removes those of regions that are no longer linked.
+async fn audit(member: Member, registry: Registry, server: Handle) {
+    let is_unlinked =
+        |region: &String| !links::imported_regions(&member.catalog()).contains(region);
+    loop {
+        for region in registry.audit_copies().into_iter().filter(is_unlinked) {
+            // A member that lags, as a new one does, gets the copies before the entry that adds their link.
+            let member = member.clone();
+            let barrier = server.spawn(async move { member.read_barrier().await });
+            if !matches!(barrier.await, Ok(Ok(()))) {
+                tracing::info!(
+                    region,
+                    "keeping the copies of an unknown link until there is a quorum"
+                );
+            } else if is_unlinked(&region) {
+                registry.remove_unlinked(&region);
+            }
+        }
+        sleep(AUDIT_INTERVAL).await;
     }
 }
 
