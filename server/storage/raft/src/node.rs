@@ -35,7 +35,7 @@ use crate::propose::{Gathering, Proposer};
 use crate::routing::{Leader, Route, Routing};
 use crate::status::{self, NodeMetrics, NodeStatus};
 use crate::types::Raft;
-use crate::vigil::Contact;
+use crate::vigil::{Contact, Evidence};
 
 /// A member of the cluster, running. A cheap handle.
 ///
@@ -57,6 +57,7 @@ struct Inner {
     routing: Routing,
     asker: Asker,
     contact: Contact,
+    evidence: Evidence,
     aside: Aside,
     removal: Removal,
     /// Who belongs to the cluster, as applied.

@@ -38,6 +38,12 @@ pub trait Peers: Send + Sync + 'static {
         None
     }
 
+    /// Tries new connections to a member, and returns whether all its addresses refuse them, as they do when its host is
+    /// up and its process is not.
+    fn refuses_connections(&self, _id: u64) -> BoxFuture<'static, bool> {
+        std::future::ready(false).boxed()
+    }
+
     /// Sends a request to a member, and returns its answer.
     ///
     /// The request is behind those sent to that member before, and arrives behind them or not at all, from the
@@ -94,6 +100,14 @@ impl Peers for Attentive {
 
     fn part(&self, id: u64) {
         self.peers.part(id);
+    }
+
+    fn connected_for(&self, id: u64) -> Option<Duration> {
+        self.peers.connected_for(id)
+    }
+
+    fn refuses_connections(&self, id: u64) -> BoxFuture<'static, bool> {
+        self.peers.refuses_connections(id)
     }
 
     fn call(&self, id: u64, request: PeerRequest) -> PeerCall {

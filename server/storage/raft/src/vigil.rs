@@ -6,6 +6,9 @@
 //! out the longest election timeout, as the leader's lease, and then its own: twice what was asked for. So its
 //! settings are chosen for their second meanings, and its timers only stand behind these.
 
+mod evidence;
+mod failover;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +19,8 @@ use quorate_wal::DiskTimer;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::evidence::Evidence;
+pub(crate) use self::failover::{Failover, end_lease_of};
 use crate::config::Timing;
 use crate::leadership::is_sole_voter;
 use crate::types::Raft;

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use quorate_proto::log::Vote;
 
-use crate::leadership::Leadership;
+use crate::leadership::{Leadership, is_majority};
 use crate::types::Membership;
 
 /// A question of the leader to its voters, and who has agreed.
@@ -92,10 +92,8 @@ impl Confirmation {
 
     /// Whether it is a majority if these agree too: of each set of voters, while their change is under way.
     pub(super) fn would_suffice(&self, more: &[u64]) -> bool {
-        let sets = self.membership.get_joint_config();
-        sets.iter().all(|voters| {
-            let agree = |id: &&u64| self.agreed.contains(id) || more.contains(id);
-            voters.iter().filter(agree).count() > voters.len() / 2
+        is_majority(&self.membership, |id| {
+            self.agreed.contains(id) || more.contains(id)
         })
     }
 

@@ -16,7 +16,7 @@ use crate::peers::{PeerAnswer, PeerRequest, WireVote};
 use crate::propose::{self, unanswered_to_wire};
 use crate::routing::Route;
 use crate::types::{LeaderId, TypeConfig};
-use crate::{encoding, snapshot};
+use crate::{encoding, snapshot, vigil};
 
 impl Node {
     /// Why a request of that member is not to be answered, if so: it was removed, or is none. To be asked before
@@ -48,6 +48,13 @@ impl Node {
         );
         let message = "the sender is not a known member of this cluster";
         (!is_raft && !asks_to_join).then(|| refusal(RefusalReason::Stranger, message))
+    }
+
+    /// Notes that a member has a stream of requests to this one, until the result is dropped. A leader with such a
+    /// stream is replaced only after the election timeout.
+    #[must_use]
+    pub fn stream_from(&self, member: u64) -> impl Send + use<> {
+        self.inner.evidence.stream_from(member)
     }
 
     /// Answers another member. Requests of one member must be given in the order they were sent, and each answer
@@ -213,7 +220,10 @@ impl Inner {
             Ok(request) => request,
             Err(error) => return Ok(invalid(error)),
         };
-        let answer = self.raft.pre_vote(request).await.map_err(stopped)?;
+        let ended = vigil::end_lease_of(&self.raft, request.vote.leader_id).boxed();
+        ended.await.map_err(stopped)?;
+        let mut answer = self.raft.pre_vote(request.clone()).await.map_err(stopped)?;
+        answer.vote_granted |= self.evidence.grants(&request, &answer);
         Ok(PeerAnswer::Vote(messages::vote_answer_to_wire(&answer)))
     }
 

@@ -33,7 +33,7 @@ use crate::propose::{self, Backlog, Proposer};
 use crate::routing::Route;
 use crate::trim::{self, Receivers};
 use crate::types::{Membership, Raft};
-use crate::vigil::{self, Contact};
+use crate::vigil::{self, Contact, Evidence, Failover};
 
 /// How long a single voter may take to elect itself. It needs a few writes to the log.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
@@ -194,6 +194,18 @@ pub(super) fn recover(
             contact.clone(),
             timing.clone(),
         ));
+        let evidence = Evidence::default();
+        let failover = Failover {
+            raft: raft.clone(),
+            member_id: config.member_id,
+            log: log.clone(),
+            peers: Arc::clone(&peers),
+            contact: contact.clone(),
+            evidence: evidence.clone(),
+            aside: aside.route(),
+            timing: timing.clone(),
+        };
+        tokio::spawn(failover.run(routing.clone()));
         let disks = [config.log_timer.clone(), config.store_timer.clone()];
         tokio::spawn(vigil::beat(
             raft.clone(),
@@ -241,6 +253,7 @@ pub(super) fn recover(
             routing,
             asker,
             contact,
+            evidence,
             aside,
             removal,
             rolls,

@@ -1,0 +1,65 @@
+//! A member's evidence that its leader's process is gone; see [`failover`](super::failover).
+
+use std::sync::Arc;
+
+use openraft::raft::{VoteRequest, VoteResponse};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::types::{TypeConfig, Vote};
+
+/// A cheap handle.
+#[derive(Clone, Default)]
+pub(crate) struct Evidence {
+    /// The sender of each open stream to this member.
+    streams: watch::Sender<Vec<u64>>,
+    /// The vote of the leader whose process is gone.
+    gone: Arc<Mutex<Option<Vote>>>,
+}
+
+/// Counts as an open stream from a member until it is dropped.
+pub(crate) struct OpenStream {
+    streams: watch::Sender<Vec<u64>>,
+    from: u64,
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.streams.send_modify(|streams| {
+            if let Some(position) = streams.iter().position(|from| *from == self.from) {
+                streams.swap_remove(position);
+            }
+        });
+    }
+}
+
+impl Evidence {
+    pub(crate) fn stream_from(&self, from: u64) -> OpenStream {
+        let streams = self.streams.clone();
+        streams.send_modify(|streams| streams.push(from));
+        OpenStream { streams, from }
+    }
+
+    /// Waits until a member has an open stream to this one, or until it has none.
+    pub(super) async fn until_stream(&self, from: u64, is_open: bool) {
+        let mut streams = self.streams.subscribe();
+        // The sender lives as long as self.
+        let _ = streams.wait_for(|all| all.contains(&from) == is_open).await;
+    }
+
+    pub(super) fn set_gone(&self, leader: Option<Vote>) {
+        *self.gone.lock() = leader;
+    }
+
+    /// Whether to grant a failover's pre-vote that openraft has rejected only for the lease of a leader that is gone.
+    pub(crate) fn grants(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+        own: &VoteResponse<TypeConfig>,
+    ) -> bool {
+        request.leadership_transfer
+            && *self.gone.lock() == Some(own.vote)
+            && request.vote.leader_id.term > own.vote.leader_id.term
+            && request.last_log_id >= own.last_log_id
+    }
+}
