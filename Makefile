@@ -9,7 +9,7 @@ $(error make cannot build in "$(CURDIR)"; move the checkout to a path without sp
 endif
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-availability bench-bridge bench-console bench-load,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-console bench-huge bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
@@ -301,7 +301,7 @@ fuzzer:
 
 # Optimized builds and benchmarks
 
-.PHONY: bench bench-availability bench-console bench-load release dist
+.PHONY: bench bench-aged bench-availability bench-console bench-huge bench-load release dist
 
 # More arguments for the benchmark, such as --only picks,locks,memory.
 BENCH ?=
@@ -320,12 +320,22 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call 
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
 		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --rnacos $(RNACOS) --eureka $(INTEROP_DIR)/eureka-server --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
-	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load))
+	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load && $(MAKE) PROFILE=$(PROFILE) bench-aged))
 
 # More arguments for the load from etcd's Go client, such as -only large.
 LOAD ?=
-bench-load: $(filter target/etcd-%,$(ETCD)) $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
+bench-load bench-aged bench-huge: $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
+bench-load: $(filter target/etcd-%,$(ETCD))
 	$(ETCD_DIR)/go-load -quorate $(QUORATE) -etcd $(ETCD) $(LOAD)
+
+# More arguments for the aged and the huge store, such as -mb 4000. Their files are in target/, because /tmp may be in memory.
+STORE ?=
+STORE_LOAD = TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(ETCD_DIR)/go-load -quorate $(QUORATE) -turns 1
+bench-aged: $(filter target/etcd-%,$(ETCD))
+	$(STORE_LOAD) -etcd $(ETCD) -only sizes,aged $(STORE)
+
+bench-huge:
+	$(STORE_LOAD) -only huge $(STORE)
 
 bench-availability: server python
 	QUORATE_BINARY=$(abspath $(QUORATE)) $(INSTALLATION)/availability.py

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"time"
 
@@ -16,18 +18,26 @@ func largeKey(number int) string {
 	return fmt.Sprintf("%s%08x", largePrefix, uint32(number)*2654435761)
 }
 
-// list reads all keys at one revision, page by page.
-func list(client *clientv3.Client, pageKeys int64) {
-	listed, revision := 0, int64(0)
+// list reads all `count` keys at one revision, page by page; revision 0 is the newest. It returns that revision and a checksum.
+func list(client *clientv3.Client, count int, pageKeys, revision int64, options ...clientv3.OpOption) (int64, uint32) {
+	listed, sum := 0, crc32.NewIEEE()
+	options = append(options, clientv3.WithRange(clientv3.GetPrefixRangeEnd(largePrefix)), clientv3.WithLimit(pageKeys))
 	for from, more := largePrefix, true; more; {
-		page := must(client.Get(background, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(largePrefix)),
-			clientv3.WithLimit(pageKeys), clientv3.WithRev(revision)))
+		page := must(client.Get(background, from, append(options, clientv3.WithRev(revision))...))
+		for _, kv := range page.Kvs {
+			fmt.Fprintf(sum, "%s %d %d %d ", kv.Key, kv.CreateRevision, kv.ModRevision, kv.Version)
+			sum.Write(kv.Value)
+		}
 		listed += len(page.Kvs)
-		revision, more, from = page.Header.Revision, page.More, string(page.Kvs[len(page.Kvs)-1].Key)+"\x00"
+		revision = cmp.Or(revision, page.Header.Revision)
+		if more = page.More; more {
+			from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
+		}
 	}
-	if listed != *keys {
-		panic(fmt.Sprintf("listed %d of %d keys", listed, *keys))
+	if listed != count {
+		fail("listed %d of %d keys", listed, count)
 	}
+	return revision, sum.Sum32()
 }
 
 // large writes each key twice with 2 KiB, and measures what a large Kubernetes cluster waits for.
@@ -48,8 +58,8 @@ func large(binary string) []figure {
 	isCurrent := func(response *clientv3.GetResponse) bool { return response.Header.Revision >= newest }
 	memory := first.procField("status", "RssAnon:", 0) / 1024
 	// Kubernetes lists in pages of 500 keys for its clients, and of 10,000 for its caches.
-	_, smallPages := c.measure(func() { list(client, 500) })
-	_, largePages := c.measure(func() { list(client, 10_000) })
+	_, smallPages := c.measure(func() { list(client, *keys, 500, 0) })
+	_, largePages := c.measure(func() { list(client, *keys, 10_000, 0) })
 	saving, _ := c.measure(func() {
 		snapshot := must(client.Snapshot(background))
 		defer snapshot.Close()

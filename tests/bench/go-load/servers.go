@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,7 +19,9 @@ import (
 
 const (
 	connections = 8
-	timeout     = 5 * time.Minute
+	timeout     = 20 * time.Minute
+	// No part reaches this quota. etcd maps as much address space.
+	quota = 128 << 30
 )
 
 var background = context.Background()
@@ -27,7 +29,7 @@ var background = context.Background()
 // A member is one server process. It is killed when this program ends.
 type member struct {
 	binary, name, directory, clientURL, peerURL string
-	command                                     *exec.Cmd
+	command                                     *process
 }
 
 type cluster []*member
@@ -47,7 +49,7 @@ func (c *cluster) add(binary string) *member {
 	added := &member{
 		binary:    binary,
 		name:      fmt.Sprint("m", len(*c)),
-		directory: must(os.MkdirTemp("", "quorate-load-")),
+		directory: must(os.MkdirTemp(scratch.directory, "member-")),
 		clientURL: freeURL(),
 		peerURL:   freeURL(),
 	}
@@ -70,19 +72,16 @@ func startCluster(binary string, size int) cluster {
 	return c
 }
 
-func (m *member) start(c cluster, state string) {
+func (m *member) start(c cluster, state string, flags ...string) {
 	var peers []string
 	for _, peer := range c {
 		peers = append(peers, peer.name+"="+peer.peerURL)
 	}
-	m.command = exec.Command(m.binary, "--name", m.name, "--data-dir", m.directory+"/data", "--log-level", "error",
+	m.command = startProcess(m.binary, append(flags, "--name", m.name, "--data-dir", m.directory+"/data", "--log-level", "error",
 		"--listen-client-urls", m.clientURL, "--advertise-client-urls", m.clientURL,
 		"--listen-peer-urls", m.peerURL, "--initial-advertise-peer-urls", m.peerURL,
 		"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", state,
-		"--quota-backend-bytes", fmt.Sprint(8<<30))
-	m.command.Stderr = os.Stderr
-	m.command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	check(m.command.Start())
+		"--quota-backend-bytes", fmt.Sprint(quota))...)
 }
 
 func (m *member) kill() {
@@ -90,8 +89,7 @@ func (m *member) kill() {
 	if *gentle {
 		signal = syscall.SIGTERM
 	}
-	check(m.command.Process.Signal(signal))
-	_ = m.command.Wait() // It reports the signal.
+	m.command.stop(signal)
 }
 
 func (c *cluster) remove() {
@@ -126,19 +124,41 @@ func (m *member) await(key string, done func(*clientv3.GetResponse) bool, option
 	}
 }
 
-// leaderClients connects to the leader several times.
-func (c cluster) leaderClients() []*clientv3.Client {
-	for _, m := range c {
-		clients := []*clientv3.Client{m.connect()}
-		if status := must(clients[0].Status(background, m.clientURL)); status.Leader == status.Header.MemberId {
-			for len(clients) < connections {
-				clients = append(clients, m.connect())
+func (m *member) status() *clientv3.StatusResponse {
+	client := m.connect()
+	defer client.Close()
+	return must(client.Status(background, m.clientURL))
+}
+
+func (c cluster) leader() (leader *member) {
+	until("a leader", func() error {
+		for _, leader = range c {
+			if status := leader.status(); status.Leader == status.Header.MemberId {
+				return nil
 			}
-			return clients
 		}
-		clients[0].Close()
+		return errors.New("no member is the leader")
+	})
+	return leader
+}
+
+// leaderClients connects to the leader several times.
+func (c cluster) leaderClients() (clients []*clientv3.Client) {
+	for leader := c.leader(); len(clients) < connections; {
+		clients = append(clients, leader.connect())
 	}
-	panic("no member is the leader")
+	return clients
+}
+
+// until repeats `attempt` until it succeeds, for at most a minute.
+func until(awaited string, attempt func() error) {
+	begin := time.Now()
+	for err := attempt(); err != nil; err = attempt() {
+		if time.Since(begin) > time.Minute {
+			fail("timed out waiting for %s: %v", awaited, err)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
 }
 
 func closeAll(clients []*clientv3.Client) {
