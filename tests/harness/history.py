@@ -8,12 +8,15 @@ from servers import until
 
 QUOTA = 2 << 20
 #: Takes 1/64 of the quota.
-VALUE = base64.b64encode(b"x" * 30_000).decode()
+VALUE = base64.b64encode(b"x" * 32_700).decode()
+
+
+def gauge(server, name):
+    return int(re.search(rf"^quorate_store_{name} (\d+)$", server.http("/metrics")[1], re.MULTILINE)[1])
 
 
 def used(server):
-    sizes = re.findall(r"^quorate_store_(?:stored|index)_bytes (\d+)$", server.http("/metrics")[1], re.MULTILINE)
-    return sum(map(int, sizes))
+    return gauge(server, "used_bytes")
 
 
 def put(server, key="key"):

@@ -157,9 +157,11 @@ async fn observe(
     })
 }
 
-/// The length of a member's store file. An older release reports it only as `dbSize`.
+/// The disk space of a member's store file. An older release reports only its length, or only `dbSize`.
 pub(super) fn file_bytes(report: &MemberReport) -> Option<u64> {
-    (report.file_bytes > 0).then_some(report.file_bytes)
+    [report.file_disk_bytes, report.file_bytes]
+        .into_iter()
+        .find(|bytes| *bytes > 0)
 }
 
 fn body<T>(result: Result<T, ServiceError>) -> Result<T, String> {

@@ -62,6 +62,7 @@ pub(super) fn member_options(
             lists_future_voters: config.from_etcd,
             awaits_publication: config.from_etcd,
             awaits_disarm: config.from_etcd,
+            quota_omits_index: config.from_etcd,
             sends_etcd_snapshots: config.from_etcd,
         },
         max_answer_bytes: config.max_answer_bytes,

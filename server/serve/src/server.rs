@@ -23,9 +23,9 @@ use quorate_server_node::member::traffic::Traffic;
 use quorate_server_node::peers;
 use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
-    alert_delivery, alert_rules, auth_copy, cluster_version, compaction, config_releases,
-    corruption_check, credentials, disk_watch, installation, lease_expiry, lock_delays,
-    peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
+    alert_delivery, alert_rules, auth_copy, auto_defrag, cluster_version, compaction,
+    config_releases, corruption_check, credentials, disk_watch, installation, lease_expiry,
+    lock_delays, peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
     registry_replication, registry_rights, rollouts, silence_expiry, slot_placement, traffic,
     v2_upkeep, voter_warning,
 };
@@ -214,6 +214,10 @@ impl Server {
         keepers.spawn(compaction::near_quota::compact(
             member.clone(),
             config.near_quota,
+        ));
+        keepers.spawn(auto_defrag::defragment(
+            member.clone(),
+            config.auto_defrag_after,
         ));
         if let Some(retention) = config.auto_compaction {
             keepers.spawn(compaction::compact(member.clone(), retention));

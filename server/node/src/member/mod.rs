@@ -4,6 +4,7 @@ mod auth;
 mod catalog_turn;
 pub mod configs;
 mod consul;
+mod defragment;
 
 pub(crate) mod disk;
 mod downgrade;
@@ -144,6 +145,8 @@ pub struct EtcdBehaviour {
     pub awaits_publication: bool,
     /// Whether the `NOSPACE` alarm waits a while for an `alarm disarm` before it clears itself.
     pub awaits_disarm: bool,
+    /// Whether the quota leaves out the memory of the index.
+    pub quota_omits_index: bool,
     /// `Maintenance.Snapshot` sends etcd's file format.
     pub sends_etcd_snapshots: bool,
 }
@@ -175,6 +178,8 @@ struct Inner {
     pulse: Pulse,
     /// The latest sample: a disk that hangs must not hold up those who ask.
     disk_free: parking_lot::Mutex<disk::FreeSpace>,
+    /// Its one permit is held during a defragmentation.
+    defragmentation: tokio::sync::Semaphore,
     next_lease_id: AtomicI64,
     /// Whether requests are rejected until the users and roles are known to be current.
     awaits_users: AtomicBool,
@@ -232,6 +237,7 @@ impl Member {
             stopping,
             draining: CancellationToken::new(),
             pulse: Pulse::new(),
+            defragmentation: tokio::sync::Semaphore::new(1),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             awaits_users: AtomicBool::new(false),
             auth: std::sync::OnceLock::new(),

@@ -1,4 +1,4 @@
-//! Whether there is room for more: the store's size on disk and in memory against the quota, and free disk space.
+//! A member's space, for all that report or decide on it: the store against the quota, its file, and the free disk.
 
 use std::fmt;
 
@@ -8,16 +8,28 @@ use quorate_store::Store;
 
 use crate::member::{Member, disk};
 
+/// A copy of the store stays this far above the reserve: a log segment and a flush can take as much at once.
+const COPY_HEADROOM: u64 = 96 << 20;
+
+/// What the memory of the index counts toward.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum IndexCounts {
+    #[default]
+    Alarm,
+    /// The cluster began with a release that did not count the index, and may hold more than the quota with it.
+    Warning,
+    /// As in etcd, so that data which fits etcd's quota fits this one.
+    Nothing,
+}
+
 /// What is used, and what there is.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Space {
     /// The keys and values on disk, with their history.
     pub stored: u64,
     /// The memory of the index over them.
     pub index: u64,
-    /// The cluster began with a release that did not count the index, and may hold more than the quota by today's
-    /// count. So the index counts toward the warning, but not toward the alarm.
-    pub(crate) is_upgraded: bool,
+    index_counts: IndexCounts,
     /// No key is left, and the history is compacted up to the last delete. Its tombstones stay for watchers until a
     /// later revision is compacted, so an alarm that blocked the next write would never end.
     pub(crate) only_tombstones: bool,
@@ -25,8 +37,6 @@ pub struct Space {
     pub quota: u64,
     /// Free on the fuller of the disks of the store and the log; `None` if they do not say.
     pub disk_free: Option<u64>,
-    /// Free on the disk of the store.
-    store_free: Option<u64>,
 }
 
 /// Why there is no room.
@@ -39,44 +49,48 @@ pub(crate) enum Shortage {
 impl Space {
     /// A member's at this moment.
     pub fn of(member: &Member) -> Self {
-        let options = member.options();
-
+        let (options, store) = (member.options(), member.store());
+        let index_counts = if options.etcd.quota_omits_index {
+            IndexCounts::Nothing
+        } else if member.is_upgraded() {
+            IndexCounts::Warning
+        } else {
+            IndexCounts::Alarm
+        };
         Self {
-            stored: member.store().stored_bytes(),
-            index: member.store().index_bytes(),
-            is_upgraded: member.is_upgraded(),
-            only_tombstones: has_only_tombstones(member.store()),
+            stored: store.stored_bytes(),
+            index: store.index_bytes(),
+            index_counts,
+            only_tombstones: has_only_tombstones(store),
             quota: options.quota_bytes,
             disk_free: member.disk_free().least(),
-            store_free: member.disk_free().store,
         }
     }
 
-    /// What the keys and their history cost, on disk and in memory.
-    pub(crate) fn used(self) -> u64 {
-        self.stored.saturating_add(self.index)
+    /// The usage of the quota that the member reports and warns about.
+    pub fn used(self) -> u64 {
+        match self.index_counts {
+            IndexCounts::Nothing => self.stored,
+            _ => self.stored.saturating_add(self.index),
+        }
+    }
+
+    /// The usage that raises the alarm.
+    pub(crate) fn enforced(self) -> u64 {
+        match self.index_counts {
+            IndexCounts::Warning => self.stored,
+            _ => self.used(),
+        }
     }
 
     pub fn is_near_quota(self) -> bool {
         is_near_quota(self.used(), self.quota)
     }
 
-    /// How many bytes are missing on the disk for another copy of what is stored.
-    pub fn missing_for_copy(self) -> Option<u64> {
-        let needed = self.stored.saturating_add(DISK_RESERVE);
-        let missing = needed.saturating_sub(self.store_free?);
-        (missing > 0).then_some(missing)
-    }
-
     /// What there is too little of. Once there was a shortage, it takes somewhat more than enough to end it:
     /// an alarm that goes on and off helps nobody.
     pub(crate) fn shortage(self, was_short: bool) -> Option<Shortage> {
-        let quota = self.quota;
-        let used = if self.is_upgraded {
-            self.stored
-        } else {
-            self.used()
-        };
+        let (used, quota) = (self.enforced(), self.quota);
         let margin = |of: u64| if was_short { of / 16 } else { 0 };
         if quota > 0 && used >= quota - margin(quota) && !self.only_tombstones {
             return Some(Shortage::Quota { used, quota });
@@ -85,6 +99,48 @@ impl Space {
             .disk_free
             .filter(|free| disk::is_full(*free, was_short))?;
         Some(Shortage::Disk { free })
+    }
+}
+
+/// The store's file. Measuring it costs more than [`Space`], which is polled.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FileSpace {
+    /// The disk space that the store's file takes.
+    pub on_disk: u64,
+    /// A defragmentation returns at least this much of it.
+    pub reclaimable: u64,
+    /// A defragmented copy takes at most this much.
+    copy: u64,
+    /// Free on the disk of the store.
+    store_free: Option<u64>,
+}
+
+impl FileSpace {
+    pub fn of(member: &Member) -> Self {
+        let store = member.store();
+        Self {
+            on_disk: store.disk_bytes(),
+            reclaimable: store.reclaimable_bytes(),
+            copy: store.copy_bytes(),
+            store_free: member.disk_free().store,
+        }
+    }
+
+    /// How many bytes are missing on the disk for another copy of what is stored.
+    pub(crate) fn missing_for_copy(self) -> Option<u64> {
+        self.missing_for(self.copy)
+    }
+
+    /// Whether a copy in progress must end, so that the disk keeps its reserve.
+    pub(crate) fn must_abandon_copy(self) -> bool {
+        self.missing_for(0).is_some()
+    }
+
+    fn missing_for(self, bytes: u64) -> Option<u64> {
+        // A small copy is soon over, and may be the only way to relieve a disk that is nearly full.
+        let needed = bytes.saturating_add(DISK_RESERVE + COPY_HEADROOM.min(self.copy));
+        let missing = needed.saturating_sub(self.store_free?);
+        (missing > 0).then_some(missing)
     }
 }
 
@@ -122,12 +178,9 @@ mod tests {
     fn space(stored: u64, quota: u64, disk_free: Option<u64>) -> Space {
         Space {
             stored,
-            index: 0,
-            is_upgraded: false,
-            only_tombstones: false,
             quota,
             disk_free,
-            store_free: disk_free,
+            ..Space::default()
         }
     }
 
@@ -140,20 +193,23 @@ mod tests {
     }
 
     #[test]
-    fn the_index_counts_but_only_warns_in_an_upgraded_cluster() {
-        let state = |stored, index, is_upgraded| {
+    fn the_index_counts_toward_the_alarm_the_warning_or_nothing() {
+        use IndexCounts::{Alarm, Nothing, Warning};
+        let state = |stored, index, index_counts| {
             let space = Space {
                 index,
-                is_upgraded,
+                index_counts,
                 ..space(stored, 1600, None)
             };
             (space.is_near_quota(), space.shortage(false).is_some())
         };
-        assert_eq!(state(600, 599, false), (false, false));
-        assert_eq!(state(600, 600, false), (true, false));
-        assert_eq!(state(600, 1000, false), (true, true));
-        assert_eq!(state(1599, 9000, true), (true, false));
-        assert_eq!(state(1600, 0, true), (true, true));
+        assert_eq!(state(600, 599, Alarm), (false, false));
+        assert_eq!(state(600, 600, Alarm), (true, false));
+        assert_eq!(state(600, 1000, Alarm), (true, true));
+        assert_eq!(state(1599, 9000, Warning), (true, false));
+        assert_eq!(state(1600, 0, Warning), (true, true));
+        assert_eq!(state(1199, 9000, Nothing), (false, false));
+        assert_eq!(state(1600, 0, Nothing), (true, true));
         assert!(!space(u64::MAX, 0, None).is_near_quota(), "no limit");
     }
 
@@ -168,9 +224,19 @@ mod tests {
 
     #[test]
     fn a_copy_needs_room_and_leaves_the_reserve() {
-        let missing = |free| space(100, 0, free).missing_for_copy();
-        assert_eq!(missing(Some(DISK_RESERVE + 100)), None);
-        assert_eq!(missing(Some(DISK_RESERVE)), Some(100));
-        assert_eq!(missing(None), None);
+        for (copy, headroom) in [(100, 100), (32 << 30, COPY_HEADROOM)] {
+            let with = |store_free| FileSpace {
+                copy,
+                store_free,
+                ..FileSpace::default()
+            };
+            let floor = DISK_RESERVE + headroom;
+            assert_eq!(with(Some(floor + copy)).missing_for_copy(), None);
+            assert_eq!(with(Some(floor)).missing_for_copy(), Some(copy));
+            assert_eq!(with(None).missing_for_copy(), None);
+            assert!(!with(Some(floor)).must_abandon_copy());
+            assert!(with(Some(floor - 1)).must_abandon_copy());
+            assert_eq!(space(1, 0, Some(floor - 1)).shortage(false), None);
+        }
     }
 }

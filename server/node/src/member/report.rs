@@ -16,7 +16,7 @@ use quorate_server_base::version::ETCD_VERSION;
 use quorate_server_catalog::configs;
 
 use super::Member;
-use super::quota::Space;
+use super::quota::{FileSpace, Space};
 use crate::auth::Auth;
 use crate::process::{Capacity, Usage};
 
@@ -30,7 +30,7 @@ impl Member {
         let in_use = Space::of(self).used().max(MIN_DB_SIZE);
         // Not the file's length, which grows in large steps: etcd's tools take the difference of the two sizes for what
         // a defragmentation would free, and compare this one with the quota.
-        let size = in_use.saturating_add(self.store().reclaimable_bytes());
+        let size = in_use.saturating_add(FileSpace::of(self).reclaimable);
         let own = node.members.iter().find(|known| known.id == node.member_id);
         // Raft remembers the last leader until another is elected, which never happens without a quorum.
         let leader = node.leader.filter(|_| self.has_leader());
@@ -108,6 +108,8 @@ impl Member {
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
+            file_disk_bytes: FileSpace::of(self).on_disk,
+            is_defragmenting: self.is_defragmenting(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
             unserved_routes: self.unserved_routes().list(),
             has_current_protocol_rules: Some(self.has_current_protocol_rules()),

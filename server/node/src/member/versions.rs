@@ -19,12 +19,12 @@ use super::Member;
 const NEVER_UPGRADED: &str = "never-upgraded";
 /// Present if the cluster was created by a release that compacts near the quota by default. A backup keeps it.
 const COMPACTS_NEAR_QUOTA: &str = "compacts-near-quota";
+/// The same for automatic defragmentation.
+const AUTO_DEFRAG: &str = "auto-defrag";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster version that a catalog records.
 pub(crate) fn recorded(catalog: &Catalog) -> u32 {
-    // Content that this release cannot read is from a newer one.
-    let decoded = |content| u32::decode(content).unwrap_or(u32::MAX);
     // A restored cluster has no record, but its standby state, users and roles must be enforced from the start.
     let unrecorded = if catalog.is_standby() {
         version::STANDBY
@@ -33,7 +33,7 @@ pub(crate) fn recorded(catalog: &Catalog) -> u32 {
     } else {
         version::FIRST
     };
-    catalog.get(VERSION).map_or(unrecorded, decoded)
+    catalog.cluster_version().unwrap_or(unrecorded)
 }
 
 /// Whether a catalog has a record of at least this version. One that is only inferred can fall, as at a promotion.
@@ -70,6 +70,10 @@ impl Member {
 
     pub(crate) fn compacts_near_quota_by_default(&self) -> bool {
         self.catalog().get(COMPACTS_NEAR_QUOTA).is_some()
+    }
+
+    pub(crate) fn defragments_by_default(&self) -> bool {
+        self.catalog().get(AUTO_DEFRAG).is_some()
     }
 
     pub(crate) fn version_support(&self) -> VersionSupport {
@@ -148,6 +152,12 @@ impl Member {
         if is_first && began_with >= version::COMPACTS_NEAR_QUOTA {
             put.push(Document {
                 name: COMPACTS_NEAR_QUOTA.to_owned(),
+                content: Vec::new(),
+            });
+        }
+        if is_first && began_with.min(version) >= version::AUTO_DEFRAG {
+            put.push(Document {
+                name: AUTO_DEFRAG.to_owned(),
                 content: Vec::new(),
             });
         }

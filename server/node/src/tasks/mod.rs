@@ -3,6 +3,7 @@
 pub mod alert_delivery;
 pub mod alert_rules;
 pub mod auth_copy;
+pub mod auto_defrag;
 pub mod cluster_version;
 pub mod compaction;
 pub mod config_releases;

@@ -3,11 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_raft::DefragmentError;
-use quorate_server_base::service_error::{ServiceError, from_code, server_stopped};
+use quorate_server_base::service_error::{ServiceError, server_stopped};
 use quorate_server_node::member::Member;
-use quorate_server_node::member::quota::Space;
-use quorate_types::ErrorCode;
 use tokio::sync::{Mutex, oneshot};
 
 #[derive(Clone, Default)]
@@ -29,7 +26,7 @@ impl Defragmenter {
         member.spawn_chore(async move {
             let _turn = this.0.one.lock().await;
             let result = if this.0.done.load(Ordering::Acquire) == before {
-                defragment(&defragmenting).await
+                defragmenting.defragment().await
             } else {
                 Ok(())
             };
@@ -41,22 +38,4 @@ impl Defragmenter {
         });
         ended.await.unwrap_or_else(|_| Err(server_stopped()))
     }
-}
-
-async fn defragment(member: &Member) -> Result<(), ServiceError> {
-    if let Some(missing) = Space::of(member).missing_for_copy() {
-        let why = format!(
-            "not enough disk space for a copy of the store; free at least {missing} more bytes"
-        );
-        return Err(from_code(ErrorCode::ResourceExhausted, &why));
-    }
-    let stopping = member.stopping();
-    let done = member.node().defragment(move || !stopping.is_cancelled());
-    done.await.map_err(|error| match error {
-        DefragmentError::GivenUp => server_stopped(),
-        error => {
-            tracing::warn!(%error, "defragmentation failed");
-            from_code(ErrorCode::Io, &error.to_string())
-        }
-    })
 }

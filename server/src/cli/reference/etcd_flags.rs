@@ -45,12 +45,13 @@ These defaults and ranges differ:
 
 | flag | here | reason |
 |---|---|---|
-| `--quota-backend-bytes 0` | 8 GiB, not 2 GiB | The quota counts memory as well as the file. A negative value disables it. |
+| `--quota-backend-bytes 0` | 8 GiB, not 2 GiB | It is the default of `quorate serve`. A negative value disables it. |
 | `--cors` | no origin, not `*` | Otherwise any web page could write to a server that its visitor can reach. |
 | `--corrupt-check-time 0` | every 12 hours, not never | The check is always enabled. |
 | advertised URLs, if only listen URLs are given | the listen URLs, not `localhost` | etcd's default would lead elsewhere. |
 | `--max-request-bytes` | 4 KiB to 64 MiB | Every member holds a whole request in memory. A value outside the range is clamped, with a warning. |
 | `--max-answer-size` | 256 MiB by default | One request must not exhaust the memory. etcd has neither this flag nor a limit on responses. |
+| `--auto-defrag-after` | off by default | It enables [automatic defragmentation](../operations/compaction-and-quota.md#automatic-defragmentation), which etcd lacks. |
 | `--watch-progress-notify-interval` | 100ms to 24h | Each interval visits every watch. A value outside the range is clamped, with a warning. |
 | `--cipher-suites` | no CBC, RC4 or RSA key exchange | Those suites have known weaknesses, and are ignored with a warning. |
 | `--client-cert-file`, `--client-key-file` | the certificate for probes | The JSON gateway makes no connection that would need it. |

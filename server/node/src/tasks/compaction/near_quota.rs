@@ -12,6 +12,7 @@ use quorate_server_config::NearQuota;
 use quorate_store::EtcdError;
 
 use crate::member::Member;
+use crate::member::quota::Space;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
@@ -35,7 +36,7 @@ pub async fn compact(member: Member, setting: NearQuota) {
         }
         // The usage falls only when the rows are deleted, which a snapshot can delay for long.
         store.compaction_finished(store.compacted_revision()).await;
-        let used = usage(&member);
+        let used = Space::of(&member).enforced();
         if used < quota - quota / 10
             || !member.node().is_leader()
             || (setting == NearQuota::CompactIfNew && !member.compacts_near_quota_by_default())
@@ -72,17 +73,6 @@ pub async fn compact(member: Member, setting: NearQuota) {
             }
         }
     }
-}
-
-/// What counts toward the alarm.
-fn usage(member: &Member) -> u64 {
-    let store = member.store();
-    let index = if member.is_upgraded() {
-        0
-    } else {
-        store.index_bytes()
-    };
-    store.stored_bytes().saturating_add(index)
 }
 
 /// Returns the revision that it has compacted, if any.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorate_proto::etcdserverpb::AlarmType;
 use quorate_server_api::sheet::Sheet;
-use quorate_server_node::member::quota::Space;
+use quorate_server_node::member::quota::{FileSpace, Space};
 
 use super::Watched;
 
@@ -33,8 +33,29 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_store_file_bytes",
-            "Size of the store's database file in bytes",
+            "Length of the store's sparse database file in bytes",
             store.size_bytes(),
+        )?;
+        let file = FileSpace::of(&self.member);
+        to.gauge(
+            "quorate_store_disk_bytes",
+            "Disk space that the store's file takes in bytes",
+            file.on_disk,
+        )?;
+        to.gauge(
+            "quorate_store_reclaimable_bytes",
+            "Disk space in bytes that a defragmentation would return at least",
+            file.reclaimable,
+        )?;
+        to.gauge(
+            "quorate_store_defragmenting",
+            "1 if this member defragments its store or is about to, otherwise 0",
+            u64::from(self.member.is_defragmenting()),
+        )?;
+        to.gauge(
+            "quorate_store_used_bytes",
+            "Usage of the quota in bytes",
+            space.used(),
         )?;
         to.gauge(
             "quorate_store_stored_bytes",
@@ -43,7 +64,7 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_store_index_bytes",
-            "Estimated memory of the index of keys and their history in bytes; counts against the quota",
+            "Estimated memory of the index of keys and their history in bytes; counts against the quota, except under 'quorate etcd'",
             space.index,
         )?;
         to.gauge(
@@ -53,7 +74,7 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_store_quota_warning",
-            "1 if the stored bytes and the index together use 75% or more of the quota, otherwise 0",
+            "1 if the store uses 75% or more of the quota, otherwise 0",
             u64::from(space.is_near_quota()),
         )?;
         if let Some(free) = space.disk_free {
