@@ -107,6 +107,22 @@ pub async fn connect(address: &str, tls: Outgoing) -> Result<Revocable<Stream>, 
     Ok(opened.into_inner())
 }
 
+/// Whether the host at an address refuses a connection, as it does if no process listens there.
+pub(crate) async fn is_refused(address: &str, tls: Option<&Outgoing>) -> bool {
+    let (_, path, url) = target(address, tls);
+    let Ok(uri) = url.parse::<Uri>() else {
+        return false;
+    };
+    let source = tls.and_then(|tls| tls.source);
+    let Err(error) = socket(&uri, path.as_deref(), source).await else {
+        return false;
+    };
+    let error: &(dyn std::error::Error + 'static) = &*error;
+    std::iter::successors(Some(error), |&error| error.source())
+        .filter_map(|error| error.downcast_ref::<std::io::Error>())
+        .any(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
 /// The policy that applies to an address, the path if it is a Unix socket, and its URL.
 fn target(address: &str, tls: Option<&Outgoing>) -> (Policy, Option<String>, String) {
     let policy = match tls {

@@ -50,6 +50,12 @@ pub async fn connect(url: &str) -> Result<Channel, Status> {
     })
 }
 
+/// Whether a member's host refuses a connection. A timeout or any other failure is no refusal.
+pub async fn is_refused(url: &str) -> bool {
+    let refused = crate::dial::is_refused(url, TLS.get());
+    tokio::time::timeout(CONNECT_WITHIN, refused).await == Ok(true)
+}
+
 /// Asks whoever is there who it is, and who else belongs to its cluster.
 ///
 /// # Errors

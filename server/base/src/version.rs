@@ -7,7 +7,7 @@
 //! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
 //! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command; snapshots in etcd's format |
 //! | 5 | 7 | policy fields for headers, verified callers and a rollout's bounds; silences and the history of alerts; quotas; turns for the catalog; the `ConsulWrite` command, store format 4, snapshot format 6; several Consul checks; single sign-on; edge nodes; over 16 members without a vote; longer pauses between traffic batches; configuration documents and the rights on them; regions and links |
-//! | 6 | 8 | documents' sections, rules and recursive schemas; the last step, the programs and the checks of a release; the installation's record and handovers; links' learned addresses; probes at edge nodes; Consul's nodes; Nacos's updates, betas and namespaces |
+//! | 6 | 8 | documents' sections, rules and recursive schemas; the last step, the programs and the checks of a release; the installation's record and handovers; links' learned addresses; probes at edge nodes; Consul's nodes; Nacos's updates, betas and namespaces; packed rows, store format 5 |
 //!
 //! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
 
@@ -67,6 +67,8 @@ pub const SECTIONS: u32 = 6;
 pub const INSTALLATION: u32 = 6;
 /// The first version with Consul's nodes, and with Nacos's updates, betas and namespaces.
 pub const PROTOCOL_EXTENSIONS: u32 = 6;
+/// Clusters that are created with this version defragment by default.
+pub const AUTO_DEFRAG: u32 = 6;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 6;
 

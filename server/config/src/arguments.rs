@@ -338,6 +338,12 @@ settings! {
           help_heading = "Compaction", hide_env_values = true)]
     auto_compaction_retention: String,
 
+    /// Defragment this member once a third of its store's file has stayed free for this long. Members take turns, and
+    /// keep serving. 0 disables it, and is the default in a cluster that an earlier release created [default: 2h]
+    #[arg(long, env = "QUORATE_AUTO_DEFRAG_AFTER", value_name = "DURATION",
+          help_heading = "Compaction", hide_env_values = true)]
+    auto_defrag_after: Period,
+
     /// Interval between the leader's Raft heartbeats, at least 1ms [default: 100ms]
     #[arg(long, env = "QUORATE_HEARTBEAT_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]

@@ -135,6 +135,8 @@ pub struct Config {
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
     pub near_quota: NearQuota,
+    /// Zero: never. `None`: the cluster's default.
+    pub auto_defrag_after: Option<Duration>,
     pub timing: Timing,
     pub watch_progress_interval: Duration,
     /// `None`: never.
@@ -277,6 +279,8 @@ impl Config {
             staging_allow: settings.staging_allow.unwrap_or_default(),
             auto_compaction,
             near_quota,
+            auto_defrag_after: (settings.auto_defrag_after.map(|period| period.0))
+                .or(settings.from_etcd.then_some(Duration::ZERO)),
             timing: Timing::new(
                 settings
                     .heartbeat_interval

@@ -8,7 +8,7 @@ mod timed;
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -57,6 +57,13 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// As the operating system says.
     fn size(&self) -> io::Result<u64>;
+    /// Bytes that the file takes on the disk: fewer than its size if it is sparse.
+    ///
+    /// # Errors
+    /// As the operating system says.
+    fn allocated(&self) -> io::Result<u64> {
+        self.size()
+    }
     /// Grows the file to this size and takes the space for it.
     ///
     /// # Errors
@@ -82,6 +89,12 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// `UnexpectedEof` if the file ends before, else as the operating system says.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
+    /// Fills the whole buffer from the page cache, without waiting for the disk.
+    fn read_cached(&self, _offset: u64, _buffer: &mut [u8]) -> Cached {
+        Cached::Unknown
+    }
+    /// Starts to read these bytes into the page cache. A hint: it may do nothing, or wait for room in the disk's queue.
+    fn prefetch(&self, _offset: u64, _bytes: u64) {}
     /// Writes the whole buffer at this offset.
     ///
     /// # Errors
@@ -97,6 +110,17 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// As the operating system says.
     fn drop_cache(&self) -> io::Result<()>;
+}
+
+/// The result of [`DiskFile::read_cached`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cached {
+    /// The buffer is filled.
+    Hit,
+    /// Some of the bytes are not in the page cache, or not in the file.
+    Miss,
+    /// Nothing was read: the system or the file system has no such read, or the read failed.
+    Unknown,
 }
 
 /// A directory of the file system.
@@ -178,6 +202,10 @@ impl DiskFile for File {
         Ok(self.metadata()?.len())
     }
 
+    fn allocated(&self) -> io::Result<u64> {
+        Ok(self.metadata()?.blocks() * 512)
+    }
+
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         use rustix::io::Errno;
         match rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, bytes) {
@@ -208,6 +236,31 @@ impl DiskFile for File {
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.read_exact_at(buffer, offset)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> Cached {
+        use rustix::io::{Errno, ReadWriteFlags, preadv2};
+        let wanted = buffer.len();
+        let buffers = &mut [io::IoSliceMut::new(buffer)];
+        match preadv2(self, buffers, offset, ReadWriteFlags::NOWAIT) {
+            Ok(read) if read == wanted => Cached::Hit,
+            Ok(_) | Err(Errno::AGAIN | Errno::INTR) => Cached::Miss,
+            Err(_) => Cached::Unknown,
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn prefetch(&self, offset: u64, bytes: u64) {
+        // Linux cuts each request to the device's read-ahead limit, which is this by default.
+        const STEP: u64 = 128 << 10;
+        let end = offset.saturating_add(bytes);
+        for start in (offset..end).step_by(STEP as usize) {
+            let length = std::num::NonZeroU64::new(STEP.min(end - start));
+            if rustix::fs::fadvise(self, start, length, rustix::fs::Advice::WillNeed).is_err() {
+                return;
+            }
+        }
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

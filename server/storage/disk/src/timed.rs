@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::{Disk, DiskFile};
+use crate::{Cached, Disk, DiskFile};
 
 /// How many of the latest syncs are kept.
 const MAX_SYNCS: usize = 16;
@@ -132,6 +132,10 @@ impl DiskFile for Timed<dyn DiskFile> {
         self.inner.size()
     }
 
+    fn allocated(&self) -> io::Result<u64> {
+        self.inner.allocated()
+    }
+
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         self.inner.allocate(bytes)
     }
@@ -150,6 +154,14 @@ impl DiskFile for Timed<dyn DiskFile> {
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.timer.during(|| self.inner.read_at(offset, buffer))
+    }
+
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> Cached {
+        self.inner.read_cached(offset, buffer)
+    }
+
+    fn prefetch(&self, offset: u64, bytes: u64) {
+        self.inner.prefetch(offset, bytes);
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -16,7 +16,7 @@ use rpds::RedBlackTreeMapSync;
 
 use crate::error::{EtcdError, StoreFault, disk};
 use crate::kinds::{self, Copies, KINDS};
-use crate::{consul, standby, tables};
+use crate::{consul, rows, standby, tables};
 
 /// Among the single rows: what is before a document's name.
 const ROW: &str = "catalog/";
@@ -96,6 +96,18 @@ impl Catalog {
     pub(crate) fn set_standby(&mut self, state: StandbyState) {
         self.advance([(standby::STATE.to_owned(), Some(state.encode_to_vec()))]);
         self.standby = Arc::new(state);
+    }
+
+    /// The cluster version, if one is recorded. Content that this release cannot read is from a newer one.
+    #[must_use]
+    pub fn cluster_version(&self) -> Option<u32> {
+        let content = self.get(kinds::CLUSTER_VERSION)?;
+        Some(u32::decode(content).unwrap_or(u32::MAX))
+    }
+
+    /// Whether no release that cannot read packed rows may run in this cluster.
+    pub(crate) fn packs_rows(&self) -> bool {
+        self.cluster_version() >= Some(rows::PACKED_VERSION)
     }
 
     /// The lowest store format whose readers honour all documents.
@@ -373,7 +385,7 @@ impl Catalog {
     ) -> Result<(), StoreFault> {
         let action = "writing the catalog";
         if self.schema() > before.schema() {
-            tables::write_schema(meta, self.schema())?;
+            tables::raise_schema(meta, self.schema())?;
         }
         for name in self.changed_since(before) {
             let row = format!("{ROW}{name}");

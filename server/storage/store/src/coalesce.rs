@@ -21,7 +21,12 @@ const BYTES_PER_SYNC: usize = 1 << 20;
 
 /// What was written to one file, and is not in it yet. Every write must lie within the file.
 #[derive(Default)]
-pub(crate) struct Coalescer(Mutex<Waiting>);
+pub(crate) struct Coalescer {
+    /// Held to change `waiting`, and locked first.
+    writer: Mutex<()>,
+    /// Never held during a system call, so that no reader waits for the disk here.
+    waiting: Mutex<Waiting>,
+}
 
 #[derive(Default)]
 struct Waiting {
@@ -30,9 +35,19 @@ struct Waiting {
     bytes: usize,
 }
 
+impl Waiting {
+    /// The last write that touches these bytes, with its offset.
+    fn last_within(&self, offset: u64, length: usize) -> Option<(u64, &[u8])> {
+        let end = offset.saturating_add(length as u64);
+        let (&at, data) = self.writes.range(..end).next_back()?;
+        (at + data.len() as u64 > offset).then_some((at, &data[..]))
+    }
+}
+
 impl Coalescer {
     pub(crate) fn write(&self, file: &dyn DiskFile, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut waiting = self.0.lock();
+        let _writer = self.writer.lock();
+        let mut waiting = self.waiting.lock();
         if let Some(same) = isolate(&mut waiting, file, offset, data.len())? {
             same.copy_from_slice(data);
         } else if !(1..RUN).contains(&data.len()) {
@@ -40,7 +55,8 @@ impl Coalescer {
             file.write_at(offset, data)?;
         } else {
             if waiting.bytes + data.len() > MOST_BYTES {
-                flush(&mut waiting, file, usize::MAX)?;
+                // Only a piece: redb holds a lock that some readers need.
+                flush(&mut waiting, file, BYTES_PER_SYNC)?;
             }
             waiting.bytes += data.len();
             waiting.writes.insert(offset, data.into());
@@ -48,18 +64,32 @@ impl Coalescer {
         Ok(())
     }
 
-    /// Reads what was written last, wherever that is.
-    pub(crate) fn read(&self, file: &dyn DiskFile, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        if let Some(same) = isolate(&mut self.0.lock(), file, offset, out.len())? {
-            out.copy_from_slice(same);
-            return Ok(());
+    /// Reads a write that waits. If it returns false, the file has the newest bytes.
+    pub(crate) fn read(
+        &self,
+        file: &dyn DiskFile,
+        offset: u64,
+        out: &mut [u8],
+    ) -> io::Result<bool> {
+        match self.waiting.lock().last_within(offset, out.len()) {
+            None => return Ok(false),
+            Some((at, data)) if (at, data.len()) == (offset, out.len()) => {
+                out.copy_from_slice(data);
+                return Ok(true);
+            }
+            Some(_) => {}
         }
-        file.read_at(offset, out)
+        self.write_out(file, usize::MAX).map(|_| false)
+    }
+
+    fn write_out(&self, file: &dyn DiskFile, max_bytes: usize) -> io::Result<bool> {
+        let _writer = self.writer.lock();
+        flush(&mut self.waiting.lock(), file, max_bytes)
     }
 
     /// Writes all that waits, and syncs all but the last piece. If that fails, all of it can still be read.
     pub(crate) fn flush(&self, file: &dyn DiskFile) -> io::Result<()> {
-        while flush(&mut self.0.lock(), file, BYTES_PER_SYNC)? {
+        while self.write_out(file, BYTES_PER_SYNC)? {
             file.sync_data()?;
         }
         Ok(())
@@ -73,20 +103,17 @@ fn isolate<'a>(
     offset: u64,
     length: usize,
 ) -> io::Result<Option<&'a mut [u8]>> {
-    let end = offset.saturating_add(length as u64);
-    let last = waiting.writes.range(..end).next_back();
-    match last.map(|(at, data)| (*at, data.len())) {
+    let last = waiting.last_within(offset, length);
+    match last.map(|(at, data)| (at, data.len())) {
         Some(last) if last == (offset, length) => {
             Ok(waiting.writes.get_mut(&offset).map(AsMut::as_mut))
         }
-        Some((at, length)) if at + length as u64 > offset => {
-            flush(waiting, file, usize::MAX).map(|_| None)
-        }
-        _ => Ok(None),
+        Some(_) => flush(waiting, file, usize::MAX).map(|_| None),
+        None => Ok(None),
     }
 }
 
-/// Writes until nothing waits or `max_bytes` are written, and lets readers in after each run. Returns whether more waits.
+/// Writes until nothing waits or `max_bytes` are written. Returns whether more waits.
 fn flush(
     waiting: &mut MutexGuard<'_, Waiting>,
     file: &dyn DiskFile,
@@ -107,11 +134,10 @@ fn flush(
             }
             run.extend_from_slice(data);
         }
-        file.write_at(start, &run)?;
+        MutexGuard::unlocked(waiting, || file.write_at(start, &run))?;
         waiting.writes = waiting.writes.split_off(&(start + run.len() as u64));
         waiting.bytes -= run.len();
         written += run.len();
-        MutexGuard::bump(waiting);
     }
     Ok(false)
 }
@@ -143,7 +169,7 @@ mod tests {
         }
         assert_eq!(disk.count(Operation::Write), 0);
         writes.write(&*file, MOST_BYTES as u64, &[1]).unwrap();
-        assert_eq!(disk.count(Operation::Write), MOST_BYTES / RUN);
+        assert_eq!(disk.count(Operation::Write), BYTES_PER_SYNC / RUN);
     }
 
     #[test]
@@ -182,7 +208,9 @@ mod tests {
                     part.copy_from_slice(&bytes);
                     writes.write(&*file, offset, part)?;
                 } else {
-                    writes.read(&*file, offset, &mut bytes)?;
+                    if !writes.read(&*file, offset, &mut bytes)? {
+                        file.read_at(offset, &mut bytes)?;
+                    }
                     prop_assert!(bytes == part);
                 }
             }

@@ -7,30 +7,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use bytes::Bytes;
 use redb::{Durability, WriteTransaction};
 
 use crate::alarms::Alarms;
 use crate::apply::AppliedMark;
+use crate::compaction::Compaction;
 use crate::error::{StoreFault, disk};
 use crate::memtable::{Layers, Memtable};
-use crate::store::{Shared, Store, stored_size};
-use crate::tables::{self, META, ROWS, Standing};
-
-/// Rows that one compaction step deletes at most.
-const ROWS_PER_STEP: usize = 1024;
-/// Keys that one compaction step looks at.
-const KEYS_PER_STEP: usize = 16 * 1024;
+use crate::store::{Shared, Store};
+use crate::tables::{self, META, Standing};
 
 /// Locked for the length of a transaction, and while the file is replaced.
 #[derive(Default)]
 pub(crate) struct Committer {
-    /// The revision being compacted to, and the key at which its next step begins.
-    pub(crate) compaction_cursor: Option<(i64, Bytes)>,
+    pub(crate) compaction: Option<Compaction>,
+    /// The pages that compaction has replaced since the last checkpoint, in bytes.
+    pub(crate) replaced_bytes: usize,
 }
 
 /// The state between two batches, to be committed.
-struct Pending {
+pub(crate) struct Pending {
     layers: Arc<Layers>,
     memtable: Memtable,
     standing: Standing,
@@ -56,7 +52,7 @@ impl Store {
         if self.memtable_bytes() < min_bytes {
             return Ok(());
         }
-        Pending::of(&self.shared)?.commit(&self.shared, Durability::None, |_| Ok(()))
+        Pending::of(&self.shared)?.commit(&self.shared, Durability::None, |_, _| Ok(()))
     }
 
     /// Makes everything applied so far survive a crash, and returns up to where that is. Blocks for the disk's sync.
@@ -76,11 +72,12 @@ impl Store {
         &self,
         flush_log: impl FnOnce(&AppliedMark) -> Result<(), E>,
     ) -> Result<AppliedMark, E> {
-        let _committer = self.shared.committer.lock();
-        let pending = Pending::of(&self.shared)?;
+        let mut committer = self.shared.committer.lock();
+        let mut pending = Pending::of(&self.shared)?;
         flush_log(&pending.standing.mark)?;
         // What earlier transactions wrote without sync becomes durable with this one.
-        pending.commit(&self.shared, Durability::Immediate, |_| Ok(()))?;
+        pending.commit(&self.shared, Durability::Immediate, |_, _| Ok(()))?;
+        committer.replaced_bytes = 0;
         Ok(pending.standing.mark)
     }
 
@@ -101,76 +98,18 @@ impl Store {
             standing.catalog = standing.catalog.portable();
             Ok(())
         })?;
-        Pending::of(shared)?.commit(shared, Durability::Immediate, |txn| {
+        Pending::of(shared)?.commit(shared, Durability::Immediate, |txn, _| {
             let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
             tables::write_received(&mut meta, index)
         })?;
         shared.received.store(index, Ordering::Release);
         Ok(())
     }
-
-    /// Whether a compaction has rows left to [delete](Self::compaction_step).
-    #[must_use]
-    pub fn is_compacting(&self) -> bool {
-        let state = self.shared.state.read();
-        state.view.standing.compacted_rows < state.view.standing.compacted
-    }
-
-    /// Deletes about a thousand rows that the last compaction made superfluous, unless it is
-    /// [held](Self::compaction_is_held). Returns whether there are more.
-    ///
-    /// # Errors
-    /// As [`Self::apply`].
-    pub fn compaction_step(&self) -> Result<bool, StoreFault> {
-        let shared = &self.shared;
-        let mut committer = shared.committer.lock();
-        let (target, done) = shared
-            .written(|writer| Ok((writer.standing.compacted, writer.standing.compacted_rows)))?;
-        if done >= target {
-            return Ok(false);
-        }
-        if self.compaction_is_held() {
-            return Ok(true);
-        }
-        let cursor = committer.compaction_cursor.take();
-        let cursor = cursor.and_then(|(of, key)| (of == target).then_some(key));
-        let found = {
-            let index = &shared.state.read().index;
-            index.superseded(target, cursor.as_ref(), ROWS_PER_STEP, KEYS_PER_STEP)
-        };
-        let finished = found.resume.is_none();
-        if !found.rows.is_empty() || finished {
-            // First, so that the index never names a deleted row.
-            shared.state.write().index.forget(&found.keys);
-            let mut pending = Pending::of(shared)?;
-            if finished {
-                pending.standing.compacted_rows = target;
-            }
-            let mut freed = 0;
-            pending.commit(shared, Durability::None, |txn| {
-                let mut rows = txn.open_table(ROWS).map_err(disk("opening the rows"))?;
-                for revision in &found.rows {
-                    let row = rows
-                        .remove(&revision.row_key())
-                        .map_err(disk("deleting a compacted row"))?;
-                    freed += row.map_or(0, |row| stored_size(row.value()));
-                }
-                Ok(())
-            })?;
-            let before = shared.stored_bytes.fetch_sub(freed, Ordering::AcqRel);
-            shared.peak_bytes.fetch_max(before, Ordering::AcqRel);
-        }
-        committer.compaction_cursor = found.resume.map(|key| (target, key));
-        if finished {
-            shared.compacted_rows.send_replace(target);
-        }
-        Ok(!finished)
-    }
 }
 
 impl Pending {
     /// Everything applied so far. The caller holds the committer's lock until it is committed.
-    fn of(shared: &Shared) -> Result<Self, StoreFault> {
+    pub(crate) fn of(shared: &Shared) -> Result<Self, StoreFault> {
         shared.written(|writer| {
             Ok(Self {
                 layers: Arc::clone(&writer.layers),
@@ -181,11 +120,11 @@ impl Pending {
     }
 
     /// Writes the memtable, and what `also` does, in one transaction; then publishes the new commit.
-    fn commit(
-        &self,
+    pub(crate) fn commit(
+        &mut self,
         shared: &Shared,
         durability: Durability,
-        also: impl FnOnce(&WriteTransaction) -> Result<(), StoreFault>,
+        also: impl FnOnce(&WriteTransaction, &mut Standing) -> Result<(), StoreFault>,
     ) -> Result<(), StoreFault> {
         let is_durable = matches!(durability, Durability::Immediate);
         let write = || {
@@ -194,7 +133,9 @@ impl Pending {
             txn.set_durability(durability).map_err(disk(action))?;
             txn.set_quick_repair(is_durable);
             self.layers.write(&self.memtable, &self.standing, &txn)?;
-            also(&txn)?;
+            also(&txn, &mut self.standing)?;
+            self.standing
+                .write(&mut txn.open_table(META).map_err(disk(action))?)?;
             let started = Instant::now();
             txn.commit().map_err(disk("committing a transaction"))?;
             shared.commit_times.observe(started.elapsed());

@@ -13,8 +13,9 @@ use crate::apply::AppliedMark;
 use crate::draft::Draft;
 use crate::error::StoreFault;
 use crate::memtable::Layers;
-use crate::revision::{Revision, RowKey};
+use crate::revision::Revision;
 use crate::snapshot::CompactionHold;
+use crate::space::RowBytes;
 use crate::store::Store;
 use crate::view::View;
 
@@ -29,15 +30,13 @@ pub struct Defragmentation {
     last: Option<Revision>,
     /// Bytes of rows copied.
     copied: u64,
-    /// Whether the bulk of it is durable.
-    synced: bool,
     /// Which state it is of: as [`State::taken_over`](crate::view::State) was.
     state: u64,
     _hold: CompactionHold,
 }
 
 impl Store {
-    /// Begins to write a new file without holes. It needs as much space as [is stored](Self::stored_bytes).
+    /// Begins to write a new file without holes. It needs [`copy_bytes`](Self::copy_bytes) of disk space.
     ///
     /// # Errors
     /// The disk failed; the store goes on.
@@ -53,7 +52,6 @@ impl Store {
             draft: Draft::create(&shared.directory, shared.options.cache_bytes)?,
             last: None,
             copied: 0,
-            synced: false,
             state: shared.state.read().taken_over,
             _hold: hold,
         })
@@ -92,7 +90,6 @@ impl Store {
         // Whoever still reads it may go on.
         writer.layers.file.abandon();
         writer.layers = layers;
-        shared.peak_bytes.store(0, Ordering::Release);
         writer.durable = writer.standing.mark.clone();
         writer.publish(shared);
         Ok(Some(writer.durable.clone()))
@@ -106,18 +103,18 @@ impl Defragmentation {
     /// # Errors
     /// The disk failed. The store goes on, unless its own file is damaged.
     pub fn step(&mut self) -> Result<bool, StoreFault> {
-        let view = self.store.shared.view();
-        if self.copy(&view)? {
-            return Ok(true);
+        let (view, state) = {
+            let state = self.store.shared.state.read();
+            (Arc::clone(&state.view), state.taken_over)
+        };
+        if state != self.state {
+            return Ok(false);
         }
-        // What is written while this takes its time is copied then.
-        let is_new = !self.synced;
-        if is_new {
-            drop(view);
-            self.draft.sync()?;
-            self.synced = true;
-        }
-        Ok(is_new)
+        let has_more = self.copy(&view)?;
+        drop(view);
+        // One sync at the end would hold up the log's, and unsynced pages may not count as used disk space.
+        self.draft.sync()?;
+        Ok(has_more)
     }
 
     /// Bytes copied so far; [`Store::stored_bytes`] is about where it ends.
@@ -142,18 +139,18 @@ impl Defragmentation {
     fn copy_rows(&mut self, view: &View) -> Result<bool, StoreFault> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let found = view.layers.scan(start, view.standing.revision)?;
-        let (bytes, last) = self.draft.append(|push| {
+        let (bytes, last) = self.draft.append(&view.standing.catalog, |push| {
             let (mut bytes, mut last) = (0, None);
             for row in found {
                 let (revision, row) = row?;
-                push(&revision.row_key(), &row)?;
-                bytes += size_of::<RowKey>() + row.len();
+                push(revision, &row)?;
+                bytes += RowBytes::of(row.len()).packed as usize;
                 last = Some(revision);
                 if bytes >= PIECE {
                     break;
                 }
             }
-            Ok::<_, StoreFault>((bytes, last))
+            Ok((bytes, last))
         })?;
         self.last = last.or(self.last);
         self.copied += bytes as u64;

@@ -11,7 +11,8 @@ use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk, io_fault};
 use crate::file::{OpenFile, Unfinished};
 use crate::lease_rows::{self, LeaseRow};
-use crate::tables::{self, FILE, META, PushRow, Standing};
+use crate::rows::{self, PushRow};
+use crate::tables::{self, FILE, META, Standing};
 
 /// How the names of such files begin.
 const PREFIX: &str = "unfinished-";
@@ -75,13 +76,14 @@ impl Draft {
         Ok(txn)
     }
 
-    /// Adds rows behind those there are: as many as `write` pushes.
-    pub(crate) fn append<R, E: From<StoreFault>>(
+    /// Adds rows behind those there are: as many as `write` pushes. The catalog's cluster version decides their layout.
+    pub(crate) fn append<R>(
         &self,
-        write: impl FnOnce(&mut PushRow<'_>) -> Result<R, E>,
-    ) -> Result<R, E> {
+        catalog: &Catalog,
+        write: impl FnOnce(&mut PushRow<'_>) -> Result<R, StoreFault>,
+    ) -> Result<R, StoreFault> {
         let txn = self.begin(Durability::None)?;
-        let written = tables::append_rows(&txn, write)?;
+        let written = rows::append(&txn, catalog.packs_rows(), write)?;
         txn.commit().map_err(disk("writing the rows"))?;
         Ok(written)
     }

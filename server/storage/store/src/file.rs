@@ -1,5 +1,13 @@
 //! The database's file: redb on a [`Disk`].
 
+pub(crate) mod cold;
+pub(crate) mod pages;
+pub(crate) mod pool;
+mod preload;
+pub(crate) mod progress;
+#[cfg(test)]
+pub(crate) mod tests;
+
 use std::fmt;
 use std::io;
 use std::ops::Deref;
@@ -11,13 +19,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quorate_disk::{Disk, DiskFile};
 use redb::{Database, StorageBackend};
 
+use self::pages::Pages;
 use crate::coalesce::Coalescer;
 use crate::error::{StoreFault, io_fault};
 use crate::integrity::{self, Checksums};
-use crate::read_ahead::ReadAhead;
 
 /// A database that is open.
-pub(crate) struct OpenFile {
+pub(crate) struct OpenFile(Option<Parts>);
+
+struct Parts {
     // Closed before anything else goes.
     db: Database,
     file: Arc<File>,
@@ -26,7 +36,7 @@ pub(crate) struct OpenFile {
 struct File {
     file: Arc<dyn DiskFile>,
     writes: Coalescer,
-    read_ahead: ReadAhead,
+    pages: Pages,
     checksums: Arc<Checksums>,
     /// Its content counts no more.
     abandoned: AtomicBool,
@@ -51,9 +61,9 @@ impl OpenFile {
             return Err(StoreFault::InUse { path });
         }
         let file = Arc::new(File {
+            pages: Pages::of(&file),
             file,
             writes: Coalescer::default(),
-            read_ahead: ReadAhead::default(),
             checksums: Arc::new(Checksums::new(path.clone())),
             abandoned: AtomicBool::new(false),
             closing: AtomicBool::new(false),
@@ -69,37 +79,67 @@ impl OpenFile {
                 .map_err(|error| StoreFault::opening(&path, error))
         }));
         let db = made.map_err(|_| StoreFault::damaged_file(&path, "redb cannot read it"))??;
-        Ok(Self { db, file })
+        Ok(Self(Some(Parts { db, file })))
+    }
+
+    fn parts(&self) -> &Parts {
+        self.0.as_ref().expect("only dropping takes them")
+    }
+
+    /// The file itself, to sync it from another thread.
+    pub(crate) fn handle(&self) -> Arc<dyn DiskFile> {
+        Arc::clone(&self.parts().file.file)
     }
 
     /// The checksum mismatch that a read has found, if any.
     pub(crate) fn damage(&self) -> Option<&StoreFault> {
-        self.file.checksums.damage()
+        self.parts().file.checksums.damage()
     }
 
     /// Its size in bytes; 0 if the system does not say.
     pub(crate) fn size(&self) -> u64 {
-        self.file.file.size().unwrap_or(0)
+        self.parts().file.file.size().unwrap_or(0)
+    }
+
+    /// The bytes that it takes on the disk; its size if the system does not say.
+    pub(crate) fn allocated(&self) -> u64 {
+        self.parts()
+            .file
+            .file
+            .allocated()
+            .unwrap_or_else(|_| self.size())
     }
 
     /// Its content counts no more: when it is closed, nothing is written, and so that does not block.
     pub(crate) fn abandon(&self) {
-        self.file.abandoned.store(true, Ordering::Release);
+        self.parts().file.abandoned.store(true, Ordering::Release);
     }
 }
 
 impl Drop for OpenFile {
     fn drop(&mut self) {
-        let abandoned = self.file.abandoned.load(Ordering::Acquire);
-        self.file.closing.store(abandoned, Ordering::Release);
+        if let Some(parts) = self
+            .0
+            .take_if(|parts| parts.file.abandoned.load(Ordering::Acquire))
+        {
+            parts.file.closing.store(true, Ordering::Release);
+            close_in_background(parts);
+        }
     }
+}
+
+/// The last close of a removed file frees its blocks and its cached pages, which takes seconds for a large one.
+fn close_in_background(file: impl Send + 'static) {
+    let thread = std::thread::Builder::new().name("store-close".to_owned());
+    // Without a thread, it is closed here.
+    cold::may_block(|| drop(thread.spawn(move || drop(file))));
 }
 
 impl Deref for OpenFile {
     type Target = Database;
 
     fn deref(&self) -> &Database {
-        &self.db
+        &self.parts().db
     }
 }
 
@@ -127,12 +167,13 @@ impl Unfinished {
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
-        if let Some(name) = &self.name
-            && let Err(error) = self.directory.remove(name)
-        {
+        let Some(name) = &self.name else { return };
+        let last_handle = self.directory.open(name);
+        if let Err(error) = self.directory.remove(name) {
             let path: PathBuf = self.directory.directory().join(name);
             tracing::warn!(path = %path.display(), %error, "cannot remove an unused store file");
         }
+        close_in_background(last_handle);
     }
 }
 
@@ -165,8 +206,9 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let read = |offset, out: &mut [u8]| self.0.writes.read(self.0.file.as_ref(), offset, out);
-        self.0.read_ahead.read(offset, out, read)?;
+        if !self.0.writes.read(self.0.file.as_ref(), offset, out)? {
+            self.0.pages.read(offset, out)?;
+        }
         self.0.checksums.check(offset, out)
     }
 
@@ -179,8 +221,11 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        // A reader writes only to make room in redb's cache. If that fails, redb keeps the page and carries on.
+        if cold::must_not_block() {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
         self.0.writes.write(self.to_write()?, offset, data)?;
-        self.0.read_ahead.invalidate();
         self.0.checksums.record(offset, data);
         Ok(())
     }

@@ -11,6 +11,8 @@ mod search;
 mod summary;
 mod tree;
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 pub(crate) use self::loader::Loader;
@@ -257,11 +259,11 @@ impl Index {
         })
     }
 
-    /// Finds changes that `compacted` supersedes, from the key `resume` on: at most `rows` of
+    /// Finds changes that a compaction from one revision to another supersedes, from the key `resume` on: at most `rows` of
     /// them, looking at no more than `keys` keys.
     pub(crate) fn superseded(
         &self,
-        compacted: i64,
+        compacted: Range<i64>,
         resume: Option<&Bytes>,
         rows: usize,
         keys: usize,
@@ -272,10 +274,12 @@ impl Index {
             resume: None,
         };
         let rest = KeyRange::starting_at(resume.cloned().unwrap_or_default());
-        let entries = self.root.entries(rest, false, |_| true);
+        let entries = self
+            .root
+            .entries(rest, false, |summary| summary.changed >= compacted.start);
         for (number, Entry { key, history }) in entries.enumerate() {
             let room = rows - found.rows.len();
-            let old = history.superseded(compacted);
+            let old = history.superseded(compacted.end);
             let count = if number == keys { 0 } else { old.min(room) };
             if count > 0 {
                 found.rows.extend(history.revisions(0..count));
@@ -289,7 +293,7 @@ impl Index {
         found
     }
 
-    /// Forgets what [`Self::superseded`] found, once its rows are gone.
+    /// Forgets what [`Self::superseded`] found, before its rows go.
     pub(crate) fn forget(&mut self, keys: &[(Bytes, usize)]) {
         for (key, count) in keys {
             self.bytes -= count * CHANGE_BYTES;

@@ -15,7 +15,8 @@ use redb::{DatabaseError, StorageBackend, StorageError};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::{StoreFault, io_fault};
-use crate::read_ahead::ReadAhead;
+use crate::file::pages::Pages;
+use crate::file::progress::Progress;
 
 /// redb's pages are aligned multiples of this size. Block 0 is its header, which is read only at open.
 const BLOCK: usize = 4096;
@@ -25,6 +26,8 @@ const MAGIC: &[u8; 9] = b"redb\x1a\x0a\xa9\x0d\x0a";
 const FLAGS: usize = 9;
 const FLAG_PRIMARY_SLOT: u8 = 1;
 const FLAG_TWO_PHASE: u8 = 4;
+/// The size of a page, and the header pages and data pages of a region. They have no checksum, and never differ.
+const GEOMETRY: (usize, [u32; 3]) = (12, [BLOCK as u32, 0, 1 << 20]);
 const SLOTS: [usize; 2] = [64, 192];
 const SLOT_BYTES: usize = 128;
 const HEADER_BYTES: usize = 320;
@@ -104,7 +107,11 @@ pub(crate) fn verify(
     let backend = RepairBackend {
         file: Arc::clone(file),
         checksums: Arc::clone(checksums),
-        read_ahead: ReadAhead::default(),
+        pages: Pages::of(file),
+        progress: Mutex::new(Progress::new(
+            "verifying the store",
+            file.allocated().unwrap_or(0),
+        )),
         header,
     };
     let repaired = redb::Builder::new()
@@ -145,6 +152,9 @@ fn header_for_repair(
     if wrong_bytes > 1 || header[FLAGS] & FLAG_TWO_PHASE == 0 {
         return Ok(None);
     }
+    if !header[GEOMETRY.0..].starts_with(GEOMETRY.1.map(u32::to_le_bytes).as_flattened()) {
+        return Err(StoreFault::damaged_file(path, "its header is wrong"));
+    }
     header[FLAGS] &= !FLAG_TWO_PHASE;
     let primary = usize::from(header[FLAGS] & FLAG_PRIMARY_SLOT);
     let start = SLOTS[primary];
@@ -156,7 +166,8 @@ fn header_for_repair(
 struct RepairBackend {
     file: Arc<dyn DiskFile>,
     checksums: Arc<Checksums>,
-    read_ahead: ReadAhead,
+    pages: Pages,
+    progress: Mutex<Progress>,
     header: [u8; HEADER_BYTES],
 }
 
@@ -176,8 +187,8 @@ impl StorageBackend for RepairBackend {
             out.copy_from_slice(&self.header[..out.len()]);
             return Ok(());
         }
-        self.read_ahead
-            .read(offset, out, |offset, out| self.file.read_at(offset, out))?;
+        self.pages.read(offset, out)?;
+        self.progress.lock().add(out.len());
         self.checksums.check(offset, out)
     }
 

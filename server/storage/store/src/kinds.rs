@@ -91,6 +91,7 @@ pub const KINDS: &[Kind] = &[
     // The defaults that the cluster was created with.
     kind("never-upgraded", "default_limits", Copies::Snapshot),
     kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
+    kind("auto-defrag", "default_defragmentation", Copies::Snapshot),
     kind(CURRENT_PROTOCOL_RULES, "default_protocol_rules", Copies::Snapshot),
 
     kind("cluster/slots", "slot_table", Copies::None),

@@ -14,7 +14,7 @@
 //! member, to be taken over there in place of its own; both while writes go on ([`snapshot`]).
 //!
 //! A read: it takes the newest `view`, the `index` in memory says which revisions it wants as of
-//! the view's, and it reads their rows (`record`). It holds no lock meanwhile. Every page that
+//! the view's, and it reads their `rows`. It holds no lock meanwhile. Every page that
 //! comes from the disk is checked against a checksum (`integrity`).
 
 mod alarms;
@@ -27,6 +27,7 @@ mod changed_keys;
 mod clock;
 mod coalesce;
 mod commit;
+mod compaction;
 mod compare;
 pub mod consul;
 mod defragment;
@@ -52,7 +53,9 @@ mod record;
 mod recovery;
 mod response_size;
 mod revision;
+mod rows;
 pub mod snapshot;
+mod space;
 mod standby;
 mod store;
 mod tables;

@@ -5,17 +5,18 @@
 //! commit gets a new one, with what was applied during the transaction.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, Deref, RangeBounds};
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use redb::{AccessGuard, ReadOnlyTable, ReadableDatabase, WriteTransaction};
+use redb::{ReadableDatabase, WriteTransaction};
 
 use crate::error::{StoreFault, disk};
 use crate::file::OpenFile;
 use crate::lease_rows::{self, LeaseRow, LeaseRows};
-use crate::revision::{Revision, RowKey};
-use crate::tables::{META, ROWS, Standing, append_rows};
+use crate::revision::Revision;
+use crate::rows::{self, Cursor, Row, Rows};
+use crate::tables::{META, Standing};
 
 /// What an entry counts beside its bytes: a guess, so that many small ones fill a memtable, too.
 const ENTRY_BYTES: usize = 256;
@@ -23,7 +24,7 @@ const ENTRY_BYTES: usize = 256;
 /// A commit of the database, whose pages it pins, and its memtable.
 pub(crate) struct Layers {
     committed: Standing,
-    rows: ReadOnlyTable<&'static RowKey, &'static [u8]>,
+    rows: Rows,
     leases: LeaseRows,
     memtable: RwLock<Memtable>,
     /// Open for as long as somebody reads from it, also when another took its place.
@@ -40,23 +41,6 @@ pub(crate) struct Memtable {
     bytes: usize,
 }
 
-/// An encoded [record](crate::record). It holds no lock.
-pub(crate) enum Row<'a> {
-    Committed(AccessGuard<'a, &'static [u8]>),
-    Recent(Arc<[u8]>),
-}
-
-impl Deref for Row<'_> {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        match self {
-            Self::Committed(row) => row.value(),
-            Self::Recent(row) => row,
-        }
-    }
-}
-
 impl Layers {
     /// What is committed now, which stands there.
     pub(crate) fn open(file: &Arc<OpenFile>, standing: &Standing) -> Result<Arc<Self>, StoreFault> {
@@ -64,7 +48,7 @@ impl Layers {
         let commit = file.begin_read().map_err(disk(action))?;
         Ok(Arc::new(Self {
             committed: standing.clone(),
-            rows: commit.open_table(ROWS).map_err(disk(action))?,
+            rows: Rows::open(&commit)?,
             leases: LeaseRows::open(&commit)?,
             memtable: RwLock::default(),
             file: Arc::clone(file),
@@ -110,10 +94,14 @@ impl Layers {
         self.memtable.read().leases.len()
     }
 
-    pub(crate) fn row(&self, revision: Revision) -> Result<Option<Row<'_>>, StoreFault> {
+    /// See [`Rows::get`] for the cursor.
+    pub(crate) fn row<'a>(
+        &'a self,
+        revision: Revision,
+        cursor: &mut Cursor<'a>,
+    ) -> Result<Option<Row<'a>>, StoreFault> {
         if revision.main <= self.committed.revision {
-            let row = self.rows.get(&revision.row_key());
-            return Ok(row.map_err(disk("reading a row"))?.map(Row::Committed));
+            return self.rows.get(revision, cursor);
         }
         let rows = &self.memtable.read().rows;
         let found = rows.binary_search_by_key(&revision, |(revision, _)| *revision);
@@ -126,20 +114,7 @@ impl Layers {
         start: Bound<Revision>,
         last: i64,
     ) -> Result<impl Iterator<Item = Result<(Revision, Row<'_>), StoreFault>>, StoreFault> {
-        let action = "reading the rows";
-        let (from, to) = (
-            start.map(Revision::row_key),
-            Revision::new(last, u32::MAX).row_key(),
-        );
-        let committed = self
-            .rows
-            .range::<&RowKey>((from.as_ref(), Bound::Included(&to)));
-        let committed = committed.map_err(disk(action))?.map(move |row| {
-            let (key, row) = row.map_err(disk(action))?;
-            let revision = Revision::from_row_key(key.value())
-                .ok_or_else(|| StoreFault::damaged("a row has an invalid revision"))?;
-            Ok((revision, Row::Committed(row)))
-        });
+        let committed = self.rows.scan(start, last)?;
         let is_before =
             |(revision, _): &(Revision, _)| !(start, Bound::Unbounded).contains(revision);
         let first = self.memtable.read().rows.partition_point(is_before);
@@ -161,20 +136,24 @@ impl Layers {
         ))
     }
 
-    /// Writes a copy of the memtable, and where the state stands with it, in the transaction that follows the commit.
+    /// Writes a copy of the memtable, and the changed alarms and documents, in the transaction that follows the commit.
     pub(crate) fn write(
         &self,
         memtable: &Memtable,
         standing: &Standing,
         txn: &WriteTransaction,
     ) -> Result<(), StoreFault> {
-        append_rows(txn, |push| {
-            let mut rows = memtable.rows.iter();
-            rows.try_for_each(|(revision, row)| push(&revision.row_key(), row))
-        })?;
+        if !memtable.rows.is_empty() {
+            // Unit tests have no cluster version. They pack all but the first rows, so that they read both layouts.
+            let may_pack =
+                standing.catalog.packs_rows() || (cfg!(test) && self.committed.revision > 4);
+            rows::append(txn, may_pack, |push| {
+                let mut rows = memtable.rows.iter();
+                rows.try_for_each(|(revision, row)| push(*revision, row))
+            })?;
+        }
         lease_rows::write(txn, &outcomes(&memtable.leases))?;
         let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
-        standing.write(&mut meta)?;
         if standing.alarms != self.committed.alarms {
             standing.write_alarms(&mut meta)?;
         }

@@ -6,7 +6,8 @@ use crate::error::{EtcdError, StoreFault};
 use crate::index::change_bytes;
 use crate::record::Record;
 use crate::revision::Revision;
-use crate::store::{Store, stored_size};
+use crate::space::RowBytes;
+use crate::store::Store;
 
 impl Store {
     /// The revision at which the oldest `bytes` of the history end, on disk and in memory; `None` unless as much again
@@ -24,7 +25,7 @@ impl Store {
                 if end == Some(revision.main) {
                     continue;
                 }
-                sum += stored_size(&row) + change_bytes(Record::decode(&row)?.key());
+                sum += RowBytes::of(row.len()).packed + change_bytes(Record::decode(&row)?.key());
                 if sum >= bytes {
                     if end.is_some() {
                         return Ok(end);

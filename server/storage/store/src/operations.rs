@@ -66,7 +66,8 @@ impl Operations {
         thread_local! {
             static STRIPE: usize = THREADS.fetch_add(1, Relaxed) % STRIPES;
         }
-        if amount > 0 {
+        // The pool only repeats reads that their own threads count.
+        if amount > 0 && !crate::file::pool::is_worker() {
             let stripe = &self.0[STRIPE.with(|stripe| *stripe)];
             stripe.0[counter as usize].fetch_add(amount as u64, Relaxed);
         }

@@ -9,7 +9,8 @@ use quorate_proto::mvccpb::KeyValue;
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::{Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
-use crate::view::{NUMBERS_BYTES, Reader, read_key_value, response_bytes};
+use crate::rows::Cursor;
+use crate::view::{NUMBERS_BYTES, Reader, read_key_value, read_next_key_value, response_bytes};
 
 /// From this many rows on, a range reads them by revision. Tests use few, so that the model checks that too.
 const MIN_SORTED_ROWS: usize = if cfg!(test) { 4 } else { 256 };
@@ -87,7 +88,7 @@ impl Reader<'_> {
             found.truncate(limit);
             // A chunk has many more versions than fit.
             match counts
-                .then(|| self.read_many(&found, read))
+                .then(|| self.read_many(&found, values))
                 .transpose()?
                 .flatten()
             {
@@ -152,19 +153,17 @@ impl Reader<'_> {
 
     /// Reads the rows in the order in which they are stored, and returns them in the order of `found`. `None` if they are
     /// too few for that to pay, or do not all fit into the response.
-    fn read_many(
-        &self,
-        found: &[Seen],
-        read: impl Fn(&Seen) -> Result<KeyValue, StoreFault>,
-    ) -> Result<Option<Vec<KeyValue>>, StoreFault> {
+    fn read_many(&self, found: &[Seen], values: bool) -> Result<Option<Vec<KeyValue>>, StoreFault> {
         if found.len() < MIN_SORTED_ROWS || found.len() > self.room.get() / NUMBERS_BYTES {
             return Ok(None);
         }
         let mut places = Vec::from_iter(0..found.len());
         places.sort_unstable_by_key(|&place| found[place].revision);
         let (mut kvs, mut bytes) = (vec![KeyValue::default(); found.len()], 0);
+        let mut cursor = Cursor::default();
         for place in places {
-            kvs[place] = read(&found[place])?;
+            kvs[place] =
+                read_next_key_value(self.layers, found[place].revision, values, &mut cursor)?;
             bytes += response_bytes(&kvs[place]);
             if bytes > self.room.get() {
                 return Ok(None);

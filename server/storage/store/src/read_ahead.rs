@@ -1,132 +1,97 @@
-//! Serves reads of consecutive pages from one larger read.
+//! Prefetches the pages that a scan will read next.
 //!
-//! redb reads page by page. A scan of the history meets the pages mostly in the order of the file, and would spend half
-//! of its time in system calls.
+//! redb reads one page at a time, and in an aged file neighbours in the tree lie far apart, so the system's read-ahead
+//! does not help. Each thread remembers the last branch page that it has read. If it walks through that page's children
+//! and misses the page cache, the others are requested together, in file order. A wrong guess costs only those reads.
 
-use std::io;
+use std::cell::RefCell;
+use std::ops::Range;
 
-use parking_lot::Mutex;
+use quorate_disk::DiskFile;
 
-const WINDOW_BYTES: usize = 128 << 10;
-/// A read continues a scan if it skips at most so many bytes.
-const MAX_GAP: u64 = 8 << 10;
-/// So many reads in a row must continue it before the window is filled.
-const MIN_STREAK: u32 = 3;
+/// A scan may skip fewer children than this: those that redb has cached, or that a compaction leaves alone.
+const MAX_STEP: usize = 8;
+/// One miss prefetches so many bytes, and the rest of the last page.
+const MAX_BYTES: u64 = 8 << 20;
 
-/// The window of one file.
+// redb's file format 3, from `tree_store/btree_base.rs` and `tree_store/page_store/base.rs`.
+const BRANCH: u8 = 2;
+const PAGE: u64 = 4096;
+const REGION_PAGES: u64 = 1 << 20;
+
 #[derive(Default)]
-pub(crate) struct ReadAhead(Mutex<Window>);
-
-#[derive(Default)]
-struct Window {
-    /// The file's offset of `bytes`; `None` if they are not valid.
-    start: Option<u64>,
-    bytes: Vec<u8>,
-    /// The end of the last read.
-    position: u64,
-    streak: u32,
+struct Walk {
+    /// The children's page numbers, in key order.
+    children: Vec<[u8; 8]>,
+    /// The position behind the last child that was read.
+    next: usize,
+    /// The position behind the last child that was prefetched.
+    prefetched: usize,
 }
 
-impl ReadAhead {
-    /// Fills `out` from the window, or with `read`, which may be asked for more than that.
-    pub(crate) fn read(
-        &self,
-        offset: u64,
-        out: &mut [u8],
-        read: impl Fn(u64, &mut [u8]) -> io::Result<()>,
-    ) -> io::Result<()> {
-        // No reader waits for another's disk.
-        if let Some(mut window) = self.0.try_lock() {
-            let continues = (window.position..=window.position + MAX_GAP).contains(&offset);
-            window.streak = if continues {
-                window.streak.saturating_add(1)
-            } else {
-                0
-            };
-            window.position = offset + out.len() as u64;
-            let is_scan = window.streak >= MIN_STREAK && out.len() <= WINDOW_BYTES / 8;
-            if is_scan && window.get(offset, out.len()).is_none() {
-                window.bytes.resize(WINDOW_BYTES, 0);
-                // It fails at the end of the file. The read below reports any error that concerns `out`.
-                window.start = read(offset, &mut window.bytes).is_ok().then_some(offset);
-            }
-            if let Some(bytes) = window.get(offset, out.len()) {
-                out.copy_from_slice(bytes);
-                return Ok(());
+thread_local! {
+    static WALK: RefCell<Walk> = RefCell::default();
+}
+
+impl Walk {
+    /// The position behind the child at `offset`, if that is one of the next.
+    fn step_to(&self, offset: u64) -> Option<usize> {
+        let mut near = self.children[self.next..].iter().take(MAX_STEP);
+        let skipped = near.position(|child| extent(*child).start == offset)?;
+        Some(self.next + skipped + 1)
+    }
+}
+
+/// Notes a page that this thread has read. It need not be verified.
+pub(crate) fn on_read(offset: u64, page: &[u8]) {
+    WALK.with_borrow_mut(|walk| {
+        if let Some(children) = children(page) {
+            children.clone_into(&mut walk.children);
+            (walk.next, walk.prefetched) = (0, 0);
+        } else if let Some(next) = walk.step_to(offset) {
+            walk.next = next;
+        }
+    });
+}
+
+/// Prefetches the following pages, if the page at `offset` continues a scan.
+pub(crate) fn on_miss(file: &dyn DiskFile, offset: u64) {
+    WALK.with_borrow_mut(|walk| {
+        let step = walk.step_to(offset);
+        let Some(first) = step.filter(|first| walk.next > 0 && *first >= walk.prefetched) else {
+            return;
+        };
+        let (mut extents, mut bytes) = (Vec::new(), 0);
+        for child in &walk.children[first..] {
+            let child = extent(*child);
+            bytes += child.end - child.start;
+            extents.push(child);
+            if bytes >= MAX_BYTES {
+                break;
             }
         }
-        read(offset, out)
-    }
-
-    /// Call it after each change of the file, before the changed bytes are read.
-    pub(crate) fn invalidate(&self) {
-        self.0.lock().start = None;
-    }
-}
-
-impl Window {
-    fn get(&self, offset: u64, length: usize) -> Option<&[u8]> {
-        let skipped = usize::try_from(offset.checked_sub(self.start?)?).ok()?;
-        self.bytes.get(skipped..)?.get(..length)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    const PAGE: usize = 4096;
-    const PAGES: usize = 100;
-
-    /// Reads a page, and returns how many bytes that has read from the file in each request.
-    fn check_page(ahead: &ReadAhead, file: &[u8], page: usize) -> Vec<usize> {
-        let (requests, mut out) = (Cell::new(Vec::new()), [0; PAGE]);
-        let read = |offset, out: &mut [u8]| {
-            let bytes = file[offset as usize..].get(..out.len());
-            out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
-            requests.set([requests.take(), vec![out.len()]].concat());
-            Ok(())
-        };
-        ahead.read((page * PAGE) as u64, &mut out, read).unwrap();
-        assert!(out == file[page * PAGE..][..PAGE], "page {page}");
-        requests.take()
-    }
-
-    #[test]
-    fn only_a_scan_reads_ahead() {
-        let (ahead, file) = (ReadAhead::default(), vec![0; PAGES * PAGE]);
-        let requests = |pages: &[usize]| {
-            Vec::from_iter(
-                pages
-                    .iter()
-                    .flat_map(|&page| check_page(&ahead, &file, page)),
-            )
-        };
-        assert_eq!(requests(&[50, 9, 30, 31, 8, 60]), [PAGE; 6]);
-        let scan = requests(&Vec::from_iter(0..67));
-        assert_eq!(scan, [PAGE, PAGE, PAGE, WINDOW_BYTES, WINDOW_BYTES]);
-    }
-
-    proptest! {
-        #[test]
-        fn reads_return_what_was_written_last(
-            steps in prop::collection::vec((0..PAGES, 0_usize..12, any::<u8>()), 0..30),
-        ) {
-            let ahead = ReadAhead::default();
-            let mut file = (0..PAGES).map(|page| [page as u8; PAGE]).collect::<Vec<_>>().concat();
-            for (first, count, byte) in steps {
-                for page in (first..PAGES).take(count) {
-                    check_page(&ahead, &file, page);
-                }
-                let next = (first + count) % PAGES;
-                file[next * PAGE..][..PAGE].fill(byte);
-                ahead.invalidate();
-                check_page(&ahead, &file, next);
-            }
+        walk.prefetched = first + extents.len();
+        extents.sort_unstable_by_key(|extent| extent.start);
+        for run in extents.chunk_by(|a, b| a.end == b.start) {
+            file.prefetch(run[0].start, run[run.len() - 1].end - run[0].start);
         }
-    }
+    });
+}
+
+/// A branch page has a header of 8 bytes, then each child's checksum, and then each child's page number.
+fn children(page: &[u8]) -> Option<&[[u8; 8]]> {
+    let &[BRANCH, _, low, high, ..] = page else {
+        return None;
+    };
+    let count = usize::from(u16::from_le_bytes([low, high])) + 1;
+    Some(page.get(8 + 16 * count..8 + 24 * count)?.as_chunks().0)
+}
+
+/// The bytes of the file that a page number names.
+fn extent(number: [u8; 8]) -> Range<u64> {
+    let number = u64::from_le_bytes(number);
+    let (region, order) = ((number >> 20) & 0xF_FFFF, number >> 59);
+    let index = number & (0xF_FFFF >> order);
+    let start = PAGE * (1 + region * REGION_PAGES + (index << order));
+    start..start + (PAGE << order)
 }

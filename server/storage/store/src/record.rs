@@ -155,6 +155,15 @@ impl<'a> Record<'a> {
 
     /// The row as the wire has it, without its [`attributes`]; key and value share one copy.
     pub(crate) fn to_key_value(self, revision: Revision) -> KeyValue {
+        self.to_key_value_in(revision, |key, value| [key, value].concat().into())
+    }
+
+    /// As [`to_key_value`](Self::to_key_value). `join` returns a put's key followed by its value.
+    pub(crate) fn to_key_value_in(
+        self,
+        revision: Revision,
+        join: impl FnOnce(&[u8], &[u8]) -> Bytes,
+    ) -> KeyValue {
         match self {
             Self::Put {
                 key,
@@ -163,10 +172,7 @@ impl<'a> Record<'a> {
                 version,
                 lease,
             } => {
-                let mut both = Vec::with_capacity(key.len() + value.len());
-                both.extend_from_slice(key);
-                both.extend_from_slice(value);
-                let both = Bytes::from(both);
+                let both = join(key, value);
                 KeyValue {
                     key: both.slice(..key.len()),
                     value: both.slice(key.len()..),

@@ -1,29 +1,30 @@
 //! What is kept in memory, made again of a database.
 
-use redb::{Database, ReadableDatabase, ReadableTable};
+use std::ops::Bound;
+
+use redb::{Database, ReadableDatabase};
 
 use crate::error::{StoreFault, disk};
+use crate::file::OpenFile;
+use crate::file::progress::Progress;
 use crate::index::{Index, Loader};
 use crate::lease_rows::LeaseRows;
 use crate::lease_table::LeaseTable;
-use crate::revision::Revision;
-use crate::tables::ROWS;
+use crate::rows::Rows;
+use crate::space::RowBytes;
 
 /// Rebuilds the index from the rows, and sums up their sizes.
-pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), StoreFault> {
-    let action = "reading the rows";
-    let rows = db
-        .begin_read()
-        .map_err(disk(action))?
-        .open_table(ROWS)
-        .map_err(disk(action))?;
+pub(crate) fn load_index(db: &OpenFile, newest: i64) -> Result<(Index, RowBytes), StoreFault> {
+    let rows = Rows::open(&db.begin_read().map_err(disk("reading the rows"))?)?;
     let mut loader = Loader::default();
-    for row in rows.iter().map_err(disk(action))? {
-        let (key, row) = row.map_err(disk(action))?;
-        let revision = Revision::from_row_key(key.value())
-            .filter(|revision| revision.main <= newest)
-            .ok_or_else(|| StoreFault::damaged("a row has an invalid revision"))?;
-        loader.add(revision, row.value())?;
+    let mut progress = Progress::new("building the index", db.allocated());
+    for row in rows.scan(Bound::Unbounded, i64::MAX)? {
+        let (revision, row) = row?;
+        if revision.main > newest {
+            return Err(StoreFault::damaged("a row is newer than the store"));
+        }
+        progress.add(row.len());
+        loader.add(revision, &row)?;
     }
     Ok(loader.finish())
 }

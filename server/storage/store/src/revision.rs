@@ -1,5 +1,7 @@
 //! A change's place in history, and its form as a row's key.
 
+use crate::error::StoreFault;
+
 /// `main` counts mutating transactions, `sub` the changes inside one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Revision {
@@ -13,6 +15,12 @@ pub(crate) type RowKey = [u8; 16];
 impl Revision {
     pub(crate) fn new(main: i64, sub: u32) -> Self {
         Self { main, sub }
+    }
+
+    /// The fault when the index names this row, and the file lacks it.
+    pub(crate) fn missing(self) -> StoreFault {
+        let Self { main, sub } = self;
+        StoreFault::damaged(format!("the row of revision {main}.{sub} is missing"))
     }
 
     pub(crate) fn row_key(self) -> RowKey {

@@ -28,8 +28,8 @@ use crate::leases::Leases;
 use crate::memtable::Layers;
 use crate::operations::{Counter, Operations};
 use crate::recovery::{load_index, load_leases};
-use crate::revision::RowKey;
 use crate::snapshot::{Receiver, SnapshotSource};
+use crate::space::Space;
 use crate::tables::{self, FILE, Standing};
 use crate::validate;
 use crate::view::{Reader, State, View};
@@ -38,11 +38,6 @@ use crate::writer::Writer;
 
 /// How often a read of the newest state starts over when a compaction overtakes it.
 const READ_ATTEMPTS: usize = 8;
-
-/// The peak of the stored bytes is not recorded, so a start estimates it from the file's length. A file without holes is
-/// up to so many times as long as its rows, plus the spare bytes: its pages are partly filled, and it grows by doubling.
-const FILE_PER_STORED: u64 = 3;
-const SPARE_BYTES: u64 = 4 << 20;
 
 /// How a store behaves.
 #[derive(Clone)]
@@ -116,10 +111,7 @@ pub(crate) struct Shared {
     pub(crate) compacted_rows: watch::Sender<i64>,
     /// While there are any, it deletes none.
     pub(crate) compaction_holds: Holds,
-    /// The rows' sizes, with their keys'.
-    pub(crate) stored_bytes: AtomicU64,
-    /// The most that `stored_bytes` was before a compaction, in this file.
-    pub(crate) peak_bytes: AtomicU64,
+    pub(crate) space: Space,
     pub(crate) commit_times: Histogram,
     pub(crate) operations: Operations,
 }
@@ -199,8 +191,7 @@ impl Store {
             (new.take_into_use()?, standing)
         };
         let received = tables::received(&db)?;
-        let (index, stored_bytes) = load_index(&db, standing.revision)?;
-        let peak_bytes = db.size().saturating_sub(SPARE_BYTES) / FILE_PER_STORED;
+        let (index, row_bytes) = load_index(&db, standing.revision)?;
         let leases = load_leases(&db, &index)?;
         let layers = Layers::open(&Arc::new(db), &standing)?;
         let view = View::of(&layers, &standing);
@@ -220,8 +211,7 @@ impl Store {
                 lease_clock: Mutex::new(lease_clock),
                 compacted_rows: watch::Sender::new(standing.compacted_rows),
                 compaction_holds: Holds::default(),
-                stored_bytes: AtomicU64::new(stored_bytes),
-                peak_bytes: AtomicU64::new(peak_bytes),
+                space: Space::new(row_bytes),
                 catalog: watch::Sender::new(standing.catalog.clone()),
                 auth: AuthFeed::of(standing.catalog.auth()),
                 hub: Hub::new(standing.revision),
@@ -385,10 +375,12 @@ impl Store {
     /// standby's copy is incomplete.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
-        self.operations().add(Counter::Ranges, 1);
-        self.read(request.revision > 0, |reader| {
+        let response = self.read(request.revision > 0, |reader| {
             reader.if_complete()?.page(request)
-        })
+        });
+        // Afterwards, because a cold read is cut off and repeated.
+        self.operations().add(Counter::Ranges, 1);
+        response
     }
 
     /// As [`range`](Self::range), but also of an incomplete copy.
@@ -511,25 +503,6 @@ impl Store {
         self.shared.commit_times.read()
     }
 
-    /// The size of the database's file.
-    #[must_use]
-    pub fn size_bytes(&self) -> u64 {
-        self.shared.view().layers.file.size()
-    }
-
-    /// What the history takes of the file, about; compaction makes it less.
-    #[must_use]
-    pub fn stored_bytes(&self) -> u64 {
-        self.shared.stored_bytes.load(Ordering::Acquire)
-    }
-
-    /// What compaction has freed in the file and writes have not filled again, about. Defragmentation makes it 0.
-    #[must_use]
-    pub fn reclaimable_bytes(&self) -> u64 {
-        let peak = self.shared.peak_bytes.load(Ordering::Acquire);
-        peak.saturating_sub(self.stored_bytes())
-    }
-
     /// Hashes the history up to `revision`; 0 is the newest. Reads all of it, so call it where
     /// that may take long. Replicas that agree have the same hash.
     ///
@@ -586,21 +559,6 @@ impl Holds {
     pub(crate) fn are_there(&self) -> bool {
         self.0.load(Ordering::Acquire) > 0
     }
-}
-
-/// The size of the database's pages.
-const PAGE: usize = 4096;
-
-/// What a row takes of the disk, about. Small ones share a page; a large one has pages to itself, and their number is
-/// a power of two.
-pub(crate) fn stored_size(row: &[u8]) -> u64 {
-    let bytes = size_of::<RowKey>() + row.len();
-    let taken = if bytes <= PAGE {
-        bytes
-    } else {
-        bytes.next_power_of_two()
-    };
-    taken as u64
 }
 
 #[cfg(test)]

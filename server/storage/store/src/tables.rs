@@ -1,7 +1,5 @@
 //! The tables on the disk, and the one row that says where the state stands.
 
-use std::ops::Bound;
-
 use bytes::{Buf, BufMut};
 use quorate_disk::Disk;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
@@ -11,15 +9,11 @@ use crate::apply::AppliedMark;
 use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk};
 use crate::file::OpenFile;
-use crate::revision::RowKey;
+use crate::rows::ROWS;
 
 /// The database's file in the store's directory.
 pub(crate) const FILE: &str = "store.redb";
 
-/// History: [revision](crate::revision) → [record](crate::record). Only ever appended to at its
-/// right edge, and deleted from by compaction.
-pub(crate) const ROWS: TableDefinition<'static, &'static RowKey, &'static [u8]> =
-    TableDefinition::new("rev");
 /// Leases: id → (granted TTL, seconds left at the last checkpoint or 0).
 pub(crate) const LEASES: TableDefinition<'static, i64, (i64, i64)> = TableDefinition::new("lease");
 /// The user who granted a lease, by its id. An earlier release neither creates nor updates this table, so it may be
@@ -41,8 +35,10 @@ pub(crate) const SCHEMA_WITH_AUTH: u32 = 2;
 pub(crate) const SCHEMA_OF_STANDBY: u32 = 3;
 /// A row may have Consul's attributes.
 pub(crate) const SCHEMA_WITH_ATTRIBUTES: u32 = 4;
+/// Rows may be packed into blocks.
+pub(crate) const SCHEMA_WITH_BLOCKS: u32 = 5;
 /// The newest format this version reads.
-const SCHEMA_VERSION: u32 = SCHEMA_WITH_ATTRIBUTES;
+const SCHEMA_VERSION: u32 = SCHEMA_WITH_BLOCKS;
 /// [`META`]: a [`Standing`].
 const STANDING: &str = "standing";
 
@@ -147,23 +143,6 @@ impl Standing {
     }
 }
 
-/// Takes rows, in the order of their revisions.
-pub(crate) type PushRow<'a> = dyn FnMut(&RowKey, &[u8]) -> Result<(), StoreFault> + 'a;
-
-/// Adds rows behind those there are, as many as `write` pushes; part of the caller's transaction.
-pub(crate) fn append_rows<R, E: From<StoreFault>>(
-    txn: &redb::WriteTransaction,
-    write: impl FnOnce(&mut PushRow<'_>) -> Result<R, E>,
-) -> Result<R, E> {
-    let action = "writing the rows";
-    let mut rows = txn.open_table(ROWS).map_err(disk(action))?;
-    let end = Bound::<&RowKey>::Unbounded;
-    let mut end = rows.upper_bound_mut(end).map_err(disk(action))?;
-    let written = write(&mut |key, row| end.insert_before(key, row).map_err(disk(action)))?;
-    end.close().map_err(disk(action))?;
-    Ok(written)
-}
-
 /// The last log entry of the snapshot this state began with; 0 if it was never another member's.
 pub(crate) fn received(db: &Database) -> Result<u64, StoreFault> {
     let action = "reading the store's origin";
@@ -186,11 +165,23 @@ pub(crate) fn write_received(
     Ok(())
 }
 
-/// Writes the format's number; part of the caller's transaction.
-pub(crate) fn write_schema(
+fn decode_schema(row: &[u8]) -> Option<u32> {
+    let version = row.strip_prefix(SCHEMA_MAGIC)?;
+    version.try_into().ok().map(u32::from_le_bytes)
+}
+
+/// Writes the format's number, unless it is higher already; part of the caller's transaction.
+pub(crate) fn raise_schema(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     version: u32,
 ) -> Result<(), StoreFault> {
+    let stored = meta
+        .get(SCHEMA)
+        .map_err(disk("reading the schema"))?
+        .and_then(|row| decode_schema(row.value()));
+    if stored >= Some(version) {
+        return Ok(());
+    }
     let schema = [&SCHEMA_MAGIC[..], &version.to_le_bytes()].concat();
     meta.insert(SCHEMA, &schema[..])
         .map_err(disk("writing the schema"))?;
@@ -223,12 +214,7 @@ pub(crate) fn open(
     };
     let get = |name| meta.get(name).map_err(disk("reading the schema"));
     let schema = get(SCHEMA)?.ok_or_else(foreign)?;
-    let version = schema
-        .value()
-        .strip_prefix(SCHEMA_MAGIC)
-        .and_then(|version| version.try_into().ok())
-        .map(u32::from_le_bytes)
-        .ok_or_else(foreign)?;
+    let version = decode_schema(schema.value()).ok_or_else(foreign)?;
     if version > SCHEMA_VERSION {
         return Err(StoreFault::Newer {
             path,
@@ -250,7 +236,7 @@ fn create(db: &Database) -> Result<Standing, StoreFault> {
         txn.open_table(LEASES)
             .map_err(disk("creating the tables"))?;
         let mut meta = txn.open_table(META).map_err(disk("creating the tables"))?;
-        write_schema(&mut meta, FIRST_SCHEMA)?;
+        raise_schema(&mut meta, FIRST_SCHEMA)?;
         standing.write(&mut meta)?;
     }
     txn.commit().map_err(disk("creating the database"))?;

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard};
 use quorate_proto::mvccpb::KeyValue;
 
@@ -13,6 +14,7 @@ use crate::lease_rows::LeaseRow;
 use crate::memtable::Layers;
 use crate::record::{Record, attributes};
 use crate::revision::Revision;
+use crate::rows::{Cursor, Row};
 use crate::tables::Standing;
 
 /// How many keys a reader looks at before it lets the writer in again.
@@ -81,20 +83,24 @@ thread_local! {
 }
 
 /// A row that the index names must be there.
+fn indexed_row<'a>(
+    layers: &'a Layers,
+    revision: Revision,
+    cursor: &mut Cursor<'a>,
+) -> Result<Row<'a>, StoreFault> {
+    #[cfg(test)]
+    ROWS_READ.set(ROWS_READ.get() + 1);
+    layers
+        .row(revision, cursor)?
+        .ok_or_else(|| revision.missing())
+}
+
 pub(crate) fn read_raw_row<R>(
     layers: &Layers,
     revision: Revision,
     read: impl FnOnce(&[u8]) -> Result<R, StoreFault>,
 ) -> Result<R, StoreFault> {
-    #[cfg(test)]
-    ROWS_READ.set(ROWS_READ.get() + 1);
-    let row = layers.row(revision)?.ok_or_else(|| {
-        StoreFault::damaged(format!(
-            "the row of revision {}.{} is missing",
-            revision.main, revision.sub
-        ))
-    })?;
-    read(&row)
+    read(&indexed_row(layers, revision, &mut Cursor::default())?)
 }
 
 pub(crate) fn read_row<R>(
@@ -110,18 +116,30 @@ pub(crate) fn read_key_value(
     revision: Revision,
     with_value: bool,
 ) -> Result<KeyValue, StoreFault> {
-    read_raw_row(layers, revision, |row| {
-        let record = Record::decode(row)?;
-        let record = if with_value {
-            record
-        } else {
-            record.without_value()
-        };
-        Ok(KeyValue {
-            consul: attributes(row),
-            ..record.to_key_value(revision)
-        })
-    })
+    read_next_key_value(layers, revision, with_value, &mut Cursor::default())
+}
+
+/// As [`read_key_value`], for one of many in ascending order.
+pub(crate) fn read_next_key_value<'a>(
+    layers: &'a Layers,
+    revision: Revision,
+    with_value: bool,
+    cursor: &mut Cursor<'a>,
+) -> Result<KeyValue, StoreFault> {
+    let row = indexed_row(layers, revision, cursor)?;
+    let consul = attributes(&row);
+    let kv = match row {
+        row if !with_value => Record::decode(&row)?.without_value().to_key_value(revision),
+        Row::Joined(row) => {
+            let row = Bytes::from(row);
+            // A record ends with its key and value.
+            Record::decode(&row)?.to_key_value_in(revision, |key, value| {
+                row.slice(row.len() - key.len() - value.len()..)
+            })
+        }
+        row => Record::decode(&row)?.to_key_value(revision),
+    };
+    Ok(KeyValue { consul, ..kv })
 }
 
 /// Reads as of one revision: for readers the view's, for the writer its own, unpublished one.

@@ -1,11 +1,11 @@
 //! The one writer: applies batches to the memtable, and publishes them.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
 use crate::error::StoreFault;
 use crate::memtable::Layers;
+use crate::space::RowBytes;
 use crate::store::Shared;
 use crate::tables::Standing;
 use crate::view::View;
@@ -53,7 +53,7 @@ impl Writer {
             changes: Vec::new(),
             transactions: Vec::with_capacity(batch.commands.len()),
             lease_changes: Vec::new(),
-            written_bytes: 0,
+            written_bytes: RowBytes::default(),
             row: Vec::new(),
             responses: Default::default(),
         };
@@ -68,9 +68,7 @@ impl Writer {
             ..
         } = writing;
         self.standing.mark = batch.mark;
-        shared
-            .stored_bytes
-            .fetch_add(written_bytes, Ordering::AcqRel);
+        *shared.space.rows.lock() += written_bytes;
         self.publish(shared);
         tell_clock(shared, lease_changes);
         let revision = self.standing.revision;

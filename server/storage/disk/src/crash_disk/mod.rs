@@ -17,7 +17,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 
 use self::world::{Change, Contents, Dice, Fault, NameChange, World};
-use crate::{Disk, DiskFile};
+use crate::{Cached, Disk, DiskFile};
 
 /// What can be counted, held up, and made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +118,13 @@ impl CrashDisk {
     pub fn hold_syncs(&self) -> HeldSyncs {
         self.shared.world.lock().syncs_held = true;
         HeldSyncs(self.clone())
+    }
+
+    /// Until the guard is dropped, nothing is in the page cache and every read is held up.
+    #[must_use]
+    pub fn hold_reads(&self) -> HeldReads {
+        self.shared.world.lock().reads_held = true;
+        HeldReads(self.clone())
     }
 
     /// The disk as another process finds it after this one was killed. This one goes on by itself.
@@ -235,6 +242,24 @@ impl Drop for HeldSyncs {
     }
 }
 
+/// While it lives, no read of a file returns.
+pub struct HeldReads(CrashDisk);
+
+impl HeldReads {
+    /// Blocks until so many reads are held up; false if a minute was not enough.
+    #[must_use]
+    pub fn wait_for(&self, reads: usize) -> bool {
+        self.0.wait_until(|world| world.reads_waiting >= reads)
+    }
+}
+
+impl Drop for HeldReads {
+    fn drop(&mut self) {
+        self.0.shared.world.lock().reads_held = false;
+        self.0.shared.changed.notify_all();
+    }
+}
+
 impl Disk for CrashDisk {
     fn directory(&self) -> &Path {
         &self.directory
@@ -307,6 +332,18 @@ struct CrashFile {
     file: usize,
 }
 
+impl CrashFile {
+    fn read(&self, world: &World, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        world.check()?;
+        let offset = offset as usize;
+        let bytes = world.files[self.file]
+            .seen
+            .get(offset..offset + buffer.len());
+        buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+}
+
 impl DiskFile for CrashFile {
     fn size(&self) -> io::Result<u64> {
         let world = self.shared.world.lock();
@@ -346,14 +383,24 @@ impl DiskFile for CrashFile {
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let mut world = self.shared.world.lock();
+        if world.reads_held {
+            world.reads_waiting += 1;
+            self.shared.changed.notify_all();
+            let is_held = |world: &mut World| world.reads_held && !world.crashed;
+            self.shared.changed.wait_while(&mut world, is_held);
+            world.reads_waiting -= 1;
+        }
+        self.read(&world, offset, buffer)
+    }
+
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> Cached {
         let world = self.shared.world.lock();
-        world.check()?;
-        let offset = offset as usize;
-        let bytes = world.files[self.file]
-            .seen
-            .get(offset..offset + buffer.len());
-        buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
-        Ok(())
+        if !world.reads_held && self.read(&world, offset, buffer).is_ok() {
+            Cached::Hit
+        } else {
+            Cached::Miss
+        }
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

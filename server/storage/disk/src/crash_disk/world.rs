@@ -20,6 +20,8 @@ pub(super) struct World {
     pub(super) space: Option<u64>,
     /// Torn writes leave nothing that was never written.
     pub(super) no_garbage: bool,
+    pub(super) reads_held: bool,
+    pub(super) reads_waiting: usize,
     pub(super) syncs_held: bool,
     /// How many syncs wait for that to end.
     pub(super) syncs_waiting: usize,
@@ -108,6 +110,8 @@ impl World {
             crashed: false,
             faults: Vec::new(),
             operations: Vec::new(),
+            reads_held: false,
+            reads_waiting: 0,
             syncs_held: false,
             syncs_waiting: 0,
             ..self.clone()

@@ -21,7 +21,7 @@ type JobResult = Result<Option<AppliedMark>, Fault>;
 /// Work on the store's file. Every job begins with a compaction step, so that a steady load cannot starve compaction.
 #[derive(Clone, Copy)]
 pub(super) enum Job {
-    /// Writes a full memtable, without sync.
+    /// Writes a full memtable, without sync unless compaction needs one.
     Flush,
     /// Makes everything durable that is applied.
     Checkpoint,
@@ -31,11 +31,13 @@ impl Job {
     /// Blocks for the disk.
     pub(super) fn run(self, store: &Store, log: &LogStore) -> JobResult {
         store.compaction_step()?;
+        let checkpoint =
+            || store.checkpoint_after(|mark| log.wait_flushed(mark.index).map_err(Fault::Log));
         match self {
+            // It is not announced: a restored store may not have applied an entry yet.
+            Self::Flush if store.compaction_needs_checkpoint() => checkpoint().map(|_| None),
             Self::Flush => Ok(store.flush(FLUSH_BYTES).map(|()| None)?),
-            Self::Checkpoint => store
-                .checkpoint_after(|mark| log.wait_flushed(mark.index).map_err(Fault::Log))
-                .map(Some),
+            Self::Checkpoint => checkpoint().map(Some),
         }
     }
 }

@@ -12,7 +12,7 @@ use super::{Head, Index, value_bytes};
 use crate::error::{StoreFault, io_fault};
 use crate::record::Record;
 use crate::revision::Revision;
-use crate::store::stored_size;
+use crate::space::RowBytes;
 
 /// The memory of a full batch. Tests use a few rows, so that they cross batches.
 const BATCH_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
@@ -23,7 +23,7 @@ pub(crate) struct Loader {
     batch: Batch,
     /// Returns the index with all earlier batches.
     inserting: Option<JoinHandle<Index>>,
-    stored_bytes: u64,
+    row_bytes: RowBytes,
 }
 
 #[derive(Default)]
@@ -36,7 +36,7 @@ struct Batch {
 impl Loader {
     /// Adds a row that is newer than all others.
     pub(crate) fn add(&mut self, revision: Revision, row: &[u8]) -> Result<(), StoreFault> {
-        self.stored_bytes += stored_size(row);
+        self.row_bytes += RowBytes::of(row.len());
         let record = Record::decode(row)?;
         let head = match record {
             Record::Put {
@@ -67,10 +67,10 @@ impl Loader {
         Ok(())
     }
 
-    /// The index, and the [stored size](stored_size) of all rows.
-    pub(crate) fn finish(mut self) -> (Index, u64) {
+    /// The index, and the size of all rows.
+    pub(crate) fn finish(mut self) -> (Index, RowBytes) {
         let index = self.inserted();
-        (self.batch.insert_into(index), self.stored_bytes)
+        (self.batch.insert_into(index), self.row_bytes)
     }
 
     /// Waits for the earlier batches.

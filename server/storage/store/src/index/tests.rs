@@ -58,7 +58,7 @@ fn count(index: &Index, range: &KeyRange, at: i64, budget: usize) -> usize {
 }
 
 fn compact(index: &mut Index, revision: i64) {
-    let found = index.superseded(revision, None, usize::MAX, usize::MAX);
+    let found = index.superseded(0..revision, None, usize::MAX, usize::MAX);
     index.forget(&found.keys);
 }
 
@@ -211,13 +211,13 @@ fn the_memory_estimate_is_close_and_compaction_frees_the_memory() {
 #[test]
 fn compaction_keeps_what_is_visible_and_the_delete_at_its_revision() {
     let mut index = filled();
-    let found = index.superseded(5, None, 100, 100);
+    let found = index.superseded(0..5, None, 100, 100);
     // a@2 and a@3 go; the tombstone a@5 stays for watches from 5; b@4 is visible at 5.
     assert_eq!(found.rows, [at(2), at(3)]);
     index.forget(&found.keys);
     assert!(index.keeps(b"a", at(5), 5));
     assert!(index.keeps(b"b", at(4), 5));
-    let found = index.superseded(6, None, 100, 100);
+    let found = index.superseded(5..6, None, 100, 100);
     assert_eq!(found.rows, [at(5)]);
     index.forget(&found.keys);
     assert_eq!(index.head(b"a").unwrap().revision, at(6));
@@ -229,10 +229,10 @@ fn compaction_in_steps_finds_the_same_as_at_once() {
     for main in 2..200 {
         index.put(format!("k{}", main % 7).as_bytes(), at(main), 0, b"");
     }
-    let mut whole = index.superseded(150, None, 1000, 1000).rows;
+    let mut whole = index.superseded(0..150, None, 1000, 1000).rows;
     let (mut steps, mut resume) = (Vec::new(), None);
     loop {
-        let step = index.superseded(150, resume.as_ref(), 5, 2);
+        let step = index.superseded(0..150, resume.as_ref(), 5, 2);
         assert!(step.rows.len() <= 5);
         index.forget(&step.keys);
         steps.extend(step.rows);
@@ -251,7 +251,7 @@ fn a_deleted_key_is_forgotten_after_its_tombstone() {
     let mut index = Index::default();
     index.put(b"x", at(2), 0, b"");
     index.delete(b"x", at(3));
-    let found = index.superseded(4, None, 100, 100);
+    let found = index.superseded(0..4, None, 100, 100);
     assert_eq!(found.rows, [at(2), at(3)]);
     index.forget(&found.keys);
     assert_eq!((index.len(), index.bytes), (0, 0));

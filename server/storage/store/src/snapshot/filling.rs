@@ -15,7 +15,9 @@ use crate::tables::Standing;
 /// What has been taken of a snapshot.
 pub(super) struct Filling {
     draft: Draft,
+    /// Without its catalog.
     head: Head,
+    catalog: Catalog,
     /// Whether rows that the compacted revision supersedes may be among those taken.
     pub(super) has_superseded_rows: bool,
 }
@@ -31,6 +33,7 @@ impl Filling {
         Self {
             draft,
             head: Head::default(),
+            catalog: Catalog::default(),
             has_superseded_rows: false,
         }
     }
@@ -38,7 +41,9 @@ impl Filling {
     /// Writes a part. Blocks for the disk.
     pub(super) fn take(&mut self, part: Kind) -> Result<(), StoreFault> {
         match part {
-            Kind::Head(head) => {
+            Kind::Head(mut head) => {
+                let version = head.place.as_ref().map_or(0, |place| place.catalog_version);
+                self.catalog = Catalog::new(version, std::mem::take(&mut head.catalog))?;
                 self.head = head;
                 Ok(())
             }
@@ -52,10 +57,9 @@ impl Filling {
                     };
                     Ok((lease.id, row))
                 })),
-            Kind::Rows(rows) => self.draft.append(|push| {
+            Kind::Rows(rows) => self.draft.append(&self.catalog, |push| {
                 for row in &rows.rows {
-                    let key = Revision::new(row.main, row.sub).row_key();
-                    push(&key, &row.record)?;
+                    push(Revision::new(row.main, row.sub), &row.record)?;
                 }
                 Ok(())
             }),
@@ -88,7 +92,7 @@ impl Filling {
                 raft_state: place.raft_state,
             },
             alarms: place.alarms.into_iter().collect(),
-            catalog: Catalog::new(place.catalog_version, head.catalog)?,
+            catalog: self.catalog,
         };
         self.draft.finish(&standing, place.index)?;
         Ok(Filled {

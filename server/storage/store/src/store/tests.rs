@@ -6,7 +6,7 @@ use quorate_proto::log::{Command, LeaseRevoke};
 use super::*;
 use crate::apply::{AppliedMark, ApplyBatch, CommandWithTime};
 use crate::revision::Revision;
-use crate::tables::ROWS;
+use crate::rows::ROWS;
 use crate::testing::*;
 
 #[test]
@@ -88,6 +88,32 @@ fn an_interrupted_compaction_goes_on_after_a_reopen() {
     let view = fixture.store.shared.view();
     let rows = view.layers.scan(std::ops::Bound::Unbounded, i64::MAX);
     assert_eq!(rows.unwrap().count(), 2);
+}
+
+#[test]
+fn a_crash_after_any_step_of_two_compactions_revives_no_key() {
+    let fixture = Fixture::new();
+    // The order of the keys is not that of their revisions.
+    let keys = Vec::from_iter((0..1500).map(|number| (number * 7919 % 1500).to_string()));
+    for some in keys.chunks(500) {
+        fixture.batch(some.iter().map(|key| put(key, "v")).collect());
+    }
+    fixture.batch(keys[1..].iter().rev().map(|key| delete(key, "")).collect());
+    fixture.compact(2700).unwrap();
+    assert!(fixture.store.compaction_step().unwrap());
+    fixture.compact(fixture.put("last", "v")).unwrap();
+    let hash = fixture.store.hash_state();
+    while fixture.store.is_compacting() {
+        fixture.store.checkpoint().unwrap();
+        let crashed = fixture.crashed();
+        crashed.finish_compaction();
+        assert_eq!(
+            (crashed.store.indexed_keys(), &crashed.store.hash_state()),
+            (2, &hash)
+        );
+        fixture.store.compaction_step().unwrap();
+    }
+    assert_eq!(fixture.reopened().store.indexed_keys(), 2);
 }
 
 #[test]

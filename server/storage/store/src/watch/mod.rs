@@ -16,6 +16,7 @@
 
 mod change;
 mod create;
+mod fetch;
 mod history;
 mod hub;
 mod interest;

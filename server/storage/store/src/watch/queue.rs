@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quorate_proto::etcdserverpb::WatchResponse;
 
 use super::change::{Filters, Transaction};
+use super::fetch::ColdRead;
 use super::stream::WatchLimits;
 use crate::key_range::KeyRange;
 
@@ -97,6 +98,7 @@ pub(crate) struct Queue {
     pub(crate) wakes_at: Option<i64>,
     /// Watchers whose periodic progress is due.
     pub(crate) progress_due: BTreeSet<i64>,
+    pub(super) cold: ColdRead,
     /// The remaining fragments of a response. They go before all else, and are dropped only with their watcher.
     fragments: VecDeque<WatchResponse>,
     /// Responses to requests; never dropped. They are apart from the changes because there can be very many, and

@@ -1,6 +1,7 @@
 //! One client's stream of watches: requests in, responses out.
 
 use std::collections::BTreeSet;
+use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,7 +12,8 @@ use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchRespons
 use tokio::sync::Notify;
 
 use super::create::{self, NO_WATCHER};
-use super::history::{self, Read};
+use super::fetch::{Fetched, Rows, Wanted};
+use super::history::Read;
 use super::queue::{Delivery, Mode, Next, Queue, Watcher};
 use super::response;
 use crate::error::StoreFault;
@@ -70,7 +72,7 @@ pub struct StreamOverrun;
 pub(super) struct Inbox {
     pub(super) number: u64,
     pub(super) queue: Mutex<Queue>,
-    limits: WatchLimits,
+    pub(super) limits: WatchLimits,
     wake: Notify,
 }
 
@@ -282,6 +284,14 @@ impl WatchStream {
 
     fn look(&self) -> Look {
         let mut queue = self.inbox.queue.lock();
+        if queue.cold.queued.is_some() {
+            let Some(result) = queue.cold.result.take() else {
+                return Look::Nothing;
+            };
+            queue.cold.queued = None;
+            drop(queue);
+            return self.respond((*result).unwrap_or_else(|panic| resume_unwind(panic)));
+        }
         match queue.take(&self.inbox.limits) {
             Next::Response(response) => Look::Response(response),
             Next::Changes(deliveries) => {
@@ -293,12 +303,18 @@ impl WatchStream {
                 }
                 let watcher = watcher.cloned();
                 drop(queue);
-                watcher.map_or(Look::Again, |watcher| self.respond(&watcher, &deliveries))
+                let id = deliveries[0].id;
+                watcher.map_or(Look::Again, |watcher| {
+                    self.fetch(id, watcher, Wanted::Changes(deliveries))
+                })
             }
             Next::History(id) => {
                 let watcher = queue.watchers.get(&id).cloned();
                 drop(queue);
-                watcher.map_or(Look::Again, |watcher| self.read_on(id, &watcher))
+                watcher.map_or(Look::Again, |watcher| match watcher.mode {
+                    Mode::Lagging { next } => self.fetch(id, watcher, Wanted::History(next)),
+                    Mode::Live => Look::Again,
+                })
             }
             Next::Nothing if queue.progress_requested || !queue.progress_due.is_empty() => {
                 drop(queue);
@@ -308,16 +324,19 @@ impl WatchStream {
         }
     }
 
-    fn respond(&self, watcher: &Watcher, deliveries: &[Delivery]) -> Look {
-        let mut response = response::of_deliveries(deliveries);
-        if watcher.prev_kv
-            && let Err(fault) =
-                response::add_previous(&self.shared.view(), deliveries, &mut response)
-        {
-            return self.failed(&fault);
+    fn fetch(&self, id: i64, watcher: Watcher, wanted: Wanted) -> Look {
+        let fetched = wanted.fetch(&self.shared, &self.inbox, id, watcher);
+        fetched.map_or(Look::Nothing, |fetched| self.respond(fetched))
+    }
+
+    fn respond(&self, Fetched { id, watcher, rows }: Fetched) -> Look {
+        match rows {
+            Ok(Rows::Changes(response)) => {
+                self.send(&mut self.inbox.queue.lock(), id, &watcher, response)
+            }
+            Ok(Rows::History(read)) => self.advance(id, &watcher, read),
+            Err(fault) => self.failed(&fault),
         }
-        let id = response.watch_id;
-        self.send(&mut self.inbox.queue.lock(), id, watcher, response)
     }
 
     /// Returns the first part of a response, and leaves the rest in front of the queue.
@@ -325,10 +344,11 @@ impl WatchStream {
         let limit = self.inbox.limits.fragment_bytes;
         let mut parts = response::fragments(response, watcher.fragment, limit);
         let same = |there: &Watcher| there.incarnation == watcher.incarnation;
-        let rest = parts.split_off(1);
-        if queue.watchers.get(&id).is_some_and(same) {
-            queue.prepend_events(rest);
+        if !queue.watchers.get(&id).is_some_and(same) {
+            // Cancelled meanwhile, perhaps because its user lost the right to these events.
+            return Look::Again;
         }
+        queue.prepend_events(parts.split_off(1));
         parts.pop().map_or(Look::Again, Look::Response)
     }
 
@@ -338,15 +358,8 @@ impl WatchStream {
         Look::Nothing
     }
 
-    /// Reads a piece of a lagging watcher's history. If that was the last, it is live again.
-    fn read_on(&self, id: i64, watcher: &Watcher) -> Look {
-        let Mode::Lagging { next } = watcher.mode else {
-            return Look::Again;
-        };
-        let read = match history::read(&self.shared, &self.inbox.limits, watcher, next) {
-            Ok(read) => read,
-            Err(fault) => return self.failed(&fault),
-        };
+    /// Sends a piece of a lagging watcher's history. If that was the last, it is live again.
+    fn advance(&self, id: i64, watcher: &Watcher, read: Read) -> Look {
         let mut known = self.shared.hub.known.lock();
         let mut queue = self.inbox.queue.lock();
         let there = match queue.watchers.get_mut(&id) {
@@ -431,6 +444,7 @@ impl Drop for WatchStream {
     fn drop(&mut self) {
         let mut known = self.shared.hub.known.lock();
         let mut queue = self.inbox.queue.lock();
+        queue.cold.queued = None;
         if let Some(revision) = queue.wakes_at {
             known.do_not_wake_at(revision, &self.inbox);
         }

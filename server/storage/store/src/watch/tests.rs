@@ -1,5 +1,6 @@
 //! Tests of streams as their clients see them.
 
+mod cold;
 mod create;
 mod events;
 mod log;
