@@ -1,5 +1,6 @@
 //! `quorate status`: every member of the cluster, through any one of them.
 
+mod catch_up;
 mod edges;
 
 use std::time::Duration;
@@ -183,6 +184,7 @@ fn health(cluster: &ClusterView, member: &MemberView) -> String {
     } else {
         problems.push(member.down_reason());
     }
+    problems.extend(catch_up::of(cluster, member).map(catch_up::summary));
     problems.extend(member.disk_problem());
     problems.extend(member.registry_waits());
     problems.extend(member.alarms.iter().map(|alarm| format!("alarm {alarm}")));
@@ -260,6 +262,7 @@ fn member_json(cluster: &ClusterView, member: &MemberView) -> Value {
         "term": status.map(|status| status.raft_term),
         "revision": status.map(|status| status.header.unwrap_or_default().revision),
         "lag": cluster.lag(member),
+        "catch_up": catch_up::of(cluster, member).map(catch_up::fields),
         "bytes": member.report.as_ref().and_then(file_bytes).or(status.map(|status| status.db_size.unsigned_abs())),
         "used_bytes": member.usage().map(|(used, _)| used),
         "quota_bytes": member.usage().map(|(_, quota)| quota),

@@ -71,6 +71,11 @@ impl Member {
     pub(crate) fn sample_disk_free(&self) {
         let free = FreeSpace::sample(self.node().config(), &self.options().data_dir);
         *self.0.disk_free.lock() = free;
+        let spare = free
+            .log
+            .or(free.store)
+            .map(|free| free.saturating_sub(DISK_RESERVE));
+        self.node().size_log(self.store().stored_bytes(), spare);
     }
 
     /// Reads only memory.

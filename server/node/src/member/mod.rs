@@ -11,6 +11,7 @@ mod downgrade;
 pub mod former_edges;
 
 pub(crate) mod hash_check;
+mod hashing;
 mod leases;
 pub mod limits;
 
@@ -48,10 +49,9 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevoke};
-use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason, ServiceScope};
-use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, ProposeError, Reply, Suffrage, Timing};
+use quorate_proto::v1::ServiceScope;
+use quorate_raft::{MemberChange, Node, Peers, ProposeError, Reply, Suffrage, Timing};
 use quorate_rollout::Stopwatches;
-use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::ClusterVersion;
 use quorate_server_base::{service_error, version};
@@ -61,7 +61,6 @@ use tokio_util::task::TaskTracker;
 
 pub use self::outlook::AttachedOutlook;
 use crate::executor;
-use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
 use crate::member::traffic::Traffic;
 use crate::quotas::Quotas;
@@ -472,33 +471,6 @@ impl Member {
         let mut response = read.map_err(service_error::refused)?;
         self.complete(&mut response.header);
         Ok(response)
-    }
-
-    /// The hash of this member's history up to a revision, once it has that. Reads all of it.
-    pub(crate) async fn hash_history(&self, revision: i64) -> Result<Hashed, ServiceError> {
-        if self.0.store.revision() < revision {
-            self.read_barrier().await?;
-        }
-        let store = self.0.store.clone();
-        let hashed = away(move || store.hash_kv(revision).map_err(service_error::refused)).await?;
-        Ok(Hashed {
-            compacted_revision: hashed.compacted_revision,
-            hash: hashed.hash,
-        })
-    }
-
-    /// Answers another member.
-    pub(crate) async fn answer_hash(&self, revision: i64) -> PeerAnswer {
-        match self.hash_history(revision).await {
-            Ok(hashed) => PeerAnswer::Hash(HashAnswer {
-                hash: hashed.hash,
-                compacted_revision: hashed.compacted_revision,
-            }),
-            Err(status) => PeerAnswer::Refused(Refusal {
-                reason: RefusalReason::Invalid.into(),
-                message: status.message().to_owned(),
-            }),
-        }
     }
 
     /// Whether the majority has found this member's state to differ from its own.

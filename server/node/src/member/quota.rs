@@ -126,6 +126,11 @@ impl FileSpace {
         }
     }
 
+    /// The same for a copy of another member's store.
+    pub(crate) fn with_copy(self, copy: u64) -> Self {
+        Self { copy, ..self }
+    }
+
     /// How many bytes are missing on the disk for another copy of what is stored.
     pub(crate) fn missing_for_copy(self) -> Option<u64> {
         self.missing_for(self.copy)

@@ -113,6 +113,7 @@ impl Member {
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
             unserved_routes: self.unserved_routes().list(),
             has_current_protocol_rules: Some(self.has_current_protocol_rules()),
+            catch_ups: self.node().catch_ups(),
             registry_waits: self.registry().waits(),
             ..self.outlook()
         }

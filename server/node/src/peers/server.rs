@@ -1,5 +1,7 @@
 //! `quorate.v1.Peer`: what other members ask.
 
+mod snapshot;
+
 use std::collections::HashSet;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,13 +15,11 @@ use quorate_proto::v1::{
     Envelope, GroupSizeRequest, GroupSizeResponse, History, IdentifyRequest, IdentifyResponse,
     PeerAnswer, PeerAnswers, PeerRequest, PeerRequests, Refusal, RefusalReason, RegistryDetour,
     RegistryRequest, SnapshotAnswer, SnapshotMessage, peer_answer, peer_request, registry_request,
-    snapshot_message,
 };
 use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
 use quorate_server_base::group;
 use quorate_server_base::peer_client::LARGEST_MESSAGE;
-use quorate_store::StoreFault;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
@@ -31,8 +31,6 @@ use crate::peers::{Admission, LinkMetrics, Outbox, Party, PeerLinks, Refused, sp
 
 /// Requests of one member that are answered at a time; more wait in the connection.
 const IN_FLIGHT: usize = 4096;
-/// How long the next piece of a snapshot may take.
-const PIECE_WITHIN: Duration = Duration::from_secs(30);
 /// How long a member may take to answer what is passed on to it.
 const PASSED_ON_WITHIN: Duration = Duration::from_secs(2);
 /// Strangers whose refusal is remembered as told.
@@ -171,65 +169,6 @@ impl Peer for PeerDoor {
     }
 }
 
-impl PeerDoor {
-    async fn receive(
-        &self,
-        mut messages: Streaming<SnapshotMessage>,
-    ) -> Result<SnapshotAnswer, Status> {
-        self.admission.until_open().await;
-        let Ok(_alone) = self.receiving.try_lock() else {
-            return Err(Status::resource_exhausted(
-                "another snapshot is being received",
-            ));
-        };
-        let mut begun = None;
-        loop {
-            let message = tokio::time::timeout(PIECE_WITHIN, messages.message()).await;
-            let message = message.map_err(|_| {
-                Status::deadline_exceeded("timed out waiting for the next snapshot chunk")
-            })??;
-            let Some(message) = message else { break };
-            let from = self.sender(message.envelope.as_ref())?;
-            if let Some(metrics) = self.links.metrics(from) {
-                metrics.received(&message);
-            }
-            begun = match (message.body, begun) {
-                (Some(snapshot_message::Body::Begin(begin)), None) => {
-                    tracing::info!("receiving a snapshot from the leader");
-                    let node = self.member.node().clone();
-                    let incoming = blocking(move || node.receive_snapshot()).await?;
-                    Some((begin.vote.unwrap_or_default(), incoming))
-                }
-                (Some(snapshot_message::Body::Piece(piece)), Some((vote, mut incoming))) => {
-                    let incoming = blocking(move || incoming.write(&piece).map(|()| incoming));
-                    Some((vote, incoming.await?))
-                }
-                _ => {
-                    return Err(Status::invalid_argument(
-                        "snapshot chunks arrived out of order",
-                    ));
-                }
-            };
-        }
-        let (vote, incoming) =
-            begun.ok_or_else(|| Status::invalid_argument("the snapshot is empty"))?;
-        let state = blocking(move || incoming.finish()).await?;
-        let installed = self.member.node().install_snapshot(&vote, state).await;
-        let vote = installed.map_err(|refused| Status::failed_precondition(refused.message))?;
-        Ok(SnapshotAnswer { vote: Some(vote) })
-    }
-}
-
-/// Works on the disk, away from the thread that hears heartbeats.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StoreFault> + Send + 'static,
-) -> Result<T, Status> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|error| Status::internal(error.to_string()))?
-        .map_err(|fault| Status::data_loss(fault.to_string()))
-}
-
 /// What the side that answers has to tell the side that sends.
 #[derive(Clone, Default)]
 struct State {
@@ -288,6 +227,7 @@ impl PeerDoor {
     ) {
         self.admission.until_open().await;
         let mut in_flight: FuturesUnordered<Answering> = FuturesUnordered::new();
+        let mut open = None;
         let ended = loop {
             let answer = tokio::select! {
                 message = next(&mut requests, &answers), if in_flight.len() < IN_FLIGHT => {
@@ -307,6 +247,7 @@ impl PeerDoor {
                         }
                         std::mem::replace(&mut state.from, from) != from
                     });
+                    open.get_or_insert_with(|| { self.links.end_pause(from); self.member.node().stream_from(from) });
                     self.admission.note(from, message.mark);
                     for request in message.requests {
                         let mut answering: Answering = Box::pin(self.clone().answer(from, request));
@@ -341,7 +282,7 @@ impl PeerDoor {
             Some(Body::LeaseTimeLeft(request)) => {
                 self.member.answer_lease_time_left(request.id).await
             }
-            Some(Body::Hash(request)) => self.member.answer_hash(request.revision).await,
+            Some(Body::Hash(request)) => self.member.answer_hash(request).await,
             Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
             Some(Body::Report(_)) => self.member.answer_report().await,
             Some(Body::PolicyCensus(request)) => {

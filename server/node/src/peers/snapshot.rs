@@ -1,6 +1,7 @@
 //! Sending the whole state to a member that is further behind than the log goes back.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use quorate_proto::v1::snapshot_message::Body;
@@ -12,6 +13,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::{LinkMetrics, Party};
+
+/// How long the receiver may take no piece. A transfer holds up this member's compaction.
+const TAKEN_WITHIN: Duration = Duration::from_secs(60);
+/// Pieces that are read ahead of the connection; each has at most 1 MiB.
+const QUEUED_PIECES: usize = 4;
 
 /// Connects to the first address that answers.
 async fn reach(urls: &[String]) -> Result<Channel, PeerError> {
@@ -39,33 +45,31 @@ pub(super) async fn send(
         envelope: Some(party.to(to)),
         body: Some(body),
     };
-    let (messages, sent) = mpsc::channel(1);
+    let (messages, sent) = mpsc::channel(QUEUED_PIECES);
     // Says why it ends early. If the other side does, its answer says so.
     let reading = async move {
         let mut next = Some(Body::Begin(SnapshotBegin { vote: Some(vote) }));
         while let Some(body) = next {
             let message = message(body);
             metrics.sent(&message);
-            if messages.send(message).await.is_err() {
+            let taken = tokio::time::timeout(TAKEN_WITHIN, messages.send(message)).await;
+            let late =
+                |_| format!("the member has read nothing for {TAKEN_WITHIN:?}; check its disk");
+            if taken.map_err(late)?.is_err() {
                 break;
             }
-            next = match pieces.next().await {
-                Some(Ok(piece)) => Some(Body::Piece(piece)),
-                Some(Err(error)) => return Some(error),
-                None => None,
-            };
+            let piece = pieces.next().await.transpose();
+            let piece = piece.map_err(|error| format!("cannot read the snapshot: {error}"))?;
+            next = piece.map(Body::Piece);
         }
-        None
+        Ok::<(), String>(())
     };
     let mut client = client(channel);
-    let installing = client.install_snapshot(ReceiverStream::new(sent));
-    let (error, answer) = tokio::join!(reading, installing);
-    if let Some(error) = error {
-        return Err(PeerError::unanswered(format!(
-            "cannot read the snapshot: {error}"
-        )));
-    }
-    let answer = answer.map_err(|status| PeerError::unanswered(status.message()))?;
+    let installing = async {
+        let answer = client.install_snapshot(ReceiverStream::new(sent)).await;
+        answer.map_err(|status| status.message().to_owned())
+    };
+    let ((), answer) = tokio::try_join!(reading, installing).map_err(PeerError::unanswered)?;
     let vote = answer.into_inner().vote;
     vote.ok_or_else(|| PeerError::unanswered("the peer sent an empty response"))
 }

@@ -1,6 +1,9 @@
 //! Makes sure that members hold the same: the leader has all of them hash their history, periodically and after a
 //! member has connected, and turns an alarm on for those that differ from the majority. Such a member ends, and says
 //! why: its answers can't be trusted.
+//!
+//! A check proceeds in slices of the history with pauses in between, so its load does not depend on the store's size, and
+//! a compaction costs it only one slice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +16,7 @@ use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_proto::v1::HashRequest;
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_store::HashKv;
 use tokio::time::Instant;
 
 use crate::member::Member;
@@ -23,8 +27,8 @@ use crate::peers::Admission;
 const HASHED_WITHIN: Duration = Duration::from_secs(600);
 /// How often it is tried again at once if history is compacted meanwhile.
 const ATTEMPTS: usize = 5;
-/// After a check, connections trigger no other for so many times as long as the hashing took. However often members
-/// reconnect, hashing then takes about 2% of the time.
+/// After a slice, the check pauses so many times as long as the hashing took. However often members reconnect, hashing
+/// then takes about 2% of the time.
 const PAUSE_FACTOR: u32 = 50;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// How often to look whether this member's own state is doubted.
@@ -43,30 +47,58 @@ pub async fn compare_members(member: Member, admission: Arc<Admission>, interval
         };
         // A check is due either way.
         let _ = tokio::time::timeout(interval, connected).await;
-        let mut hashing = Duration::ZERO;
-        if member.node().is_leader() {
-            for _ in 0..ATTEMPTS {
-                let (began, revision) = (Instant::now(), member.store().revision());
-                let own = member.hash_history(revision).await;
-                hashing += began.elapsed();
-                if let Ok(own) = own
-                    && compare_once(&member, &admission, revision, own).await
-                {
-                    break;
-                }
-            }
+        let (mut after, last) = (0, member.store().revision());
+        pause = Duration::ZERO;
+        while after < last && member.node().is_leader() {
+            tokio::time::sleep(pause).await;
+            let (end, hashing) = compare_slice(&member, &admission, after, last).await;
+            (after, pause) = (end, hashing * PAUSE_FACTOR);
         }
-        pause = MIN_PAUSE.max(hashing * PAUSE_FACTOR);
+        pause = pause.max(MIN_PAUSE);
     }
 }
 
+/// Compares the slice that follows revision `after`. Returns its last revision, and how long this member has hashed.
+async fn compare_slice(
+    member: &Member,
+    admission: &Admission,
+    after: i64,
+    last: i64,
+) -> (i64, Duration) {
+    let (mut end, mut hashing) = (last, Duration::ZERO);
+    for _ in 0..ATTEMPTS {
+        let began = Instant::now();
+        let own = member.hash_next_slice(after, last).await;
+        hashing += began.elapsed();
+        let Ok(own) = own else { continue };
+        end = own.revision;
+        if compare_once(member, admission, after, own).await {
+            break;
+        }
+    }
+    (end, hashing)
+}
+
 /// Compares the other members' hashes with this one's. Returns false if a compaction got in the way.
-async fn compare_once(member: &Member, admission: &Admission, revision: i64, own: Hashed) -> bool {
+async fn compare_once(
+    member: &Member,
+    admission: &Admission,
+    after_revision: i64,
+    own: HashKv,
+) -> bool {
+    let revision = own.revision;
+    let own = Hashed {
+        compacted_revision: own.compacted_revision,
+        hash: own.hash,
+    };
     let own_id = member.options().member_id;
     let members = member.node().status().members;
     let others = members.iter().filter(|known| known.id != own_id);
     let asked = join_all(others.map(|known| async move {
-        let request = PeerRequest::Hash(HashRequest { revision });
+        let request = PeerRequest::Hash(HashRequest {
+            revision,
+            after_revision,
+        });
         let call = member.peers().call(known.id, request);
         match tokio::time::timeout(HASHED_WITHIN, call).await {
             Ok(Ok(PeerAnswer::Hash(answer))) => {

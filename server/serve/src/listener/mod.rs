@@ -186,6 +186,8 @@ impl Listeners {
                 .accept_http1(true)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
+                // With the default of 16 KiB, a snapshot costs a system call for each frame.
+                .max_frame_size(256 << 10)
                 .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
                 .http2_max_local_error_reset_streams(Some(MAX_ERROR_RESETS))
                 .http2_keepalive_interval(Some(Duration::from_secs(5)))

@@ -34,6 +34,7 @@ use crate::promise;
 use crate::runtime::blocking;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, Syncs};
+use crate::trim::Receivers;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, TypeConfig, Vote};
 
 /// What a record of the stream is. On disk: numbers are never reused.
@@ -61,6 +62,7 @@ struct Shared {
     identity: Identity,
     limits: LogLimits,
     state: Mutex<State>,
+    receivers: Receivers,
     /// Told of votes and memberships before they can have an effect elsewhere.
     leadership: Arc<Leadership>,
     fault: FaultCell,
@@ -71,6 +73,10 @@ struct State {
     vote: Option<Vote>,
     promise: promise::Given,
     committed: Option<LogId>,
+    /// Entries up to this one stay only for other members. To a recovery they are purged.
+    retired: Option<LogId>,
+    /// Whether the disk has yet to be told of `retired`.
+    must_release: bool,
 }
 
 impl LogStore {
@@ -90,6 +96,8 @@ impl LogStore {
             vote: recovered.vote,
             promise: promise::Given::at_start(followed, Instant::now()),
             committed: recovered.committed,
+            retired: None,
+            must_release: false,
         };
         let shared = Shared {
             #[cfg(feature = "simulation")]
@@ -99,6 +107,7 @@ impl LogStore {
             identity,
             limits,
             state: Mutex::new(state),
+            receivers: Receivers::default(),
             leadership,
             fault,
         };
@@ -149,13 +158,37 @@ impl LogStore {
     }
 
     /// Up to where the log may be purged if `durable` is applied for good, so that what is kept behind it for
-    /// slower members stays within so many `times` the limits. `None` if nothing has to go.
-    pub(crate) fn purge_point(&self, durable: u64, times: usize) -> Option<u64> {
+    /// slower members stays within the limits. `None` if nothing has to go.
+    pub(crate) fn purge_point(&self, durable: u64) -> Option<u64> {
         let limits = &self.shared.limits;
-        let bytes = limits.kept_bytes.saturating_mul(times);
-        let entries = limits.kept_entries.saturating_mul(times);
         let state = self.shared.state.lock();
-        state.index.purge_point(durable, bytes, entries)
+        state
+            .index
+            .purge_point(durable, limits.kept_bytes, limits.kept_entries)
+    }
+
+    /// The members for which this log may keep more.
+    pub(crate) fn receivers(&self) -> Receivers {
+        self.shared.receivers.clone()
+    }
+
+    /// The disk space of the entries from this index on, exact to one segment, and at least the usual tail's limit.
+    pub(crate) fn tail_bytes(&self, index: u64) -> u64 {
+        let position = self.shared.state.lock().index.position(index);
+        let bytes = position.map_or(0, |at| self.shared.wal.bytes_after(at.sequence));
+        bytes.max(self.shared.limits.kept_bytes as u64)
+    }
+
+    /// Lets the next start skip the entries up to this index, which a checkpoint must have. They stay readable until then.
+    ///
+    /// The records are written with the next commit, by the log's only writer: from here, an old vote could follow a new one.
+    pub(crate) fn retire(&self, upto: u64) {
+        let mut state = self.shared.state.lock();
+        let id = state.index.id(upto);
+        if id > state.retired {
+            state.retired = id;
+            state.must_release = true;
+        }
     }
 
     /// The last entry; the purged position if there is none.
@@ -222,9 +255,35 @@ impl Shared {
         self.wal.append(batch, completion)
     }
 
-    async fn release_before(&self, sequence: u64) -> Result<(), WalError> {
+    /// Records what is purged or retired, and lets go of its segments.
+    async fn release(&self) -> Result<(), WalError> {
+        let (batch, replayed, oldest) = {
+            let mut state = self.state.lock();
+            state.must_release = false;
+            let Some(upto) = state.index.purged().max(state.retired) else {
+                return Ok(());
+            };
+            // The segments to go may hold the newest of these.
+            let mut batch = Batch::one(kind::IDENTITY, &encoding::encode_identity(self.identity));
+            if let Some(vote) = &state.vote {
+                batch.push(kind::VOTE, &encoding::encode_vote(vote));
+            }
+            if let Some(committed) = &state.committed {
+                batch.push(kind::COMMITTED, &encoding::encode_log_id(committed));
+            }
+            batch.push(kind::PURGED, &encoding::encode_log_id(&upto));
+            (
+                batch,
+                state.index.position(upto.index + 1),
+                state.index.oldest(),
+            )
+        };
+        // The log lets go only once what was appended before is durable.
+        let kept = self.append_relaxed(batch).await?;
+        let [replay_from, read_from] =
+            [replayed, oldest].map(|at| at.map_or(kept.first, |at| at.sequence));
         self.until_room(&Batch::new()).await?;
-        self.wal.release_before(sequence)?;
+        self.wal.retire_before(replay_from, read_from)?;
         #[cfg(feature = "simulation")]
         if self.simulated.is_some() {
             return self.wal.sync();
@@ -296,7 +355,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .append_relaxed(record)
             .await
             .map_err(|error| shared.failed(error))?;
-        shared.state.lock().committed = Some(committed);
+        let must_release = {
+            let mut state = shared.state.lock();
+            state.committed = Some(committed);
+            state.must_release
+        };
+        if must_release {
+            shared
+                .release()
+                .await
+                .map_err(|error| shared.failed(error))?;
+        }
         Ok(())
     }
 
@@ -367,30 +436,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let shared = &self.shared;
-        let (batch, oldest) = {
-            let mut state = shared.state.lock();
-            state.index.purge(upto);
-            // The segments to go may hold the newest of these.
-            let mut batch = Batch::one(kind::IDENTITY, &encoding::encode_identity(shared.identity));
-            if let Some(vote) = &state.vote {
-                batch.push(kind::VOTE, &encoding::encode_vote(vote));
-            }
-            if let Some(committed) = &state.committed {
-                batch.push(kind::COMMITTED, &encoding::encode_log_id(committed));
-            }
-            batch.push(kind::PURGED, &encoding::encode_log_id(&upto));
-            (batch, state.index.oldest())
-        };
-        let kept = shared
-            .append_relaxed(batch)
-            .await
-            .map_err(|error| shared.failed(error))?;
-        // The log lets go only once what was appended before is durable.
-        let keep_from = oldest.map_or(kept.first, |position| position.sequence.min(kept.first));
-        shared
-            .release_before(keep_from)
-            .await
-            .map_err(|error| shared.failed(error))
+        shared.state.lock().index.purge(upto);
+        shared.release().await.map_err(|error| shared.failed(error))
     }
 }
 

@@ -7,7 +7,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::entry::RaftEntry as _;
@@ -19,6 +19,7 @@ use openraft::raft::{
 };
 
 use quorate_store::Store;
+use tokio::sync::oneshot;
 
 use crate::encoding::{vote_from_wire, vote_to_wire};
 use crate::leadership::Leadership;
@@ -196,15 +197,29 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let peer = self.clone();
         let backlog = self.backlog.clone();
         let requests = Box::pin(piggyback(requests, move || backlog.is_there()));
+        let mut latest = None;
         let sent = requests.map(move |request| {
             let previous = request.prev_log_id;
             let last = request
                 .entries
                 .last()
                 .map_or(previous, |entry| Some(entry.log_id()));
-            let answered = peer.append(&request);
+            // openraft purges nothing that an open stream has yet to send, so a slow member could fill the disk.
+            let answered = match request.entries.first() {
+                Some(entry) if peer.receivers.is_cut(entry.log_id.index) => {
+                    Err(peer.unreachable("too far behind the log"))
+                }
+                _ => Ok(peer.append(&request)),
+            };
+            let (ends, ended) = oneshot::channel::<()>();
+            let earlier = latest.replace(ended);
             async move {
-                let answer = answered.await?;
+                // The timeout starts when the append before has ended: on a slow line, all in flight take longer than one.
+                if let Some(earlier) = earlier {
+                    let _ = earlier.await;
+                }
+                let answer = answered?.await?;
+                drop(ends);
                 Ok(answer.into_stream_result(previous, last))
             }
         });
@@ -265,23 +280,38 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             "sending a snapshot: the entries the member needs are no longer in the log"
         );
         let last = snapshot.meta.last_log_id.map_or(0, |id| id.index);
-        let sending = self.receivers.send(self.id, last);
-        let vote = vote_to_wire(&vote);
-        let pieces = snapshot::pieces(self.store.clone());
-        let sent = self.peers.send_snapshot(self.id, vote, pieces);
-        tokio::select! {
-            closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = sent => match sent {
+        let sending = Arc::new(
+            self.receivers
+                .send(self.id, last, self.store.stored_bytes()),
+        );
+        let pieces = snapshot::pieces(self.store.clone()).inspect_ok({
+            let sending = Arc::clone(&sending);
+            move |piece| sending.sent(piece.len())
+        });
+        let sent = self
+            .peers
+            .send_snapshot(self.id, vote_to_wire(&vote), pieces.boxed());
+        let transfer = async {
+            let error = match sent.await {
                 Ok(vote) => {
                     sending.arrived();
-                    Ok(SnapshotResponse::new(vote_from_wire(&vote)))
+                    return Ok(SnapshotResponse::new(vote_from_wire(&vote)));
                 }
-                Err(error) => {
-                    tracing::warn!(to = format_args!("{:x}", self.id), name, %error, "snapshot transfer failed");
-                    let why = format!("snapshot to member {name} ({:x}): {error}", self.id);
-                    Err(StreamingError::Unreachable(Unreachable::from_string(why)))
-                }
+                Err(error) => error,
+            };
+            tracing::warn!(to = format_args!("{:x}", self.id), name, %error, "snapshot transfer failed");
+            let fails_again = error.sent && sending.failed(error.to_string());
+            drop(sending);
+            if fails_again {
+                // Each attempt reads the leases and the first rows, and a cause such as a full disk lasts.
+                tokio::time::sleep(self.append_within).await;
             }
+            let why = format!("snapshot to member {name} ({:x}): {error}", self.id);
+            Err(StreamingError::Unreachable(Unreachable::from_string(why)))
+        };
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            result = transfer => result,
         }
     }
 }

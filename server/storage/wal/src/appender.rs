@@ -10,7 +10,7 @@ use crate::keeper::Keeper;
 use crate::record::{ALIGNMENT, HEADER, Header, Role};
 use crate::recovery::End;
 use crate::segment::{CLOSING_NOTE, Segment, SegmentHeader};
-use crate::segments::Segments;
+use crate::segments::{Release, Segments};
 use crate::sync_times::SyncTimes;
 use quorate_disk::Disk;
 
@@ -146,7 +146,7 @@ impl Appender {
     }
 
     /// Has the segments below this sequence removed, in the background.
-    pub(crate) fn release(&self, before: u64) {
+    pub(crate) fn release(&self, before: Release) {
         self.keeper.release(before);
     }
 

@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::error::{Attempt, WalError};
 use crate::segment;
-use crate::segments::Segments;
+use crate::segments::{Release, Segments};
 use quorate_disk::{Disk, DiskFile};
 
 /// The handle; dropping it ends the thread, after what was released is gone.
@@ -29,7 +29,7 @@ struct Shared {
 struct State {
     spare: Spare,
     /// Segments below this sequence are to go.
-    release_before: Option<u64>,
+    release_before: Option<Release>,
     stopping: bool,
     /// The thread has ended.
     ended: bool,
@@ -103,7 +103,7 @@ impl Keeper {
     }
 
     /// Has segments removed all of whose records are below this sequence.
-    pub(crate) fn release(&self, before: u64) {
+    pub(crate) fn release(&self, before: Release) {
         let mut state = self.shared.state.lock();
         state.release_before = state.release_before.max(Some(before));
         self.shared.changed.notify_all();
@@ -148,6 +148,13 @@ impl Shared {
                     }
                 };
                 self.changed.notify_all();
+            } else if let Some(name) = self.segments.pop_garbage() {
+                // One at a time: there may be hundreds, and the writer must not wait that long for a segment.
+                drop(state);
+                if let Err(error) = self.disk.remove(&name) {
+                    tracing::warn!(%error, name, "cannot remove a retired log segment");
+                }
+                state = self.state.lock();
             } else {
                 self.changed.wait(&mut state);
             }

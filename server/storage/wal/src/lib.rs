@@ -55,6 +55,9 @@
 //! another one in the segment's first block, in case a lost sector takes the last record and the mark behind it.
 //! A *seal* is a mark that ends a segment after its successor has become durable; it is never overwritten.
 //!
+//! A *retired* segment has `.retired` added to its name. Only the process that retired it reads it; the next one
+//! removes it.
+//!
 //! # Torn or corrupt
 //! A segment is durable as a whole before its successor exists, so a bad record in any but the last segment is
 //! corruption. In the last segment, let `E` be the sequence of the first record that is not whole and chained:

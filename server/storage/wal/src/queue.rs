@@ -12,6 +12,7 @@ use crate::cursor::Cursor;
 use crate::error::WalError;
 use crate::options::WalOptions;
 use crate::record::Position;
+use crate::segments::Release;
 
 /// Told on the writer thread when an append is durable, or will never be. It must not block, and must not wait
 /// for the log.
@@ -36,7 +37,7 @@ pub(crate) struct Item {
     pub(crate) durable: bool,
     pub(crate) completion: Option<Completion>,
     /// Once this item is durable, segments below this sequence go.
-    pub(crate) release_before: Option<u64>,
+    pub(crate) release_before: Option<Release>,
 }
 
 /// The queue between callers and the writer thread.
@@ -108,7 +109,7 @@ impl Queue {
         batch: Batch,
         durable: bool,
         completion: Option<Completion>,
-        release_before: Option<u64>,
+        release_before: Option<Release>,
     ) -> Result<Appended, WalError> {
         let limit = self.options.largest_payload();
         if let Some(bytes) = batch.lengths().find(|&length| length > limit) {

@@ -44,6 +44,8 @@ pub struct TornTail {
 /// The log's end, from where appending goes on.
 pub(crate) struct Recovered {
     pub(crate) open: BTreeMap<u64, Segment>,
+    /// The names of the segments that an earlier process has retired.
+    pub(crate) retired: Vec<String>,
     pub(crate) active: Segment,
     pub(crate) cursor: Cursor,
     pub(crate) end: End,
@@ -67,9 +69,12 @@ pub(crate) fn recover(
     options: &WalOptions,
     visit: &mut dyn FnMut(Record<'_>) -> Result<(), WalError>,
 ) -> Result<Recovered, WalError> {
-    let mut firsts = Vec::new();
+    let (mut firsts, mut retired) = (Vec::new(), Vec::new());
     for name in disk.list().attempt("list", disk.directory())? {
         firsts.extend(segment::first_by_name(disk, &name)?);
+        if name.ends_with(segment::RETIRED) {
+            retired.push(name);
+        }
     }
     firsts.sort_unstable();
     let mut open = BTreeMap::new();
@@ -109,6 +114,7 @@ pub(crate) fn recover(
     Ok(Recovered {
         cursor: Cursor::new(end.offset, active.header.capacity, options.segment_bytes),
         open,
+        retired,
         active,
         end,
         report,

@@ -17,6 +17,8 @@ pub(crate) const CLOSING_NOTE: u32 = 2048;
 pub(crate) const FORMAT: u32 = 1;
 /// The name of a segment that is prepared and not yet part of the log.
 pub(crate) const SPARE: &str = "spare.tmp";
+/// Added to the name of a segment that no recovery reads.
+pub(crate) const RETIRED: &str = ".retired";
 
 const MAGIC: [u8; 8] = *b"quowal\r\n";
 const SUFFIX: &str = ".wal";

@@ -5,12 +5,21 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use crate::error::{Attempt, WalError};
 use crate::record::{HEADER, Header, Position, Role, StoredRecord};
 use crate::segment::{self, Segment};
 use quorate_disk::Disk;
+
+/// The sequences below which whole segments are no longer needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Release {
+    /// By a recovery.
+    pub(crate) replay_from: u64,
+    /// By readers. At most `replay_from`.
+    pub(crate) read_from: u64,
+}
 
 /// All segments by their first sequence; the last one is active.
 pub(crate) struct Segments {
@@ -18,14 +27,25 @@ pub(crate) struct Segments {
     open: RwLock<BTreeMap<u64, Segment>>,
     /// The highest sequence whose bytes have been handed to the operating system.
     written: AtomicU64,
+    /// The segments that begin below this sequence are retired.
+    retired_before: AtomicU64,
+    /// The names of retired segments that nobody reads.
+    garbage: Mutex<Vec<String>>,
 }
 
 impl Segments {
-    pub(crate) fn new(disk: Arc<dyn Disk>, open: BTreeMap<u64, Segment>, written: u64) -> Self {
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        open: BTreeMap<u64, Segment>,
+        garbage: Vec<String>,
+        written: u64,
+    ) -> Self {
         Self {
             disk,
             open: RwLock::new(open),
             written: AtomicU64::new(written),
+            retired_before: AtomicU64::new(0),
+            garbage: Mutex::new(garbage),
         }
     }
 
@@ -47,30 +67,63 @@ impl Segments {
             .expect("there is always an active segment")
     }
 
-    pub(crate) fn path(&self, first: u64) -> PathBuf {
-        self.disk.directory().join(segment::name(first))
+    /// The size of the segments that begin after this sequence.
+    pub(crate) fn bytes_after(&self, sequence: u64) -> u64 {
+        let open = self.open.read();
+        let later = open.range(sequence.saturating_add(1)..);
+        later.map(|(_, one)| u64::from(one.header.capacity)).sum()
     }
 
-    /// Removes, durably, the segments all of whose records are below `before`: the oldest first, one by one, so
-    /// that a crash leaves no gap. Never the active one.
-    pub(crate) fn release(&self, before: u64) -> Result<(), WalError> {
-        while let Some(first) = self.oldest_below(before) {
-            self.disk
-                .remove(&segment::name(first))
-                .attempt("remove", self.path(first))?;
-            self.disk
-                .sync_dir()
-                .attempt("sync", self.disk.directory())?;
-            self.open.write().remove(&first);
+    fn retired_before(&self) -> u64 {
+        self.retired_before.load(Ordering::Relaxed)
+    }
+
+    fn name(&self, first: u64) -> String {
+        let is_retired = first < self.retired_before();
+        segment::name(first) + if is_retired { segment::RETIRED } else { "" }
+    }
+
+    pub(crate) fn path(&self, first: u64) -> PathBuf {
+        self.disk.directory().join(self.name(first))
+    }
+
+    /// Removes or retires segments, durably: the oldest first, one by one, so that a crash leaves no gap. Never the
+    /// active one.
+    pub(crate) fn release(&self, release: Release) -> Result<(), WalError> {
+        let sync = || self.disk.sync_dir().attempt("sync", self.disk.directory());
+        while let Some(first) = self.oldest_within(0, release.read_from) {
+            let name = self.name(first);
+            if first < self.retired_before() {
+                self.garbage.lock().push(name);
+            } else {
+                self.disk
+                    .remove(&name)
+                    .attempt("remove", self.path(first))?;
+                sync()?;
+            }
+            // Closing a removed file frees its blocks, which is too slow for the lock.
+            let _closed_later = self.open.write().remove(&first);
+        }
+        while let Some(first) = self.oldest_within(self.retired_before(), release.replay_from) {
+            let name = segment::name(first);
+            let renamed = self.disk.rename(&name, &(name.clone() + segment::RETIRED));
+            renamed.attempt("rename", self.path(first))?;
+            sync()?;
+            self.retired_before.store(first + 1, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    fn oldest_below(&self, before: u64) -> Option<u64> {
+    /// Takes the name of a file to remove.
+    pub(crate) fn pop_garbage(&self) -> Option<String> {
+        self.garbage.lock().pop()
+    }
+
+    fn oldest_within(&self, from: u64, before: u64) -> Option<u64> {
         let open = self.open.read();
-        let mut firsts = open.keys();
-        let oldest = *firsts.next()?;
-        (*firsts.next()? <= before).then_some(oldest)
+        let mut firsts = open.range(from..).map(|(first, _)| *first);
+        let oldest = firsts.next()?;
+        (firsts.next()? <= before).then_some(oldest)
     }
 
     pub(crate) fn read(&self, position: Position) -> Result<StoredRecord, WalError> {

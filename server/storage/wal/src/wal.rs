@@ -12,7 +12,7 @@ use crate::options::WalOptions;
 use crate::queue::{Appended, Completion, Queue};
 use crate::record::{Position, Record, StoredRecord};
 use crate::recovery::{self, Recovery};
-use crate::segments::Segments;
+use crate::segments::{Release, Segments};
 use crate::sync_times::SyncTimes;
 use crate::writer;
 use quorate_disk::{Directory, Disk};
@@ -61,7 +61,12 @@ impl Wal {
         options.validate()?;
         let recovered = recovery::recover(disk.as_ref(), &options, &mut visit)?;
         let last = recovered.report.last_sequence;
-        let segments = Arc::new(Segments::new(Arc::clone(&disk), recovered.open, last));
+        let segments = Arc::new(Segments::new(
+            Arc::clone(&disk),
+            recovered.open,
+            recovered.retired,
+            last,
+        ));
         let keeper = Keeper::start(
             Arc::clone(&disk),
             Arc::clone(&segments),
@@ -174,9 +179,28 @@ impl Wal {
     /// The [`failure`](Self::failure) of the log. That a file cannot be removed is logged; it stays part of the
     /// log until a later release.
     pub fn release_before(&self, sequence: u64) -> Result<(), WalError> {
+        self.retire_before(sequence, sequence)
+    }
+
+    /// As [`release_before`](Self::release_before), but the records from `read_from` on stay readable until a later
+    /// release, or until the log is closed. They cost the next opening no time.
+    ///
+    /// # Errors
+    /// As [`release_before`](Self::release_before).
+    pub fn retire_before(&self, sequence: u64, read_from: u64) -> Result<(), WalError> {
+        let release = Release {
+            replay_from: sequence,
+            read_from: read_from.min(sequence),
+        };
         self.queue
-            .append(Batch::new(), true, None, Some(sequence))
+            .append(Batch::new(), true, None, Some(release))
             .map(drop)
+    }
+
+    /// The disk space of the records after this sequence, exact to one segment.
+    #[must_use]
+    pub fn bytes_after(&self, sequence: u64) -> u64 {
+        self.segments.bytes_after(sequence)
     }
 
     /// How long its syncs have taken.

@@ -139,12 +139,15 @@ impl LogIndex {
         }
         self.purged = Some(upto);
         let end = upto.index + 1;
-        while self.first < end && !self.slots.is_empty() {
-            if self.cache.len() == self.slots.len() {
-                self.evict_one();
-            }
-            self.slots.pop_front();
-            self.first += 1;
+        let count = end.min(self.end()).saturating_sub(self.first);
+        self.slots.drain(..count as usize);
+        self.first += count;
+        while self.cache.len() > self.slots.len() {
+            self.evict_one();
+        }
+        // Returns the memory of a long tail.
+        if self.slots.capacity() > 8 * self.slots.len() {
+            self.slots.shrink_to(2 * self.slots.len());
         }
         if self.slots.is_empty() {
             self.first = end;

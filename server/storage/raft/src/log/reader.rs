@@ -17,8 +17,9 @@ use crate::fault::Fault;
 use crate::runtime::blocking;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Most bytes of one answer where openraft lets the answer be short.
-const ANSWER_BYTES: usize = 4 << 20;
+/// Most bytes of one answer where openraft lets the answer be short. It becomes one append, and heartbeats wait behind
+/// those in flight.
+const ANSWER_BYTES: usize = 1 << 20;
 
 /// Reads what a [`LogStore`](super::LogStore) has.
 pub(crate) struct LogReader {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use quorate_types::ErrorCode;
-use quorate_wal::crash_disk::CrashDisk;
+use quorate_wal::crash_disk::{CrashDisk, Operation};
 
 use super::index::Located;
 use super::*;
@@ -168,6 +168,44 @@ async fn purging_lets_go_of_segments_and_of_nothing_else() {
         Some(vote(5))
     );
     assert_eq!(log.read_committed().await.unwrap(), Some(log_id(5, 799)));
+}
+
+#[tokio::test]
+async fn retired_entries_stay_readable_and_the_next_start_skips_them() {
+    let count = |disk: &CrashDisk, suffix: &str| {
+        let names = disk.names();
+        names.iter().filter(|name| name.ends_with(suffix)).count()
+    };
+    let disk = CrashDisk::new();
+    let mut log = open_log(&disk);
+    log.save_vote(&vote(5)).await.unwrap();
+    for round in 0..20 {
+        let first = round * 40;
+        fill(&mut log, 5, first..first + 40, 1000).await;
+        log.retire(first);
+        log.save_committed(Some(log_id(5, first))).await.unwrap();
+        if round % 3 == 1 {
+            log.purge(log_id(5, first / 4)).await.unwrap();
+        }
+        log.sync().unwrap();
+        let mut restarted = open_log(&disk.after_power_loss(round));
+        let expected = (first + 1..first + 40).map(|index| entry(5, index, 1000));
+        assert_eq!(all(&mut restarted).await, Vec::from_iter(expected));
+        assert_eq!(restarted.newest_vote(), log.newest_vote());
+    }
+    log.shared.state.lock().index.evict(u64::MAX, 0);
+    let expected = (191..800).map(|index| entry(5, index, 1000));
+    assert_eq!(all(&mut log).await, Vec::from_iter(expected));
+    drop(log);
+    assert!(count(&disk, ".wal") <= 2 && count(&disk, ".retired") >= 8);
+    let _log = open_log(&disk);
+    loop {
+        let removals = disk.count(Operation::Remove);
+        if count(&disk, ".retired") == 0 {
+            break;
+        }
+        assert!(disk.wait_for(Operation::Remove, removals + 1));
+    }
 }
 
 #[tokio::test]

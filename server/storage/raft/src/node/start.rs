@@ -31,7 +31,7 @@ use crate::network::Network;
 use crate::peers::{Attentive, Peers};
 use crate::propose::{self, Backlog, Proposer};
 use crate::routing::Route;
-use crate::trim::{self, Receivers};
+use crate::trim;
 use crate::types::{Membership, Raft};
 use crate::vigil::{self, Contact, Evidence, Failover};
 
@@ -118,7 +118,7 @@ pub(super) fn recover(
     let machine = Machine::new(Arc::clone(&queue), durable.clone());
     let setup = async move {
         let within = config.timing.patience();
-        let receivers = Receivers::default();
+        let receivers = log.receivers();
         let backlog = Backlog::default();
         let network = Network::new(
             Arc::clone(&peers),

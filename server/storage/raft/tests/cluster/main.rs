@@ -421,8 +421,7 @@ async fn one_snapshot_is_enough_however_long_it_takes() {
     tokio::time::timeout(PATIENCE, begun).await.unwrap();
     // Meanwhile there is more than usually stays in the log, and checkpoints that would let go of it.
     for _ in 0..4 {
-        // Counted, and not as many as fit between two checkpoints: only sixteen times as much stays for a snapshot's sake.
-        for _ in 0..30 {
+        for _ in 0..120 {
             put_at_last(&cluster, left[0], "k", b"meanwhile").await;
         }
         let written = cluster.store(left[0]).applied().index;

@@ -7,14 +7,17 @@
 //! revision are the same on all members; one for a member also says where in the log it is.
 //!
 //! - `source`: making one while writes go on;
+//! - `checksum`: SHA-256, or a faster one between members;
 //! - `large_head`: a head whose catalog takes several parts;
 //! - `parser`: taking one apart as it comes, and trusting nothing in it;
 //! - `filling`: a store's file made of its parts;
 //! - `file`: checking a saved one, and restoring it;
 //! - `receive`: taking another member's over;
+//! - `write_back`: syncing its file meanwhile;
 //! - `etcd`: converting from and to etcd's format;
 //! - `error`: why a saved one can't be used.
 
+mod checksum;
 mod error;
 mod etcd;
 mod file;
@@ -25,6 +28,7 @@ mod receive;
 mod source;
 #[cfg(test)]
 mod tests;
+mod write_back;
 
 pub use error::SnapshotError;
 pub use file::{

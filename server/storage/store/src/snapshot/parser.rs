@@ -5,9 +5,9 @@ use bytes::{Bytes, BytesMut};
 use prost::Message;
 use quorate_proto::snapshot::part::Part as Kind;
 use quorate_proto::snapshot::{End, Head, Part};
-use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::checksum::Checksum;
 use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC, MAX_REVISION, large_head};
 use crate::catalog::Catalog;
 use crate::hash;
@@ -70,7 +70,7 @@ pub(super) struct Parser {
     rest: BytesMut,
     /// How much is, and its checksum.
     taken: u64,
-    checksum: Sha256,
+    checksum: Checksum,
     /// A head that has more parts to come.
     unfinished: Option<Head>,
     contents: Contents,
@@ -80,6 +80,11 @@ impl Parser {
     /// Takes what comes next.
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.rest.extend_from_slice(bytes);
+    }
+
+    /// The head, once it has come.
+    pub(super) fn head(&self) -> Option<&Head> {
+        self.contents.head.as_ref()
     }
 
     /// The next part, if it is there as a whole; the last is the end.
@@ -97,6 +102,9 @@ impl Parser {
                 Kind::Head(head) if head.continues => self.unfinished = Some(head),
                 part => {
                     self.contents.add(&part)?;
+                    if let Kind::Head(head) = &part {
+                        self.checksum.choose(head);
+                    }
                     return Ok(Some(part));
                 }
             }
@@ -167,7 +175,7 @@ impl Parser {
         if !is_whole {
             return Err(early());
         }
-        if self.checksum.finalize()[..] != self.rest[..] {
+        if self.checksum.finish()[..] != self.rest[..] {
             return Err(Problem::damage("checksum mismatch"));
         }
         let bytes = self.taken + CHECKSUM as u64;

@@ -7,6 +7,7 @@ use quorate_proto::snapshot::part::Part as Kind;
 
 use super::filling::{Filled, Filling};
 use super::parser::{Parser, Problem};
+use super::write_back::WriteBack;
 use crate::apply::AppliedMark;
 use crate::draft::Draft;
 use crate::error::StoreFault;
@@ -15,6 +16,7 @@ use crate::lease_table::LeaseTable;
 use crate::memtable::Layers;
 use crate::recovery::load_leases;
 use crate::revision::Revision;
+use crate::space::RowBytes;
 use crate::store::Store;
 use crate::tables::Standing;
 use crate::view::View;
@@ -25,6 +27,7 @@ pub struct Incoming {
     parser: Box<Parser>,
     filling: Filling,
     index: Loader,
+    write_back: WriteBack,
 }
 
 /// A state that was received in full, and is durable. Dropped, its file goes; that does not block.
@@ -32,7 +35,7 @@ pub struct Received {
     draft: Draft,
     standing: Standing,
     index: Index,
-    stored_bytes: u64,
+    row_bytes: RowBytes,
     leases: LeaseTable,
 }
 
@@ -62,6 +65,7 @@ impl Store {
         let draft = Draft::create(&shared.directory, shared.options.cache_bytes)?;
         Ok(Incoming {
             parser: Box::default(),
+            write_back: WriteBack::new(draft.db().handle()),
             filling: Filling::new(draft),
             index: Loader::default(),
         })
@@ -75,13 +79,13 @@ impl Store {
     pub fn install(&self, received: Received) -> Result<AppliedMark, StoreFault> {
         let shared = &self.shared;
         let mut committer = shared.committer.lock();
-        committer.compaction_cursor = None;
+        committer.compaction = None;
         shared.written(|writer| {
             let Received {
                 draft,
                 standing,
                 index,
-                stored_bytes,
+                row_bytes,
                 leases,
             } = received;
             let layers = Layers::open(&Arc::new(draft.take_into_use()?), &standing)?;
@@ -89,8 +93,7 @@ impl Store {
             let (revision, mark) = (standing.revision, standing.mark.clone());
             let compacted_rows = standing.compacted_rows;
             shared.received.store(mark.index, Ordering::Release);
-            shared.stored_bytes.store(stored_bytes, Ordering::Release);
-            shared.peak_bytes.store(0, Ordering::Release);
+            *shared.space.rows.lock() = row_bytes;
             (shared.lease_clock.lock()).set_paused(standing.catalog.is_standby());
             shared.auth.publish(standing.catalog.auth());
             shared.catalog.send_replace(standing.catalog.clone());
@@ -99,12 +102,13 @@ impl Store {
             let old_writer = std::mem::replace(writer, Writer::new(layers, standing));
             let old_state = {
                 let mut state = shared.state.write();
-                *shared.leases.write() = leases;
-                state.index = index;
+                let leases = std::mem::replace(&mut *shared.leases.write(), leases);
+                let index = std::mem::replace(&mut state.index, index);
                 state.taken_over += 1;
-                std::mem::replace(&mut state.view, view)
+                (leases, index, std::mem::replace(&mut state.view, view))
             };
-            drop((old_state, old_writer));
+            // Freeing millions of keys and a large file takes seconds. If no thread starts, it happens here.
+            let _ = std::thread::Builder::new().spawn(move || drop((old_state, old_writer)));
             shared.lease_clock.lock().step_down();
             shared.compacted_rows.send_replace(compacted_rows);
             shared.hub.skip_to(revision);
@@ -114,6 +118,12 @@ impl Store {
 }
 
 impl Incoming {
+    /// An upper bound of the disk space that the state takes. `None` until the head has come, and 0 from an older release.
+    #[must_use]
+    pub fn disk_bytes(&self) -> Option<u64> {
+        Some(self.parser.head()?.place.as_ref()?.disk_bytes)
+    }
+
     /// Writes what comes next, in pieces of any size. Blocks for the disk.
     ///
     /// # Errors
@@ -129,23 +139,24 @@ impl Incoming {
             }
             self.filling.take(part)?;
         }
-        Ok(())
+        self.write_back.add(piece.len())
     }
 
     /// The state, if all of it has come. Blocks for the disk.
     ///
     /// # Errors
     /// As [`write`](Self::write).
-    pub fn finish(self) -> Result<Received, StoreFault> {
+    pub fn finish(mut self) -> Result<Received, StoreFault> {
         self.parser.finish()?;
+        self.write_back.wait()?;
         let Filled { draft, standing } = self.filling.finish(super::RevisionBump::default())?;
-        let (index, stored_bytes) = self.index.finish();
+        let (index, row_bytes) = self.index.finish();
         let leases = load_leases(draft.db(), &index)?;
         Ok(Received {
             draft,
             standing,
             index,
-            stored_bytes,
+            row_bytes,
             leases,
         })
     }

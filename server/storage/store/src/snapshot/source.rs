@@ -12,14 +12,14 @@ pub(super) mod replay;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use parking_lot::RwLockReadGuard;
 use prost::Message;
 use quorate_proto::snapshot::part::Part as Kind;
 use quorate_proto::snapshot::{End, Head, Lease, Leases, Part, Place, Row, Rows};
-use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::checksum::Checksum;
 use super::etcd::Export;
 use super::{
     BLOCK, FORMAT_OF_STANDBY, FORMAT_WITH_ATTRIBUTES, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH,
@@ -46,7 +46,7 @@ pub struct SnapshotSource {
     rows: u64,
     leases: u64,
     history: Xxh3,
-    checksum: Sha256,
+    checksum: Checksum,
     length: usize,
     ended: bool,
     /// There if the snapshot is in etcd's format.
@@ -103,7 +103,7 @@ impl SnapshotSource {
             rows: 0,
             leases,
             history: Xxh3::new(),
-            checksum: Sha256::new(),
+            checksum: Checksum::default(),
             length: 0,
             ended: false,
             export: None,
@@ -176,8 +176,17 @@ impl SnapshotSource {
         }
         for part in parts {
             match part {
-                Kind::Head(head) => (large_head::split(head).into_iter())
-                    .for_each(|head| append(&mut piece, Kind::Head(head))),
+                Kind::Head(mut head) => {
+                    if let Some(place) = &mut head.place {
+                        place.disk_bytes = self.store.copy_bytes();
+                        place.has_xxh3_checksum =
+                            self.store.shared.view().standing.catalog.packs_rows();
+                    }
+                    self.checksum.choose(&head);
+                    for head in large_head::split(head) {
+                        append(&mut piece, Kind::Head(head));
+                    }
+                }
                 part => append(&mut piece, part),
             }
         }
@@ -188,7 +197,7 @@ impl SnapshotSource {
         self.length += piece.len();
         self.checksum.update(&piece);
         if is_last {
-            piece.extend_from_slice(&self.checksum.finalize_reset());
+            piece.extend_from_slice(&self.checksum.finish());
             self.ended = true;
         }
         Ok(piece)
@@ -221,7 +230,9 @@ impl SnapshotSource {
     fn read_rows(&mut self) -> Result<(Vec<Row>, bool), Stop> {
         let view = Arc::clone(&self.state()?.view);
         let start = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rows = Vec::new();
+        // Once compaction has deleted its rows, none needs a search of the index.
+        let keeps_all = view.standing.compacted_rows >= self.compacted;
+        let (mut rows, mut records) = (Vec::new(), BytesMut::with_capacity(PIECE));
         let (mut bytes, mut cursor, mut more) = (0, None, false);
         for row in view.layers.scan(start, self.revision)? {
             let (at, record) = row?;
@@ -229,15 +240,16 @@ impl SnapshotSource {
             cursor = Some(at);
             // What compaction has left to delete counts too: it must not take all the time either.
             bytes += record.len() + size_of::<RowKey>();
-            if at.main > self.compacted || self.is_kept(at, record)? {
+            if keeps_all || at.main > self.compacted || self.is_kept(at, record)? {
                 // etcd's format has no hash of the history.
                 if self.export.is_none() {
                     hash::add_row(&mut self.history, &at.row_key(), record);
                 }
+                records.extend_from_slice(record);
                 rows.push(Row {
                     main: at.main,
                     sub: at.sub,
-                    record: Bytes::copy_from_slice(record),
+                    record: records.split().freeze(),
                 });
             }
             if bytes >= PIECE {
@@ -301,6 +313,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
             raft_state: standing.mark.raft_state,
             alarms: standing.alarms.list(),
             catalog_version: standing.catalog.version(),
+            ..Place::default()
         }),
     };
     let mut first = vec![Kind::Head(head)];

@@ -1,0 +1,54 @@
+"""A member that is far behind catches up by a snapshot or from a longer log, and `status` shows how far it is."""
+
+import json
+import signal
+
+from faults import delay_syncs, delayed, seen_by, with_tmpfs
+from filling import Store
+
+
+def test_a_member_waits_for_room_and_needs_no_second_snapshot_after_an_absence(servers):
+    def until_health(text):
+        def check():
+            members = json.loads(leader.quorate("status", "--output", "json").stdout)[0]["cluster"]["members"]
+            return next((one for one in members if one["role"] == "learner" and text in one["health"]), None)
+
+        return member.until(f"status says '{text}'", check)
+
+    def fill(megabytes, prefix):
+        """An entry must fit into a log segment, which has 1 MiB here."""
+        for number in range(2 * megabytes):
+            revision = store.put(b"%s/%d" % (prefix, number), bytes(500_000))
+        return revision
+
+    def segments(suffix):
+        return len(list(leader.data.glob(f"wal/*.{suffix}")))
+
+    leader = servers.start("serve")
+    store = Store(servers, leader)
+    fill(110, b"first")
+
+    (disk := servers.directory / "disk").mkdir()
+    *mounting, binary = with_tmpfs(disk, "700m")
+    cramped = [*mounting, "sh", "-c", f'fallocate --length 360M {disk}/ballast && exec "$@"', "sh", binary]
+    member = servers.member("serve", "--join", leader.peer, "--role", "learner", binary=cramped, data=disk / "data")
+    delayed([member])[0].start()
+    assert str(member.data) in until_health("no room for the snapshot: free")["catch_up"]["failure"]
+
+    delay_syncs(member, -1)
+    (seen_by(member, disk) / "ballast").unlink()
+    progress = until_health("catching up: snapshot")["catch_up"]
+    assert progress["snapshot_sent_bytes"] < 110e6 < progress["snapshot_total_bytes"] < 120e6
+    delay_syncs(member, 0)
+    member.wait()
+    assert segments("retired") == 0
+
+    member.pause()
+    revision = fill(95, b"second")
+    leader.until("the log has grown", lambda: store.put(b"tick") and segments("retired") > 15)
+    assert segments("wal") < 85, "a start reads these"
+    member.process.send_signal(signal.SIGCONT)
+    leader.until("the log has shrunk", lambda: segments("retired") == 0)
+    member.until("it has everything", lambda: until_health("ok")["revision"] >= revision)
+    assert Store(servers, member).hash(revision) == store.hash(revision)
+    assert member.output().count("installed a snapshot") == 1
