@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::v1::{self, PeerRequests};
@@ -15,7 +15,7 @@ use quorate_raft::{Member, PeerAnswer, PeerError, PeerRequest, answering};
 use quorate_server_base::dial::{is_tls_failure, readable};
 use quorate_server_base::peer_client::{CONNECT_WITHIN, client, connect};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
@@ -50,6 +50,8 @@ struct Shared {
     outbox: Outbox<(PeerRequest, Replier)>,
     /// Why nothing can be sent at this moment.
     down: Mutex<Option<String>>,
+    /// Notified when the other member opens a stream to this one.
+    is_back: Notify,
     metrics: Arc<LinkMetrics>,
 }
 
@@ -68,6 +70,7 @@ impl Link {
             member: Mutex::new(member.clone()),
             outbox: Outbox::new(),
             down: Mutex::new(None),
+            is_back: Notify::new(),
             metrics: Arc::default(),
         });
         let task = runtime.spawn(run(Arc::clone(&shared)));
@@ -84,6 +87,10 @@ impl Link {
         if *known != *member {
             known.clone_from(member);
         }
+    }
+
+    pub(super) fn end_pause(&self) {
+        self.shared.is_back.notify_waiters();
     }
 
     pub(super) fn urls(&self) -> Vec<String> {
@@ -139,13 +146,13 @@ fn request_bytes(request: &PeerRequest) -> usize {
     }
 }
 
-/// Connects whenever there is something to send.
+/// Connects whenever there is something to send, and after a connection broke: a stream shows that this process lives.
 async fn run(shared: Arc<Shared>) {
     shared.admission.until_open().await;
     let mut pause = SHORTEST_PAUSE;
     let mut last_told = None;
+    shared.outbox.until_waiting().await;
     for attempt in 0.. {
-        shared.outbox.until_waiting().await;
         let (status, was_up) = shared.connect_and_serve(attempt).await;
         let refused = status.code() == Code::FailedPrecondition;
         let why = status.message().to_owned();
@@ -176,15 +183,32 @@ async fn run(shared: Arc<Shared>) {
             let _ = replier.send(Err(PeerError::not_sent(why.clone())));
         }
         let this_time = if refused { REFUSED_PAUSE } else { pause };
-        tokio::time::sleep(this_time.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
+        tokio::select! {
+            () = tokio::time::sleep(this_time.mul_f64(0.5 + fastrand::f64() / 2.0)) => {}
+            () = shared.is_back.notified(), if !refused && !was_up => {}
+        }
         pause = (pause * 2).min(LONGEST_PAUSE);
         *shared.down.lock() = None;
+        if !was_up {
+            shared.outbox.until_waiting().await;
+        }
     }
 }
 
 impl Shared {
     fn name(&self) -> String {
         self.member.lock().name.clone()
+    }
+
+    /// Addresses a message, and counts it as sent.
+    fn message(&self, requests: Vec<v1::PeerRequest>) -> PeerRequests {
+        let message = PeerRequests {
+            envelope: Some(self.party.to(self.to)),
+            requests,
+            mark: Some(self.admission.mark_for(self.to)),
+        };
+        self.metrics.sent(&message);
+        message
     }
 
     /// Serves until the connection ends; says why it did, and whether it ever stood.
@@ -278,7 +302,9 @@ fn requests(
     under_way: Arc<UnderWay>,
     over: CancellationToken,
 ) -> impl futures::Stream<Item = PeerRequests> + Send + 'static {
-    stream::unfold(
+    // It tells the peer whose stream this is, also if nothing waits.
+    let greeting = shared.message(Vec::new());
+    stream::iter([greeting]).chain(stream::unfold(
         (shared, under_way, over),
         |(shared, under_way, over)| async {
             let taken = tokio::select! {
@@ -286,15 +312,10 @@ fn requests(
                 () = over.cancelled() => return None,
                 taken = shared.outbox.take() => taken,
             };
-            let message = PeerRequests {
-                envelope: Some(shared.party.to(shared.to)),
-                requests: under_way.begin(taken),
-                mark: Some(shared.admission.mark_for(shared.to)),
-            };
-            shared.metrics.sent(&message);
+            let message = shared.message(under_way.begin(taken));
             Some((message, (shared, under_way, over)))
         },
-    )
+    ))
 }
 
 /// Requests that were sent over one connection, and who waits for their answers.

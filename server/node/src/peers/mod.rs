@@ -25,9 +25,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use quorate_raft::{Member, PeerCall, PeerError, PeerRequest, Peers, SnapshotPieces, WireVote};
+use quorate_server_base::peer_client::is_refused;
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -59,6 +60,13 @@ impl PeerLinks {
         }
     }
 
+    /// Ends the pause before the next attempt to reach a member, which has just connected to this one.
+    pub fn end_pause(&self, id: u64) {
+        if let Some(link) = self.links.lock().get(&id) {
+            link.end_pause();
+        }
+    }
+
     /// The metrics of the link to a member, if there is one.
     pub fn metrics(&self, id: u64) -> Option<Arc<LinkMetrics>> {
         self.links.lock().get(&id).map(Link::metrics)
@@ -83,6 +91,15 @@ impl Peers for PeerLinks {
 
     fn connected_for(&self, id: u64) -> Option<std::time::Duration> {
         self.metrics(id)?.connected_for()
+    }
+
+    fn refuses_connections(&self, id: u64) -> BoxFuture<'static, bool> {
+        let urls = self.links.lock().get(&id).map(Link::urls);
+        let urls = urls.unwrap_or_default().into_iter();
+        let probes = join_all(urls.map(|url| async move { is_refused(&url).await }));
+        probes
+            .map(|refused| !refused.is_empty() && !refused.contains(&false))
+            .boxed()
     }
 
     fn call(&self, id: u64, request: PeerRequest) -> PeerCall {
