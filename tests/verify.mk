@@ -64,7 +64,7 @@ installation-check: debug python released-server
 SIMULATION_SEEDS ?= 0..50
 SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
 simulation:
-	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
+	$(SIMULATION) --test chaos -- --nocapture --include-ignored --test-threads=1 simulation
 	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges tests::regions::
 
 # As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.

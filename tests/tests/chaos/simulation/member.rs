@@ -36,6 +36,8 @@ pub(super) struct Shared {
     pub(super) lease_reads: bool,
     pub(super) clients_work: Cell<bool>,
     pub(super) operators_work: Cell<bool>,
+    /// Set until the spare member has been added as a learner.
+    pub(super) adds_learner: Cell<bool>,
     /// Who is to hand the leadership over, as if it were about to stop.
     pub(super) resigns: Cell<Option<u64>>,
     /// How often a leader would have answered a read without asking anybody.
@@ -79,11 +81,12 @@ pub(super) async fn run(id: u64, shared: Rc<Shared>) -> Result<()> {
     config.limits.apply.checkpoint_interval = Duration::from_millis(700);
     let [log, state] = shared.disks.borrow_mut().entry(id).or_default().clone();
     let store = Store::open_on(Arc::new(state), StoreOptions::default())?;
+    let links = Arc::new(Links::new(id));
     let node = Node::simulate(
         Arc::new(log),
         config,
         store.clone(),
-        Arc::new(Links::new(id)),
+        Arc::<Links>::clone(&links),
     )
     .await?;
     shared
@@ -92,6 +95,7 @@ pub(super) async fn run(id: u64, shared: Rc<Shared>) -> Result<()> {
         .insert(id, (node.clone(), store.clone()));
     tokio::select! {
         failed = network::listen(node.clone()) => failed,
+        failed = links.ping() => failed,
         failed = client(id, &shared, &node, &store) => failed,
         failed = operator(id, &shared, &node, &store) => failed,
         failed = probe(id, &shared, &node), if shared.lease_reads => failed,
@@ -103,6 +107,14 @@ async fn client(id: u64, shared: &Shared, node: &Node, store: &Store) -> Result<
     let (mut seen, mut random) = (None, fastrand::Rng::new());
     loop {
         sleep(Duration::from_millis(random.u64(1..80))).await;
+        if shared.adds_learner.get() && node.is_leader() {
+            let id = shared.founders + 1;
+            let added = node.change_members(MemberChange::Add {
+                id,
+                member: member(id),
+            });
+            shared.adds_learner.set(added.await.is_err());
+        }
         if !shared.clients_work.get() {
             continue;
         }

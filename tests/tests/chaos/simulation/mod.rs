@@ -3,6 +3,8 @@
 //! A seed decides everything, and each has a process to itself. `SIMULATION_SEEDS` names those to try: `7`, whose
 //! trace is printed then, or `0..500`. Consensus, log and store are the real ones; the server around them is not here.
 
+mod failover;
+mod firewall;
 mod member;
 mod network;
 mod world;
@@ -121,7 +123,7 @@ fn strike(world: &mut World) {
         trace(format_args!("{} {what} {some:?}", host(one)));
         some.iter().for_each(|other| fault(host(one), host(*other)));
     };
-    match fastrand::u8(..10) {
+    match fastrand::u8(..16) {
         0..3 => world.crash(one),
         3 => world.ids().for_each(|id| world.crash(id)),
         4..6 => world.isolate(one),
@@ -134,6 +136,17 @@ fn strike(world: &mut World) {
         8 => lines("has messages held up with", &|one, other| {
             world.network.hold(one, other)
         }),
+        9..12 => world.kill(one),
+        12 => world.reset(one),
+        13 => world.stop_proxy(one),
+        // To them it looks dead, while it still serves its own clients.
+        14 => {
+            trace(format_args!("{} is rejected by {some:?}", host(one)));
+            for other in some {
+                firewall::reject(one, *other);
+                firewall::reject(*other, one);
+            }
+        }
         _ => {
             trace(format_args!("the network is slow"));
             world

@@ -1,10 +1,11 @@
 //! The way between simulated members: requests and answers over turmoil's TCP, each with its length in front.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
@@ -16,10 +17,10 @@ use quorate_raft::{
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use turmoil::net::{TcpListener, TcpStream};
 
-use super::{host, trace};
+use super::{firewall, host, trace, up_to};
 
 const PORT: u16 = 2380;
 /// A connection that is silent for so long is given up. turmoil never sends again what it has lost.
@@ -33,7 +34,12 @@ type Queued = (PeerRequest, oneshot::Sender<Result<PeerAnswer, PeerError>>);
 pub(super) struct Links {
     from: u64,
     known: Mutex<BTreeSet<u64>>,
-    open: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Queued>>>,
+    open: Mutex<BTreeMap<u64, Link>>,
+}
+
+struct Link {
+    queue: mpsc::UnboundedSender<Queued>,
+    connected: Arc<OnceLock<Instant>>,
 }
 
 impl Links {
@@ -42,6 +48,17 @@ impl Links {
             from,
             known: Mutex::default(),
             open: Mutex::default(),
+        }
+    }
+
+    /// Keeps a connection to every member, as a server's registry does. Never returns.
+    pub(super) async fn ping(&self) -> Result<()> {
+        loop {
+            sleep(Duration::from_millis(500)).await;
+            let known = self.known.lock().clone();
+            for id in known {
+                drop(self.call(id, PeerRequest::Confirm(v1::ConfirmRequest::default())));
+            }
         }
     }
 }
@@ -56,20 +73,42 @@ impl Peers for Links {
         self.open.lock().remove(&id);
     }
 
+    fn connected_for(&self, id: u64) -> Option<Duration> {
+        let open = self.open.lock();
+        let link = open.get(&id).filter(|link| !link.queue.is_closed())?;
+        link.connected.get().map(Instant::elapsed)
+    }
+
+    fn refuses_connections(&self, id: u64) -> BoxFuture<'static, bool> {
+        let from = self.from;
+        sleep(up_to(5))
+            .map(move |()| firewall::shows_refusal(from, id))
+            .boxed()
+    }
+
     fn call(&self, id: u64, request: PeerRequest) -> PeerCall {
         if !self.known.lock().contains(&id) {
             return std::future::ready(Err(PeerError::not_sent("no member"))).boxed();
         }
         let (answer, answered) = oneshot::channel();
         let mut open = self.open.lock();
-        open.retain(|_, link| !link.is_closed());
+        open.retain(|_, link| !link.queue.is_closed());
         let link = open.entry(id).or_insert_with(|| {
             let (link, mut queue) = mpsc::unbounded_channel();
+            let connected = Arc::new(OnceLock::new());
+            let link = Link {
+                queue: link,
+                connected: Arc::clone(&connected),
+            };
             let from = self.from;
             // Without a runtime the member is being crashed.
             if let Ok(runtime) = tokio::runtime::Handle::try_current() {
                 runtime.spawn(async move {
-                    drop(ask(from, id, &mut queue).await);
+                    tokio::select! {
+                        biased;
+                        () = firewall::until_reset(from, id) => {}
+                        _ = ask(from, id, &connected, &mut queue) => {}
+                    }
                     while let Ok((_, answer)) = queue.try_recv() {
                         drop(answer.send(Err(PeerError::not_sent("out of reach"))));
                     }
@@ -77,7 +116,7 @@ impl Peers for Links {
             }
             link
         });
-        drop(link.send((request, answer)));
+        drop(link.queue.send((request, answer)));
         answered
             .unwrap_or_else(|_| Err(PeerError::unanswered("the connection broke")))
             .boxed()
@@ -89,8 +128,9 @@ impl Peers for Links {
         vote: WireVote,
         mut pieces: SnapshotPieces,
     ) -> BoxFuture<'static, Result<WireVote, PeerError>> {
+        let from = self.from;
         let sent = async move {
-            let mut socket = connect(id, SNAPSHOT).await?;
+            let mut socket = connect(from, id, SNAPSHOT).await?;
             write(&mut socket, &vote).await?;
             while let Some(piece) = pieces.next().await {
                 write(&mut socket, &piece?).await?;
@@ -103,15 +143,22 @@ impl Peers for Links {
     }
 }
 
-async fn connect(to: u64, first_word: u64) -> Result<TcpStream> {
+async fn connect(from: u64, to: u64, first_word: u64) -> Result<TcpStream> {
+    ensure!(!firewall::rejects(from, to), "refused");
     let mut socket = timeout(SILENCE, TcpStream::connect((host(to), PORT))).await??;
     write(&mut socket, &first_word).await?;
     Ok(socket)
 }
 
 /// Sends requests over one connection, for as long as it lasts.
-async fn ask(from: u64, to: u64, queue: &mut mpsc::UnboundedReceiver<Queued>) -> Result<()> {
-    let (mut input, mut output) = connect(to, from).await?.into_split();
+async fn ask(
+    from: u64,
+    to: u64,
+    connected: &OnceLock<Instant>,
+    queue: &mut mpsc::UnboundedReceiver<Queued>,
+) -> Result<()> {
+    let (mut input, mut output) = connect(from, to, from).await?.into_split();
+    connected.get_or_init(Instant::now);
     let waiting = Mutex::new(BTreeMap::new());
     let sending = async {
         for number in 0.. {
@@ -157,6 +204,7 @@ pub(super) async fn listen(node: Node) -> Result<()> {
 }
 
 async fn answer(node: Node, from: u64, socket: TcpStream) -> Result<()> {
+    let _open = node.stream_from(from);
     let (mut input, mut output) = socket.into_split();
     let (answers, mut ready) = mpsc::unbounded_channel();
     tokio::spawn(async move {

@@ -10,7 +10,7 @@ use quorate_store::Store;
 use quorate_tests::linearizability::Call;
 
 use super::member::{self, Shared};
-use super::{NOW, host, trace};
+use super::{NOW, firewall, host, trace};
 use crate::checks;
 use crate::registers::Record;
 
@@ -117,6 +117,26 @@ impl World {
         self.network.crash(host(id));
     }
 
+    /// As [`crash`](Self::crash), but the member's host stays up and refuses connections.
+    pub(super) fn kill(&mut self, id: u64) {
+        self.crash(id);
+        self.stop_proxy(id);
+    }
+
+    /// Connections to a member are reset and refused. Those that it opens itself work.
+    pub(super) fn stop_proxy(&self, id: u64) {
+        trace(format_args!("{} refuses connections", host(id)));
+        self.ids().for_each(|other| firewall::reject(other, id));
+    }
+
+    pub(super) fn reset(&self, id: u64) {
+        trace(format_args!("{} has its connections reset", host(id)));
+        for other in self.ids() {
+            firewall::reset(id, other);
+            firewall::reset(other, id);
+        }
+    }
+
     /// Nothing passes between a member and the others.
     pub(super) fn isolate(&mut self, id: u64) {
         trace(format_args!("{} is isolated", host(id)));
@@ -129,6 +149,7 @@ impl World {
         trace(format_args!("all is well"));
         self.network.set_max_message_latency(LATENCY);
         for id in self.ids() {
+            self.ids().for_each(|other| firewall::allow(id, other));
             for other in 1..id {
                 self.network.release(host(id), host(other));
                 self.network.repair(host(id), host(other));
