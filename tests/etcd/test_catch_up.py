@@ -16,12 +16,12 @@ def test_a_member_waits_for_room_and_needs_no_second_snapshot_after_an_absence(s
         return member.until(f"status says '{text}'", check)
 
     def fill(megabytes, prefix):
-        """An entry must fit into a log segment, which has 1 MiB here."""
         for number in range(2 * megabytes):
             revision = store.put(b"%s/%d" % (prefix, number), bytes(500_000))
         return revision
 
     def segments(suffix):
+        """Each has 3.5 MiB."""
         return len(list(leader.data.glob(f"wal/*.{suffix}")))
 
     leader = servers.start("serve")
@@ -44,9 +44,9 @@ def test_a_member_waits_for_room_and_needs_no_second_snapshot_after_an_absence(s
     assert segments("retired") == 0
 
     member.pause()
-    revision = fill(95, b"second")
-    leader.until("the log has grown", lambda: store.put(b"tick") and segments("retired") > 15)
-    assert segments("wal") < 85, "a start reads these"
+    revision = fill(88, b"second")
+    leader.until("the log has grown", lambda: store.put(b"tick") and segments("retired") >= 4)
+    assert segments("wal") <= 23, "a start reads these"
     member.process.send_signal(signal.SIGCONT)
     leader.until("the log has shrunk", lambda: segments("retired") == 0)
     member.until("it has everything", lambda: until_health("ok")["revision"] >= revision)
