@@ -169,7 +169,10 @@ impl Observer {
             match &mut self.waits_for {
                 WaitsFor::AnyAnswer => {
                     self.member.read_barrier().await?;
-                    let mut first = self.member.range(&first_in(self.prefix.clone()))?;
+                    let mut first = self
+                        .member
+                        .small_range(&first_in(self.prefix.clone()))
+                        .await?;
                     let seen = first.header.as_ref().map_or(0, |header| header.revision);
                     if let Some(kv) = first.kvs.pop() {
                         self.follow(&kv, seen + 1);

@@ -40,6 +40,7 @@ impl Service {
         caller.require_writable()?;
         let is_allowed = |rights: &Rights<'_>| rights.may_put(&request, &checked_on_apply);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
+        let _rows = member.store().preload_put(&request);
         member.put(identity.actor(), request).await
     }
 
@@ -52,6 +53,7 @@ impl Service {
         let (member, identity) = self
             .admit_keys(caller, |rights| rights.may_delete(&request))
             .await?;
+        let _rows = member.store().preload_delete(&request);
         member.delete_range(identity.actor(), request).await
     }
 
@@ -84,7 +86,7 @@ impl Service {
             member.read_barrier().await?;
         }
         let (response, request) = if request.is_small(member) {
-            (request.read(member), request)
+            (request.read_small(member).await, request)
         } else {
             let member = member.clone();
             away(move || Ok((request.read(&member), request))).await?
@@ -133,6 +135,10 @@ trait Read: Send + Sync + 'static {
     /// Whether it may be read on the thread that serves others.
     fn is_small(&self, member: &Member) -> bool;
     fn read(&self, member: &Member) -> Result<Self::Response, ServiceError>;
+    fn read_small(
+        &self,
+        member: &Member,
+    ) -> impl Future<Output = Result<Self::Response, ServiceError>> + Send;
 }
 
 impl Read for RangeRequest {
@@ -152,6 +158,10 @@ impl Read for RangeRequest {
 
     fn read(&self, member: &Member) -> Result<RangeResponse, ServiceError> {
         member.range(self)
+    }
+
+    async fn read_small(&self, member: &Member) -> Result<RangeResponse, ServiceError> {
+        member.small_range(self).await
     }
 }
 
@@ -177,6 +187,10 @@ impl Read for TxnRequest {
 
     fn read(&self, member: &Member) -> Result<TxnResponse, ServiceError> {
         member.read_txn(self)
+    }
+
+    async fn read_small(&self, member: &Member) -> Result<TxnResponse, ServiceError> {
+        member.small_txn(self).await
     }
 }
 

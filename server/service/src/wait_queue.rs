@@ -109,7 +109,7 @@ impl Ticket {
     /// Waits until no ticket is before this one. The header is that of the last read.
     async fn wait_for_turn(&self) -> Result<ResponseHeader, ServiceError> {
         loop {
-            let (before, revision) = self.ticket_before()?;
+            let (before, revision) = self.ticket_before().await?;
             let Some(before) = before else { break };
             let mut events =
                 KeyEvents::of(&self.member, before.key.to_vec(), Vec::new(), revision + 1);
@@ -118,10 +118,11 @@ impl Ticket {
         }
         // The lease may have ended while waiting, and the ticket with it.
         self.member.read_barrier().await?;
-        let own = self.member.range(&RangeRequest {
+        let own = RangeRequest {
             key: self.place.key.clone(),
             ..RangeRequest::default()
-        })?;
+        };
+        let own = self.member.small_range(&own).await?;
         let still = own
             .kvs
             .first()
@@ -136,14 +137,15 @@ impl Ticket {
     }
 
     /// The newest ticket older than this one, and the revision it was seen at.
-    fn ticket_before(&self) -> Result<(Option<KeyValue>, i64), ServiceError> {
-        let mut older = self.member.range(&RangeRequest {
+    async fn ticket_before(&self) -> Result<(Option<KeyValue>, i64), ServiceError> {
+        let older = RangeRequest {
             limit: 1,
             sort_order: SortOrder::Descend as i32,
             sort_target: SortTarget::Create as i32,
             max_create_revision: self.place.revision - 1,
             ..within(self.prefix.clone())
-        })?;
+        };
+        let mut older = self.member.small_range(&older).await?;
         let revision = older.header.as_ref().map_or(0, |header| header.revision);
         Ok((older.kvs.pop(), revision))
     }

@@ -154,6 +154,7 @@ impl Member {
             Some((key, first)) => self.reserve_waiter(key, first)?,
             None => None,
         };
+        let _rows = self.store().preload_txn(&txn);
         self.txn(by, txn).await
     }
 
@@ -176,7 +177,11 @@ impl Member {
         let limits = &self.options().limits;
         let waiter = Addition::Waiter(first.key.clone());
         let (reservation, others) = limits.in_flight.reserve(waiter);
-        let count = others + count(first);
+        let count = others
+            + count(&RangeRequest {
+                count_only: true,
+                ..first.clone()
+            });
         if limits.waiters.is_reached(count) {
             let admitted = limits.waiters.check("waiter", count, self.is_upgraded());
             admitted.map_err(from_error)?;

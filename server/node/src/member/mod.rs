@@ -21,6 +21,7 @@ pub mod policy_census;
 mod propose_error;
 mod protocol_rules;
 pub mod quota;
+mod reads;
 mod reconfig_check;
 mod report;
 

@@ -113,7 +113,8 @@ impl Peer for PeerDoor {
         self.member.read_barrier().await?;
         let found = self
             .member
-            .range(&group::size_request(&request.get_ref().group))?;
+            .small_range(&group::size_request(&request.get_ref().group))
+            .await?;
         let size = group::size_in(&found);
         Ok(Response::new(GroupSizeResponse { size }))
     }

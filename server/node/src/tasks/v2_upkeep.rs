@@ -38,7 +38,7 @@ async fn step(member: &Member) -> Result<Duration, ServiceError> {
     if !member.node().is_leader()
         || options.cluster_version.get() < version::V2_API
         || member.store().is_standby()
-        || member.read_v2(|keys| read::index(keys))? == 0
+        || member.small_v2(|keys| read::index(keys)).await? == 0
     {
         return Ok(INTERVAL);
     }
@@ -59,15 +59,16 @@ async fn compact(member: &Member) -> Result<(), ServiceError> {
         return Ok(());
     }
     // Each v2 write is one revision, and one version of this key.
-    let v2_writes = |revision| {
-        let found = member.range(&RangeRequest {
+    let v2_writes = |revision| async move {
+        let request = RangeRequest {
             key: layout::INDEX.to_vec(),
             revision,
             ..RangeRequest::default()
-        });
+        };
+        let found = member.small_range(&request).await;
         found.map(|found| found.kvs.first().map_or(0, |kv| kv.version))
     };
-    if v2_writes(to)? - v2_writes(from)? == to - from {
+    if v2_writes(to).await? - v2_writes(from).await? == to - from {
         let request = CompactionRequest {
             revision: to - KEPT_REVISIONS,
             physical: false,
@@ -80,14 +81,16 @@ async fn compact(member: &Member) -> Result<(), ServiceError> {
 /// The state machine checks each time again, so a node that was refreshed meanwhile stays.
 async fn expire(member: &Member) -> Result<Duration, ServiceError> {
     let now_ms = now_ms();
-    let first = member.read_v2(|keys| read::expiry_times(keys, 1))?;
+    let first = member.small_v2(|keys| read::expiry_times(keys, 1)).await?;
     let left_ms = first
         .first()
         .map_or(u64::MAX, |at| at.saturating_sub(now_ms));
     if left_ms > 0 {
         return Ok(Duration::from_millis(left_ms).min(INTERVAL));
     }
-    let times = member.read_v2(|keys| read::expiry_times(keys, BATCH))?;
+    let times = member
+        .small_v2(|keys| read::expiry_times(keys, BATCH))
+        .await?;
     let write = V2Write {
         action: V2Action::Expire.into(),
         now_ms,

@@ -10,7 +10,7 @@ use quorate_server_base::version;
 use quorate_server_node::auth::Identity;
 use quorate_server_node::member::Member;
 use quorate_store::consul::{Found, Scope, is_read_only, may_run};
-use quorate_store::{VisibleKeys, prefix_end};
+use quorate_store::{Store, VisibleKeys, prefix_end};
 
 use super::{Indexed, ReadOptions, Wait};
 use crate::key_events::KeyEvents;
@@ -77,12 +77,14 @@ impl Service {
         };
         loop {
             let visible = readable()?;
-            let (store, key, used) = (member.store().clone(), key.to_owned(), visible.clone());
-            let read = move || store.read_consul(&key, scope, &used).map_err(refused);
+            let (store, request) = (member.store().clone(), (key.to_owned(), visible.clone()));
+            let read = move |store: &Store, (key, visible): &(String, VisibleKeys)| {
+                store.read_consul(key, scope, visible).map_err(refused)
+            };
             let found = if scope == Scope::Key {
-                read()
+                store.read_small(&request, read).await
             } else {
-                away(read).await
+                away(move || read(&store, &request)).await
             };
             if readable()? == visible {
                 return found;

@@ -35,7 +35,7 @@ impl V2Service {
         let (member, identity) = self.service.admit_keys(caller, &is_allowed).await?;
         // First, so that every event after `index` reaches it.
         let live = self.watchers.subscribe(wait.clone());
-        let index = member.read_v2(|keys| read::index(keys))?;
+        let index = member.small_v2(|keys| read::index(keys)).await?;
         let next = index.saturating_add(1);
         let since = if since == 0 { next } else { since };
         if since < oldest(index) {

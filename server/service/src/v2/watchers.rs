@@ -129,14 +129,17 @@ impl Watchers {
 
     /// Catches up from the history, then follows the store until a compaction or a snapshot leaves a gap.
     async fn follow(&self, member: &Member, last: &mut u64) -> Result<(), ServiceError> {
-        let (revision, index) = member.read_v2(|keys| Ok((keys.revision(), read::index(keys)?)))?;
+        let (revision, index) = member
+            .small_v2(|keys| Ok((keys.revision(), read::index(keys)?)))
+            .await?;
         let prefix = layout::EVENTS.as_bytes();
         let end = layout::prefix_end(prefix);
         let mut changes = KeyEvents::of(member, prefix.to_vec(), end, revision + 1);
-        while *last < index
-            && let Some(event) = member.read_v2(|keys| read::event(keys, *last + 1))?
-        {
-            *last += 1;
+        for next in (*last..index).map(|seen| seen + 1) {
+            let Some(event) = member.small_v2(move |keys| read::event(keys, next)).await? else {
+                break;
+            };
+            *last = next;
             self.notify(event, |_| true);
         }
         if std::mem::replace(last, index) != index {
