@@ -72,7 +72,7 @@ def test_a_defragmentation_has_room_or_is_refused_or_abandoned(servers, version)
     store.start_defragmentation().result()
 
     running = hold_defragmentation(server, store)
-    leave_room(server, RESERVE + size - MIB)
+    leave_room(server, RESERVE + size - 2 * MIB)
     delay_syncs(server, 0)
     assert "abandoned, because the disk is nearly full" in running.exception().details()
     assert not any(seen_by(server, server.data).glob("store/unfinished-*"))

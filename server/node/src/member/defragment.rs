@@ -57,14 +57,14 @@ async fn defragment(member: &Member) -> Result<(), ServiceError> {
     }
     let measured = member.clone();
     let file = away(move || Ok(measure(&measured))).await?;
-    if let Some(missing) = file.missing_for_copy() {
+    if let Some(missing) = file.missing_for_share(1.0) {
         let why = format!(
             "not enough disk space for a copy of the store; free at least {missing} more bytes"
         );
         return Err(from_code(ErrorCode::ResourceExhausted, &why));
     }
     let (checked, before) = (member.clone(), Space::of(member));
-    let done = member.node().defragment(move || check(&checked, before));
+    let done = member.node().defragment(move |copied| check(&checked, before, copied));
     done.await.map_err(|error| match error {
         DefragmentError::GivenUp => server_stopped(),
         DefragmentError::NoRoom(_) => from_code(ErrorCode::ResourceExhausted, &error.to_string()),
@@ -92,12 +92,13 @@ fn measure(member: &Member) -> FileSpace {
 }
 
 /// Fails if the copy must end. Blocks for the disk.
-fn check(member: &Member, before: Space) -> Result<(), DefragmentError> {
+fn check(member: &Member, before: Space, copied: u64) -> Result<(), DefragmentError> {
     if member.0.stopping.is_cancelled() {
         return Err(DefragmentError::GivenUp);
     }
     let (store, space) = (member.store(), Space::of(member));
-    if measure(member).must_abandon_copy() {
+    let left = space.stored.saturating_sub(copied) as f64 / space.stored.max(1) as f64;
+    if measure(member).missing_for_share(left).is_some() {
         return Err(DefragmentError::NoRoom(
             "the disk is nearly full; free some space, and try again",
         ));

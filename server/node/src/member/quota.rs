@@ -8,7 +8,7 @@ use quorate_store::Store;
 
 use crate::member::{Member, disk};
 
-/// A copy of the store stays this far above the reserve: a log segment and a flush can take as much at once.
+/// A copy that no operator asked for stays this far above the reserve: a log segment and a flush can take as much at once.
 const COPY_HEADROOM: u64 = 96 << 20;
 
 /// What the memory of the index counts toward.
@@ -141,6 +141,11 @@ impl FileSpace {
         self.missing_for(0).is_some()
     }
 
+    /// How many bytes are missing for a share of the copy and the reserve, without headroom.
+    pub(crate) fn missing_for_share(self, share: f64) -> Option<u64> {
+        self.with_copy(0).missing_for((self.copy as f64 * share) as u64)
+    }
+
     fn missing_for(self, bytes: u64) -> Option<u64> {
         // A small copy is soon over, and may be the only way to relieve a disk that is nearly full.
         let needed = bytes.saturating_add(DISK_RESERVE + COPY_HEADROOM.min(self.copy));
@@ -239,6 +244,8 @@ mod tests {
             assert_eq!(with(Some(floor + copy)).missing_for_copy(), None);
             assert_eq!(with(Some(floor)).missing_for_copy(), Some(copy));
             assert_eq!(with(None).missing_for_copy(), None);
+            let exact = with(Some(DISK_RESERVE + copy / 2));
+            assert_eq!([0.5, 1.0].map(|share| exact.missing_for_share(share)), [None, Some(copy / 2)]);
             assert!(!with(Some(floor)).must_abandon_copy());
             assert!(with(Some(floor - 1)).must_abandon_copy());
             assert_eq!(space(1, 0, Some(floor - 1)).shortage(false), None);

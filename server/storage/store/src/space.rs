@@ -111,7 +111,7 @@ impl Store {
             rows.single
         };
         let leases = shared.leases.read().len() as u64 * LEASE_BYTES;
-        rows + rows / 32 + leases + shared.space.catalog_bytes(catalog) + SPARE_BYTES
+        rows + rows / 64 + leases + shared.space.catalog_bytes(catalog) + SPARE_BYTES
     }
 
     /// The disk space that a defragmentation would return.

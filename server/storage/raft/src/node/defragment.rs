@@ -28,14 +28,14 @@ pub enum DefragmentError {
 
 impl Node {
     /// Gives the system back what the store's file has in holes: writes a new one while everything goes on. It needs
-    /// [`Store::copy_bytes`]. `check` runs after each piece, may block, and ends the copy with its error; dropping the
-    /// future does not end it.
+    /// [`Store::copy_bytes`]. `check` runs after each piece with the stored bytes copied so far, may block, and ends the copy
+    /// with its error; dropping the future does not end it.
     ///
     /// # Errors
     /// The old file stays in use.
     pub async fn defragment(
         &self,
-        check: impl Fn() -> Result<(), DefragmentError> + Send + 'static,
+        check: impl Fn(u64) -> Result<(), DefragmentError> + Send + 'static,
     ) -> Result<(), DefragmentError> {
         let store = self.inner.store.clone();
         let (began, before) = (Instant::now(), store.disk_bytes());
@@ -56,12 +56,12 @@ impl Node {
 /// Copies all but what can be copied in one go.
 fn copy(
     store: &Store,
-    check: impl Fn() -> Result<(), DefragmentError>,
+    check: impl Fn(u64) -> Result<(), DefragmentError>,
 ) -> Result<Defragmentation, DefragmentError> {
     let mut new = store.defragment()?;
     let mut told = Instant::now();
     while new.step()? {
-        check()?;
+        check(new.copied())?;
         if told.elapsed() >= TOLD_EVERY {
             told = Instant::now();
             let (copied, of) = (new.copied(), store.stored_bytes());
