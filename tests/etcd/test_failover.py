@@ -10,7 +10,7 @@ from servers import until
 
 #: No test waits as long as this timeout, so only evidence can start an election.
 PATIENT = ("--election-timeout", "50s")
-WITHIN = 30
+WITHIN = 20
 
 PROXY = """
 import asyncio, sys
@@ -67,7 +67,7 @@ def test_a_killed_leader_is_replaced_without_the_election_timeout(servers, flags
     before = term(leader)
 
     leader.kill()
-    until("a write succeeds", lambda: others[0].http("/v3/kv/put", '{"key": "YQ=="}')[0] == 200, WITHIN)
+    until("a write succeeds", lambda: others[0].etcdctl("put", "a", "b", check=False, timeout=WITHIN).stdout, WITHIN)
     assert others[1].etcdctl("get", "before", "--print-value-only").stdout == "kept\n"
     assert term(others[1]) != before
 
