@@ -17,11 +17,15 @@ use super::{get, kv, put};
 
 /// Changes the last byte of the newest row, as a bad disk might, but with a right checksum.
 fn falsify(store: &Path) -> Result<()> {
-    let rows = TableDefinition::<&[u8; 16], &[u8]>::new("rev");
+    let table = TableDefinition::<&[u8; 16], &[u8]>::new;
     let db = Database::open(store)?;
     let txn = db.begin_write()?;
     {
-        let mut rows = txn.open_table(rows)?;
+        let mut rows = txn.open_table(table("rev_block"))?;
+        if rows.last()?.is_none() {
+            // The row is older than the cluster version that packs rows.
+            rows = txn.open_table(table("rev"))?;
+        }
         let (key, mut row) = {
             let (key, row) = rows.last()?.context("no rows")?;
             (*key.value(), row.value().to_vec())
