@@ -30,7 +30,7 @@ def test_a_member_waits_for_room_and_needs_no_second_snapshot_after_an_absence(s
 
     (disk := servers.directory / "disk").mkdir()
     *mounting, binary = with_tmpfs(disk, "700m")
-    cramped = [*mounting, "sh", "-c", f'fallocate --length 360M {disk}/ballast && exec "$@"', "sh", binary]
+    cramped = [*mounting, "sh", "-c", f'fallocate --length 560M {disk}/ballast && exec "$@"', "sh", binary]
     member = servers.member("serve", "--join", leader.peer, "--role", "learner", binary=cramped, data=disk / "data")
     delayed([member])[0].start()
     assert str(member.data) in until_health("no room for the snapshot: free")["catch_up"]["failure"]

@@ -64,7 +64,9 @@ async fn defragment(member: &Member) -> Result<(), ServiceError> {
         return Err(from_code(ErrorCode::ResourceExhausted, &why));
     }
     let (checked, before) = (member.clone(), Space::of(member));
-    let done = member.node().defragment(move |copied| check(&checked, before, copied));
+    let done = member
+        .node()
+        .defragment(move |copied| check(&checked, before, copied));
     done.await.map_err(|error| match error {
         DefragmentError::GivenUp => server_stopped(),
         DefragmentError::NoRoom(_) => from_code(ErrorCode::ResourceExhausted, &error.to_string()),

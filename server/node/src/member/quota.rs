@@ -8,7 +8,7 @@ use quorate_store::Store;
 
 use crate::member::{Member, disk};
 
-/// A copy that no operator asked for stays this far above the reserve: a log segment and a flush can take as much at once.
+/// Room for the writes during a copy of the store: a log segment and a flush can take as much at once.
 const COPY_HEADROOM: u64 = 96 << 20;
 
 /// What the memory of the index counts toward.
@@ -126,31 +126,25 @@ impl FileSpace {
         }
     }
 
-    /// The same for a copy of another member's store.
-    pub(crate) fn with_copy(self, copy: u64) -> Self {
-        Self { copy, ..self }
-    }
-
-    /// How many bytes are missing on the disk for another copy of what is stored.
-    pub(crate) fn missing_for_copy(self) -> Option<u64> {
-        self.missing_for(self.copy)
-    }
-
-    /// Whether a copy in progress must end, so that the disk keeps its reserve.
-    pub(crate) fn must_abandon_copy(self) -> bool {
-        self.missing_for(0).is_some()
-    }
-
-    /// How many bytes are missing for a share of the copy and the reserve, without headroom.
+    /// How many bytes are missing on the disk for a share of the copy, and the reserve.
     pub(crate) fn missing_for_share(self, share: f64) -> Option<u64> {
-        self.with_copy(0).missing_for((self.copy as f64 * share) as u64)
+        self.missing_for((self.copy as f64 * share) as u64 + DISK_RESERVE)
+    }
+
+    /// Whether a copy leaves the reserve, and room for the writes meanwhile.
+    pub(crate) fn has_ample_room(self) -> bool {
+        self.missing_for(self.copy + COPY_HEADROOM.min(self.copy) + DISK_RESERVE)
+            .is_none()
+    }
+
+    /// How many bytes are missing for what is `left` of a snapshot. It may use the reserve: the cluster may need this
+    /// member for its quorum, and the old file goes afterwards.
+    pub(crate) fn missing_for_snapshot(self, left: u64, total: u64) -> Option<u64> {
+        self.missing_for(left.saturating_add(COPY_HEADROOM.min(total)))
     }
 
     fn missing_for(self, bytes: u64) -> Option<u64> {
-        // A small copy is soon over, and may be the only way to relieve a disk that is nearly full.
-        let needed = bytes.saturating_add(DISK_RESERVE + COPY_HEADROOM.min(self.copy));
-        let missing = needed.saturating_sub(self.store_free?);
-        (missing > 0).then_some(missing)
+        Some(bytes.saturating_sub(self.store_free?)).filter(|missing| *missing > 0)
     }
 }
 
@@ -240,15 +234,19 @@ mod tests {
                 store_free,
                 ..FileSpace::default()
             };
-            let floor = DISK_RESERVE + headroom;
-            assert_eq!(with(Some(floor + copy)).missing_for_copy(), None);
-            assert_eq!(with(Some(floor)).missing_for_copy(), Some(copy));
-            assert_eq!(with(None).missing_for_copy(), None);
+            let ample = DISK_RESERVE + headroom + copy;
+            let has_room =
+                [None, Some(ample), Some(ample - 1)].map(|free| with(free).has_ample_room());
+            assert_eq!(has_room, [true, true, false]);
             let exact = with(Some(DISK_RESERVE + copy / 2));
-            assert_eq!([0.5, 1.0].map(|share| exact.missing_for_share(share)), [None, Some(copy / 2)]);
-            assert!(!with(Some(floor)).must_abandon_copy());
-            assert!(with(Some(floor - 1)).must_abandon_copy());
-            assert_eq!(space(1, 0, Some(floor - 1)).shortage(false), None);
+            assert_eq!(
+                [0.5, 1.0].map(|share| exact.missing_for_share(share)),
+                [None, Some(copy / 2)]
+            );
+            assert_eq!(
+                with(Some(copy)).missing_for_snapshot(copy, copy),
+                Some(headroom)
+            );
         }
     }
 }

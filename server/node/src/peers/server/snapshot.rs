@@ -91,14 +91,12 @@ fn write(member: &Member, mut pieces: mpsc::Receiver<Bytes>) -> Result<Received,
             continue;
         };
         member.sample_disk_free();
-        let space = FileSpace::of(member).with_copy(needed.max(written as u64));
-        if next_sample == 0
-            && let Some(missing) = space.missing_for_copy()
+        // An older leader announces no size.
+        let total = needed.max(written as u64);
+        if let Some(missing) =
+            FileSpace::of(member).missing_for_snapshot(total - written as u64, total)
         {
             return Err(no_room(member, &size(missing)));
-        }
-        if space.must_abandon_copy() {
-            return Err(no_room(member, "more space"));
         }
         next_sample = written + BYTES_PER_SAMPLE;
     }

@@ -42,7 +42,7 @@ pub async fn defragment(member: Member, setting: Option<Duration>) {
             (committed, logged) = (None, None);
             continue;
         }
-        let obstacle = if space.missing_for_copy().is_some() {
+        let obstacle = if !space.has_ample_room() {
             committed = None;
             Obstacle::NoRoom
         } else {

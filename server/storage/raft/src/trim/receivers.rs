@@ -94,6 +94,10 @@ impl Receivers {
         let first = state.first.max(log.first);
         let tail = log.tail.max(first);
         let spare = state.spare_bytes.unwrap_or(u64::MAX);
+        // It leaves room for a defragmentation.
+        let for_absent = spare
+            .saturating_sub(state.store_bytes)
+            .min(state.store_bytes / 2);
         state.first = tail;
         state
             .members
@@ -123,7 +127,7 @@ impl Receivers {
                 .is_some_and(|at| at.elapsed() < STALLED_AFTER);
             let fits =
                 spare >= MIN_SPARE_BYTES && log.durable.saturating_sub(member.next) < MAX_ENTRIES;
-            if fits && (is_active || bytes_from(member.next) <= spare.min(state.store_bytes / 2)) {
+            if fits && (is_active || bytes_from(member.next) <= for_absent) {
                 state.first = state.first.min(member.next);
             } else if is_active {
                 tracing::warn!(

@@ -45,7 +45,10 @@ async fn the_log_waits_through_a_snapshot_and_its_replay_and_no_longer() {
 
 #[test]
 fn an_absent_member_gets_half_of_the_store_within_the_spare_space() {
-    for (store, spare) in [(2000 << 20, None), (32 << 30, Some(1000 << 20))] {
+    for (store, spare) in [
+        (2000 << 20, None),
+        (32 << 30, Some((32 << 30) + (1000 << 20))),
+    ] {
         for matched in [Some(0), None] {
             let receivers = Receivers::default();
             receivers.set_room(store, spare);
