@@ -6,8 +6,9 @@ use super::flag::Meaning::{self, Absent, Moot};
 use super::gates::{DEFRAGMENTATION, HASH_CHECKS, LEASE_CHECKPOINTS, NO_BBOLT};
 
 const BBOLT: Meaning = Moot(NO_BBOLT);
-const LOG_TAIL: Meaning =
-    Moot("the log is trimmed after each checkpoint, to a tail of 64 MiB or 100,000 entries");
+const LOG_TAIL: Meaning = Moot(
+    "the log is trimmed after each checkpoint, to 64 MiB or 100,000 entries, or to what a lagging member needs",
+);
 const COMPACTION: Meaning = Moot(
     "it paces bbolt transactions; compaction here runs in the background, in steps of its own",
 );
