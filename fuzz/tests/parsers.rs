@@ -140,11 +140,11 @@ fn every_notation_reads_back_the_same_settings() {
             .collect();
         let (list, bytes) = (members.join(","), kibibytes << 10);
 
-        // The first seven flags are etcd's defaults.
+        // The first eight flags are etcd's defaults.
         let flags = format!(
             "--name=m0 --data-dir=m0.etcd --initial-cluster-token=etcd-cluster --log-format=json \
              --max-streams-per-connection=4294967295 --advertise-client=http://localhost:2379 --auto-compaction-retention=0 \
-             --watch-progress-interval={count}{unit} --max-request-size={kibibytes}KiB --initial-cluster={list}"
+             --auto-defrag-after=0 --watch-progress-interval={count}{unit} --max-request-size={kibibytes}KiB --initial-cluster={list}"
         );
         let settings = serve(&flags.split(' ').collect::<Vec<_>>()).unwrap();
         assert!(settings.contains(&format!("watch_progress_interval: {interval:?},")));
@@ -156,7 +156,7 @@ fn every_notation_reads_back_the_same_settings() {
         let toml = format!(
             "name = 'm0'\ndata-dir = 'm0.etcd'\ninitial-cluster-token = 'etcd-cluster'\nlog-format = 'json'\n\
              max-streams-per-connection = 4294967295\nadvertise-client = 'http://localhost:2379'\nauto-compaction-retention = '0'\n\
-             watch-progress-interval = '{count}{unit}'\nmax-request-size = '{bytes}'\ninitial-cluster = {members:?}"
+             auto-defrag-after = '0'\nwatch-progress-interval = '{count}{unit}'\nmax-request-size = '{bytes}'\ninitial-cluster = {members:?}"
         );
         fs::write(path, toml).unwrap();
         assert_eq!(serve(&["--config", path]).unwrap(), settings);
