@@ -52,17 +52,19 @@ class Site(contextlib.ExitStack):
         self.registrar.register(service, address, keep=True, **options)
 
     def apply(self, service, **policy):
-        """Returns when the policy is in force at every client that exists."""
+        """Returns when the policy is in force at every client, also at a later one."""
         document = json.dumps({"service": f"{self.namespace}/{service}", **policy})
         status, text = self.server.http("/v1/policies", document, headers={"content-type": "application/json"})
         assert status == 200, text
         revision = int(json.loads(text)["changes"][0]["revision"])
 
         def in_force():
-            policies = [client.policy(service) for client in self.clients]
+            policies = [client.policy(service.replace("*", "any")) for client in (probe, *self.clients)]
             return all(policy and policy.revision >= revision for policy in policies)
 
-        until("the policy is in force", in_force)
+        # The server responds before its sessions have the policy, so a new client could start without it.
+        with quorate.Client(self.server.url, namespace=self.namespace) as probe:
+            until("the policy is in force", in_force)
 
     def wsgi(self, app, **options):
         server = werkzeug.serving.make_server("127.0.0.1", 0, app, threaded=True, **options)
