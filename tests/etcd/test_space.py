@@ -39,10 +39,6 @@ def test_values_of_any_size_use_no_more_of_the_quota_than_in_etcd(servers):
 
 
 def leave_room(server, free):
-    def holds_old_file():
-        return "store.redb (deleted)" in run("ls", "-l", f"/proc/{server.process.pid}/fd", check=False).stdout
-
-    server.until("it has closed any replaced file", lambda: not holds_old_file())
     disk = seen_by(server, server.data.parent)
     (disk / "ballast").touch()
     length = (disk / "ballast").stat().st_size + shutil.disk_usage(disk).free - free
@@ -75,7 +71,6 @@ def test_a_defragmentation_has_room_or_is_refused_or_abandoned(servers, version)
     leave_room(server, RESERVE + size + missing)
     store.start_defragmentation().result()
 
-    leave_room(server, RESERVE + 2 * size)
     running = hold_defragmentation(server, store)
     leave_room(server, RESERVE + size - 2 * MIB)
     delay_syncs(server, 0)

@@ -57,6 +57,11 @@ impl Store {
         })
     }
 
+    /// Resolves when the file that is in use now has been replaced and closed, which frees its disk space.
+    pub fn file_closed(&self) -> impl Future<Output = ()> + use<> {
+        self.shared.view().layers.file.closed()
+    }
+
     /// Copies what is left, durably, and goes on with the new file. For the thread that applies; the log must be durable
     /// up to what is applied, as for a [checkpoint](Self::checkpoint), which this is, too. `None` if another member's
     /// state has taken the place of the one that was copied: then there was nothing to be done.

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_disk::{Disk, DiskFile};
 use redb::{Database, StorageBackend};
+use tokio::sync::watch;
 
 use self::pages::Pages;
 use crate::coalesce::Coalescer;
@@ -42,6 +43,8 @@ struct File {
     abandoned: AtomicBool,
     /// It is being closed without a word.
     closing: AtomicBool,
+    /// The last field, so that it is dropped after the file is closed.
+    open: watch::Sender<()>,
 }
 
 impl OpenFile {
@@ -67,6 +70,7 @@ impl OpenFile {
             checksums: Arc::new(Checksums::new(path.clone())),
             abandoned: AtomicBool::new(false),
             closing: AtomicBool::new(false),
+            open: watch::Sender::new(()),
         });
         let backend = Backend(Arc::clone(&file));
         // redb asserts on some damaged files where it could answer with an error. What it was making is
@@ -89,6 +93,12 @@ impl OpenFile {
     /// The file itself, to sync it from another thread.
     pub(crate) fn handle(&self) -> Arc<dyn DiskFile> {
         Arc::clone(&self.parts().file.file)
+    }
+
+    /// Resolves when the file is closed.
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let mut open = self.parts().file.open.subscribe();
+        async move { while open.changed().await.is_ok() {} }
     }
 
     /// The checksum mismatch that a read has found, if any.

@@ -10,6 +10,8 @@ use crate::machine::Machine;
 
 /// How often it is told how far it is.
 const TOLD_EVERY: Duration = Duration::from_secs(5);
+/// How long to wait for the old file to close. A long read can keep it open.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why the old file stays in use.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +40,7 @@ impl Node {
         check: impl Fn(u64) -> Result<(), DefragmentError> + Send + 'static,
     ) -> Result<(), DefragmentError> {
         let store = self.inner.store.clone();
+        let closed = store.file_closed();
         let (began, before) = (Instant::now(), store.disk_bytes());
         tracing::info!(bytes = before, "defragmentation started");
         let copied = tokio::task::spawn_blocking({
@@ -47,6 +50,8 @@ impl Node {
         let new = copied.await.map_err(|_| DefragmentError::GivenUp)??;
         let changed = Machine::change_file(&self.inner.queue, new).await;
         changed.map_err(|_| DefragmentError::GivenUp)??;
+        // The caller may need the space at once, as for another member on the same disk.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
         let (took, now) = (began.elapsed(), store.disk_bytes());
         tracing::info!(before, now, ?took, "defragmentation finished");
         Ok(())
