@@ -62,14 +62,14 @@ func (b *busyCluster) space() []figure {
 	return b.members[0].spacePerByte("", b.data)
 }
 
-// A cost is what the only member used: seconds, and MB by its write calls and by the kernel's count for the disk.
+// A cost is what the only member used: seconds, and MB by its write calls and by the device's counter.
 type cost struct{ wall, cpu, written, toDisk float64 }
 
 func (b *busyCluster) cost(work func()) cost {
-	counter := func(label string) float64 { return b.members[0].procField("io", "\n"+label, 0) / 1e6 }
-	written, toDisk := counter("wchar:"), counter("write_bytes:")
+	callWrites := func() float64 { return b.members[0].procField("io", "wchar:", 0) / 1e6 }
+	written, toDisk := callWrites(), deviceWrites()
 	wall, cpu := b.members.measure(work)
-	return cost{wall, cpu, counter("wchar:") - written, counter("write_bytes:") - toDisk}
+	return cost{wall, cpu, callWrites() - written, deviceWrites() - toDisk}
 }
 
 // netCost separates the cost of `work` from that of the background traffic, which it first measures alone.

@@ -5,8 +5,11 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,6 +30,19 @@ func requireDisk(storeMegabytes int) {
 	if free, needed := int(disk.Bavail)*int(disk.Bsize)/1e6, storeMegabytes+2000; free < needed {
 		fail("%s has %d MB free, and the run needs %d MB; choose a smaller size, or another disk with TMPDIR", os.TempDir(), free, needed)
 	}
+}
+
+// deviceWrites returns the MB that all processes have written to the stores' block device, or NaN without such a device.
+// A process's own `write_bytes` counts a whole folio of the page cache for each changed block.
+func deviceWrites() float64 {
+	var directory unix.Stat_t
+	check(unix.Stat(scratch.directory, &directory))
+	counters, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(directory.Dev), unix.Minor(directory.Dev)))
+	if err != nil {
+		return math.NaN()
+	}
+	sectors := must(strconv.ParseFloat(strings.Fields(string(counters))[6], 64))
+	return sectors * 512 / 1e6
 }
 
 // space returns the allocated bytes of the store's file, and the bytes that the server compares with its quota.
