@@ -95,7 +95,7 @@ pub(super) const EFFECTIVE: &[Flag] = &[
     // Not etcd's, which has no such limit.
     Flag::new("max-answer-size", Text, "256MiB", sets!(max_answer_size, read::parsed)),
     // Not etcd's, which defragments only on request.
-    Flag::new("auto-defrag-after", Duration, "0s", sets!(auto_defrag_after, read::period)),
+    Flag::new("auto-defrag-after", Text, "0s", sets!(auto_defrag_after, read::parsed)),
     Flag::new("max-txn-ops", Unsigned, "128", sets!(max_txn_ops, read::max_txn_ops)).once_ignored(),
     Flag::new("max-concurrent-streams", Unsigned, "4294967295", sets!(max_streams_per_connection, read::streams)),
     Flag::new("watch-progress-notify-interval", Duration, "10m", sets!(watch_progress_interval, read::period)),

@@ -238,6 +238,15 @@ fn values_may_be_spelled_as_for_serve() {
     assert_eq!((rejected(plain), rejected(typed)), (0, 6));
 }
 
+#[test]
+fn the_delay_of_a_defragmentation_needs_a_unit() {
+    assert!(read("--auto-defrag-after 2", &[]).is_err());
+    let file = from_file("auto-defrag-after: 2h");
+    assert!(!file.warnings.concat().contains("auto-defrag-after"));
+    let delay = Config::resolve(file.arguments).unwrap().auto_defrag_after;
+    assert_eq!(delay, Some(Duration::from_secs(7200)));
+}
+
 fn from_file(text: &str) -> EtcdSettings {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
