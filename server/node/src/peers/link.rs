@@ -302,7 +302,7 @@ fn requests(
     under_way: Arc<UnderWay>,
     over: CancellationToken,
 ) -> impl futures::Stream<Item = PeerRequests> + Send + 'static {
-    // It tells the peer whose stream this is, also if nothing waits.
+    // This message identifies the sender to the peer, also if nothing waits.
     let greeting = shared.message(Vec::new());
     stream::iter([greeting]).chain(stream::unfold(
         (shared, under_way, over),

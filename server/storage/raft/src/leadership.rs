@@ -177,7 +177,7 @@ pub(crate) fn is_sole_voter(membership: &Membership, member_id: u64) -> bool {
     voters.next() == Some(member_id) && voters.next().is_none()
 }
 
-/// Whether a majority of the voters agrees: of each set of voters, while their change is under way.
+/// Whether a majority of the voters agrees: of each set of voters, while their change is in flight.
 pub(crate) fn is_majority(membership: &Membership, agrees: impl Fn(&u64) -> bool) -> bool {
     let mut sets = membership.get_joint_config().iter();
     sets.all(|voters| voters.iter().filter(|id| agrees(id)).count() > voters.len() / 2)

@@ -75,7 +75,7 @@ struct State {
     committed: Option<LogId>,
     /// Entries up to this one stay only for other members. To a recovery they are purged.
     retired: Option<LogId>,
-    /// Whether the disk has yet to be told of `retired`.
+    /// Whether `retired` has yet to reach the disk.
     must_release: bool,
 }
 

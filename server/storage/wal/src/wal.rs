@@ -175,18 +175,12 @@ impl Wal {
     /// once all that was appended before this call is durable. So a caller appends what it wants to keep of
     /// them, and releases them, without waiting in between.
     ///
+    /// The records from `read_from` on stay readable until a later release, or until the log is closed. They cost the
+    /// next opening no time.
+    ///
     /// # Errors
     /// The [`failure`](Self::failure) of the log. That a file cannot be removed is logged; it stays part of the
     /// log until a later release.
-    pub fn release_before(&self, sequence: u64) -> Result<(), WalError> {
-        self.retire_before(sequence, sequence)
-    }
-
-    /// As [`release_before`](Self::release_before), but the records from `read_from` on stay readable until a later
-    /// release, or until the log is closed. They cost the next opening no time.
-    ///
-    /// # Errors
-    /// As [`release_before`](Self::release_before).
     pub fn retire_before(&self, sequence: u64, read_from: u64) -> Result<(), WalError> {
         let release = Release {
             replay_from: sequence,

@@ -17,7 +17,7 @@ use crate::fault::Fault;
 use crate::runtime::blocking;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Most bytes of one answer where openraft lets the answer be short. It becomes one append, and heartbeats wait behind
+/// The maximum bytes of one read where openraft accepts a short one. It becomes one append, and heartbeats wait behind
 /// those in flight.
 const ANSWER_BYTES: usize = 1 << 20;
 

@@ -78,7 +78,7 @@ impl Receivers {
         sending
     }
 
-    /// Whether the log has given up this entry.
+    /// Whether the log has released this entry.
     pub(crate) fn is_cut(&self, index: u64) -> bool {
         index < self.0.lock().first
     }

@@ -72,7 +72,7 @@ fn a_real_directory_works_alike() {
     .unwrap();
     assert_eq!(replayed, entries(payloads.iter().map(Vec::as_slice)));
     assert!(recovery.segments > 3, "{recovery:?}");
-    wal.release_before(200).unwrap();
+    wal.retire_before(200, 200).unwrap();
     drop(wal);
     let (wal, recovery) = Wal::open(&path, options, |_| Ok(())).unwrap();
     assert!((2..=200).contains(&recovery.first_sequence), "{recovery:?}");
@@ -127,7 +127,7 @@ fn a_queued_record_and_a_released_one_cannot_be_read() {
     for _ in 0..10 {
         put(&wal, &[7; 3000]).unwrap();
     }
-    wal.release_before(10).unwrap();
+    wal.retire_before(10, 10).unwrap();
     drop(wal);
     let (wal, ..) = open(&disk, small()).unwrap();
     assert!(matches!(wal.read(position), Err(WalError::Released(1))));
@@ -213,12 +213,12 @@ fn release_keeps_the_active_segment_and_the_records_asked_for() {
     for _ in 0..20 {
         put(&wal, &[7; 1500]).unwrap();
     }
-    wal.release_before(8).unwrap();
+    wal.retire_before(8, 8).unwrap();
     drop(wal);
     let (wal, recovery, replayed) = open(&disk, small()).unwrap();
     assert_eq!(recovery.first_sequence, 7, "it shares its segment with 8");
     assert_eq!(replayed.len(), 14);
-    wal.release_before(u64::MAX).unwrap();
+    wal.retire_before(u64::MAX, u64::MAX).unwrap();
     drop(wal);
     let (_, recovery, replayed) = open(&disk, small()).unwrap();
     assert_eq!((recovery.segments, recovery.last_sequence), (1, 20));

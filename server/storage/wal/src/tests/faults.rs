@@ -21,7 +21,7 @@ fn assert_failed(wal: &Wal, disk: &CrashDisk) {
         "a completion that was not taken is dropped"
     );
     assert!(wal.append_relaxed(Batch::one(1, b"later")).is_err());
-    assert!(wal.release_before(1).is_err());
+    assert!(wal.retire_before(1, 1).is_err());
     assert!(wal.sync().is_err());
     assert_eq!(disk.operations(), operations);
 }
@@ -181,13 +181,13 @@ fn a_segment_that_cannot_be_removed_stays_until_the_next_release() {
         put(&wal, &[7; 3000]).unwrap();
     }
     disk.fail(Operation::Remove, 0, ErrorKind::PermissionDenied);
-    wal.release_before(4).unwrap();
+    wal.retire_before(4, 4).unwrap();
     assert!(disk.wait_for(Operation::Remove, 1));
     put(&wal, b"the log goes on").unwrap();
     drop(wal);
     let (wal, recovery, _) = open(&disk, small()).unwrap();
     assert_eq!(recovery.first_sequence, 1);
-    wal.release_before(4).unwrap();
+    wal.retire_before(4, 4).unwrap();
     drop(wal);
     assert_eq!(open(&disk, small()).unwrap().1.first_sequence, 4);
 }
@@ -207,7 +207,7 @@ fn a_release_waits_for_what_was_appended_before_it() {
     disk.fail(Operation::SyncData, 0, ErrorKind::Other);
     wal.append_relaxed(Batch::one(1, b"what the released records said"))
         .unwrap();
-    wal.release_before(6).unwrap();
+    wal.retire_before(6, 6).unwrap();
     wal.sync().unwrap_err();
     drop(wal);
     assert_eq!(disk.count(Operation::Remove), removed);

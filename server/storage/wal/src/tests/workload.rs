@@ -92,7 +92,7 @@ impl Model {
             }
             Step::Release(percent) => {
                 let before = self.appended.len() as u64 * percent / 100;
-                wal.release_before(before)?;
+                wal.retire_before(before, before)?;
                 self.released = self.released.max(before);
             }
             Step::Reopen => {}
