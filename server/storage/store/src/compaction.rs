@@ -92,7 +92,11 @@ impl Store {
     /// Whether compaction has replaced many pages, which only a checkpoint makes reusable.
     #[must_use]
     pub fn compaction_needs_checkpoint(&self) -> bool {
-        self.shared.committer.lock().replaced_bytes >= BYTES_PER_STEP
+        let replaced = self.shared.committer.lock().replaced_bytes;
+        // A checkpoint writes redb's map of the whole file, so a fixed interval would make the cost quadratic. A longer
+        // interval must fit into the file's free pages, because the disk may be nearly full.
+        replaced >= BYTES_PER_STEP
+            && replaced as u64 >= (self.disk_bytes() / 256).min(self.reclaimable_bytes() / 4)
     }
 
     /// Does a bounded part of the compaction, unless it is [held](Self::compaction_is_held). A newer compaction waits
