@@ -5,7 +5,7 @@
 # The server, stored data and four SDKs, with no program that `make demo` does not need.
 SUITES := python node stored rust-clusters rust-others rust-units c rustdoc
 # All other checks that are not slow enough for `make verify`.
-MORE_SUITES := frontends etcd governance edge installation demo regions documents recipes tools foreign conformance docs jvm console go parity x509
+MORE_SUITES := frontends etcd governance edge installation holders demo regions documents recipes tools foreign conformance docs jvm console go parity x509
 
 STEPS := $(PYTHON) tests/steps.py
 # The programs that all steps use.
@@ -39,6 +39,10 @@ jvm-programs: performer-jvm target/kotlinc.classpath
 step-jvm-programs: private MAKES := jvm jvm-library performer-jvm
 go-programs: performer performer-go
 step-go-programs: private MAKES := performer performer-go
+
+.PHONY: test-holders
+test-holders: debug python node c
+	$(PYTEST) tests/holders
 
 # Three parts of test-rust. One run of cargo would leave the cores idle at the end of each test program.
 .PHONY: test-rust-clusters test-rust-units test-rust-others

@@ -1,6 +1,6 @@
 # The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
 
-.PHONY: verify upgrade-test chaos installation-check simulation governance-simulation registry-scale released-server released-sdk
+.PHONY: verify upgrade-test chaos installation-check holders-check simulation governance-simulation registry-scale released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
 RELEASES := b4f6019b b491792 6ea089f
@@ -60,6 +60,12 @@ installation-check: debug python released-server
 	$(call need,unshare --user --map-root-user --net --mount true,allow unprivileged user namespaces)
 	QUORATE_RELEASED=$(RELEASED_SERVER) $(INSTALLATION)/check.py $(PLANS)
 
+# HOLDERS has seeds, ranges of seeds, and options such as --jobs.
+HOLDERS ?= 0..30
+holders-check: debug python node c
+	$(call need,unshare --user --map-root-user --pid --fork true,allow unprivileged user namespaces)
+	$(DIRECT) $(VENV_PYTHON) tests/holders/check.py $(HOLDERS)
+
 # A range of seeds, or one seed, whose trace is then printed. One test runs all of them, so its limit is long.
 SIMULATION_SEEDS ?= 0..50
 SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
@@ -79,7 +85,7 @@ registry-scale:
 	REGISTRY_SCALE='$(REGISTRY_SCALE)' TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} $(CARGO_TEST) --no-default-features -p quorate-registry --lib \
 		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
 
-PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured installation $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance registry-scale alerts edge churn chaos-plain chaos-secured installation holders $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -114,6 +120,9 @@ fresh = $(if $(filter file undefined,$(origin $(1))),$(1)=$(SEED)..$$(($(SEED) +
 
 part-installation:
 	$(MAKE) installation-check $(call fresh,PLANS,20)
+
+part-holders:
+	$(MAKE) holders-check $(call fresh,HOLDERS,300)
 
 part-simulation:
 	$(MAKE) simulation $(call fresh,SIMULATION_SEEDS,50) $(call fresh,QUORATE_REGION_SEEDS,20)

@@ -1,0 +1,90 @@
+"""Checks that real programs work one at a time under a guard. docs/internals/testing.md describes the method."""
+
+import argparse
+import itertools
+import multiprocessing
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+from functools import partial
+from pathlib import Path
+
+sys.path.extend(str(Path(__file__).resolve().parents[1] / name) for name in ("harness", "etcd"))
+
+from judge import judge
+from runner import compile_holder, execute
+from scenario import GROUP, draw
+from servers import ROOT
+
+
+def check(options, scenarios):
+    """Returns each scenario with the rules that it broke."""
+    # Ctrl-C is the parent's to handle, and its SIGTERM must unwind. The programs would inherit SIG_IGN.
+    signal.signal(signal.SIGINT, lambda *_: None)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    try:
+        execute(scenarios, options)
+    except AssertionError as error:
+        return [(scenario, {"the scenario did not run": [error]}) for scenario in scenarios]
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    return [(one, judge(one, (options.directory / str(one.seed) / "steps").read_text())) for one in scenarios]
+
+
+def report(scenario, verdicts, options):
+    print(f"  {scenario}")
+    for rule, lines in verdicts.items():
+        print(f"  {rule}:", *lines, sep="\n    ")
+    print(f"  steps and logs: {options.directory / str(scenario.seed)}")
+    print("  repeat:", shlex.join([sys.executable, __file__, "--build", str(options.build), str(scenario.seed)]))
+
+
+def seeds(text):
+    first, _, end = text.partition("..")
+    if chosen := range(int(first), int(end or int(first) + 1)):
+        return chosen
+    raise argparse.ArgumentTypeError(f"the range {text} is empty")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range such as 0..300, without its end")
+    parser.add_argument("--build", type=Path, default=ROOT, help="the built checkout to test (default: this one)")
+    parser.add_argument("--jobs", type=int, default=3, help=f"clusters at a time, for {GROUP} seeds each (default: 3)")
+    parser.add_argument("--directory", type=Path, default=ROOT / "target/holders", help="for failing scenarios")
+    parser.add_argument("--keep", action="store_true", help="also keep the steps and logs of scenarios that pass")
+    parser.add_argument("--list", action="store_true", help="print the scenarios instead of running them")
+    options = parser.parse_args()
+    scenarios = [draw(seed) for seed in sorted(set().union(*options.seeds))]
+    if options.list:
+        return print(*scenarios, sep="\n")
+    options.build = options.build.resolve()
+    for part in "target/debug/quorate", "target/debug/c", ".venv/bin/python", "bindings/node/dist":
+        if not (options.build / part).exists():
+            parser.error(f"{options.build} has no {part}; run 'make debug python node c' there")
+    options.directory.mkdir(parents=True, exist_ok=True)
+    options.directory = Path(tempfile.mkdtemp(prefix="run-", dir=options.directory.resolve()))
+    compile_holder(options.build, options.directory / "holder")
+    groups = [list(group) for _, group in itertools.groupby(scenarios, lambda scenario: scenario.seed // GROUP)]
+    failed = []
+    sys.stdout.reconfigure(line_buffering=True)
+    # Processes, because the harness ties a program's life to its parent's only on a main thread.
+    with multiprocessing.Pool(options.jobs) as pool:
+        results = itertools.chain.from_iterable(pool.imap_unordered(partial(check, options), groups))
+        for count, (scenario, verdicts) in enumerate(results, 1):
+            print(f"[{count}/{len(scenarios)}] seed {scenario.seed}: {'FAILED' if verdicts else 'passed'}")
+            if verdicts:
+                failed.append(scenario.seed)
+                report(scenario, verdicts, options)
+            elif not options.keep:
+                shutil.rmtree(options.directory / str(scenario.seed))
+    if not failed and not options.keep:
+        shutil.rmtree(options.directory)
+    print(f"{len(scenarios) - len(failed)} passed, {len(failed)} failed", sorted(failed) or "")
+    return bool(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

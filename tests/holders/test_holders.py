@@ -1,0 +1,28 @@
+"""Fixed scenarios, each of which fails on release a4b9d9ef. None needs a namespace."""
+
+import sys
+
+import check
+from scenario import draw
+from servers import DIES_WITH_PARENT, run
+
+SCENARIOS = {
+    44: ("node", "once", "worker-thread", "close", None),
+    46: ("python", "run", "plain", "none", "all-down"),
+    49: ("python", "kept", "exit-handler-after", "none", "all-down"),
+    70: ("python", "once", "gunicorn", "sigterm", None),
+    95: ("c", "once", "exit-handler-before", "exit-under-work", None),
+    98: ("asyncio", "lock", "exit-handler-before", "exit-under-work", None),
+    187: ("asyncio", "run-thread", "plain", "freeze", None),
+}
+
+
+def test_the_seeds_still_draw_these_scenarios():
+    for scenario in map(draw, SCENARIOS):
+        first = scenario.first
+        assert (first.language, first.recipe, first.shape, first.stop, scenario.fault) == SCENARIOS[scenario.seed]
+
+
+def test_programs_work_one_at_a_time(tmp_path):
+    options = "--directory", tmp_path, "--jobs", len(SCENARIOS)
+    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, timeout=300)
