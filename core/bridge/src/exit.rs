@@ -1,6 +1,7 @@
 //! Closing the clients that are still open when the process, or one environment in it, ends.
 //!
-//! Closing deregisters instances and releases locks at once; otherwise they last until their TTL.
+//! Closing deregisters instances at once, and [`Closing`] decides about guards. An exit usually has two steps:
+//! [`Runtimes::begin_exit`] while the program's code can still run, and [`Runtimes::finish_exit`] after it.
 //! The list of open clients is part of the process's runtime, so a forked child starts with an
 //! empty list and a lock of its own. A binding only supplies its host's exit hook.
 
@@ -10,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::{Client, WeakClient};
+use quorate::{Client, Closing, WeakClient};
 use tokio_util::task::TaskTracker;
 
 use crate::runtime::Runtimes;
@@ -30,10 +31,12 @@ pub(crate) struct OpenClients {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientId(u64);
 
+/// A closed client stays listed for as long as it exists, because an exit may release more of its guards.
 #[derive(Debug)]
-enum Entry {
-    Tracked(WeakClient),
-    Kept { environment: u64, client: Client },
+struct Entry {
+    client: WeakClient,
+    environment: Option<u64>,
+    kept: Option<Client>,
 }
 
 impl ClientId {
@@ -43,12 +46,24 @@ impl ClientId {
     }
 }
 
-impl Entry {
-    fn client(&self) -> Option<Client> {
-        match self {
-            Self::Tracked(client) => client.upgrade(),
-            Self::Kept { client, .. } => Some(client.clone()),
-        }
+impl OpenClients {
+    fn insert(&mut self, id: ClientId, client: &Client, environment: Option<u64>) {
+        self.entries.retain(|_, it| it.client.upgrade().is_some());
+        let entry = Entry {
+            client: client.downgrade(),
+            environment,
+            kept: environment.map(|_| client.clone()),
+        };
+        self.entries.insert(id, entry);
+    }
+
+    /// Returns the clients of one environment or of all, and stops keeping them.
+    fn take(&mut self, environment: Option<u64>) -> Vec<Client> {
+        self.entries
+            .values_mut()
+            .filter(|entry| environment.is_none() || entry.environment == environment)
+            .filter_map(|entry| entry.kept.take().or_else(|| entry.client.upgrade()))
+            .collect()
     }
 }
 
@@ -60,12 +75,7 @@ impl Runtimes {
     pub fn track(&self, client: &Client) {
         self.if_running(|runtime, open| {
             open.background.spawn_on(client.ended(), runtime.handle());
-            open.entries.retain(|_, entry| match entry {
-                Entry::Tracked(client) => client.upgrade().is_some(),
-                Entry::Kept { .. } => true,
-            });
-            let entry = Entry::Tracked(client.downgrade());
-            open.entries.insert(ClientId::next(), entry);
+            open.insert(ClientId::next(), client, None);
         });
     }
 
@@ -75,60 +85,60 @@ impl Runtimes {
     /// For hosts with a garbage collector and several environments in a process (Node's workers).
     pub fn keep(&self, environment: u64, client: Client) -> ClientId {
         let id = ClientId::next();
-        let entry = Entry::Kept {
-            environment,
-            client,
-        };
-        self.if_running(|_, open| open.entries.insert(id, entry));
+        self.if_running(|_, open| open.insert(id, &client, Some(environment)));
         id
     }
 
     /// Stops keeping a client that the program has closed itself.
     pub fn forget(&self, id: ClientId) {
-        self.if_running(|_, open| open.entries.remove(&id));
+        self.if_running(|_, open| open.entries.get_mut(&id)?.kept.take());
     }
 
-    /// Closes the clients kept for an environment that ends. Blocks for at most a second.
+    /// Closes the clients of an environment whose code can no longer run. Blocks for at most a second.
     pub fn close_environment(&self, ended: u64) {
-        let mut clients = Vec::new();
-        let runtime = self.if_running(|runtime, open| {
-            open.entries.retain(|_, entry| match entry {
-                Entry::Kept {
-                    environment,
-                    client,
-                } if *environment == ended => {
-                    clients.push(client.clone());
-                    false
-                }
-                _ => true,
-            });
-            Arc::clone(runtime)
-        });
-        if let Some(runtime) = runtime {
-            runtime.block_on(close(&clients, TaskTracker::new()));
+        let taken = self.if_running(|runtime, open| (Arc::clone(runtime), open.take(Some(ended))));
+        if let Some((runtime, clients)) = taken {
+            runtime.block_on(close(&clients, &Closing::Ended, TaskTracker::new()));
         }
     }
 
-    /// Closes every open client of this process. Blocks for at most a second. New clients can be
-    /// opened afterwards, until [`shut_down`](Self::shut_down).
-    pub fn close_all(&self) {
+    /// Closes every client of this process, and returns whether a guard is left. Blocks for at most a second. New
+    /// clients can be opened afterwards, until [`shut_down`](Self::shut_down).
+    pub fn close_all(&self, how: &Closing) -> bool {
         let taken = self.if_running(|runtime, open| {
-            let entries = std::mem::take(&mut open.entries);
-            (Arc::clone(runtime), entries, open.background.clone())
+            (
+                Arc::clone(runtime),
+                open.take(None),
+                open.background.clone(),
+            )
         });
-        if let Some((runtime, entries, background)) = taken {
-            let clients: Vec<_> = entries.values().filter_map(Entry::client).collect();
-            runtime.block_on(close(&clients, background));
+        taken.is_some_and(|(runtime, clients, background)| {
+            runtime.block_on(close(&clients, how, background));
+            clients.iter().any(Client::has_guards)
+        })
+    }
+
+    /// For an exit hook after which other hooks or threads may still work. Closes all clients, but keeps their guards
+    /// renewed until [`finish_exit`](Self::finish_exit).
+    pub fn begin_exit(&self) {
+        if !self.close_all(&Closing::Stopping) {
+            self.shut_down();
         }
+    }
+
+    /// For the last exit hook. Releases the guards that `how` allows, and stops the runtime.
+    pub fn finish_exit(&self, how: &Closing) {
+        self.close_all(how);
+        self.shut_down();
     }
 }
 
 /// Closes `clients` concurrently, then waits for `background`, all within [`CLOSE_TIMEOUT`].
-async fn close(clients: &[Client], background: TaskTracker) {
+async fn close(clients: &[Client], how: &Closing, background: TaskTracker) {
     // Only a closed tracker can be awaited. It still accepts new tasks.
     background.close();
     let closing = async {
-        join_all(clients.iter().map(Client::close)).await;
+        join_all(clients.iter().map(|client| client.close_as(how.clone()))).await;
         background.wait().await;
     };
     let _ = tokio::time::timeout(test_timeout().unwrap_or(CLOSE_TIMEOUT), closing).await;

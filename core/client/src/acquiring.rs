@@ -8,7 +8,7 @@ use quorate_types::{Error, ErrorCode};
 use crate::client::Inner;
 use crate::engine::shared_ticket::{MAX_LIMIT, SharedTicket, Sharing, Step};
 use crate::engine::ticket::{oldest, prefix_of};
-use crate::holding::{DEFAULT_TTL, Holding};
+use crate::holding::{DEFAULT_TTL, HoldLimits, Holding};
 use crate::kv::range;
 use crate::waiting::{Turn, Wait, event, patient_txn, take_turn};
 use crate::watch::{EventKind, KeyEvent};
@@ -33,6 +33,7 @@ impl Wanted {
                 name,
                 ttl: DEFAULT_TTL,
                 timeout: None,
+                limits: HoldLimits::new(),
             },
             held_kind: kind,
             value: Vec::new(),
@@ -74,8 +75,8 @@ impl Wanted {
                 Turn::Gone => Ok(None),
             }
         };
-        let (lease, (key, token)) = self.wait.with_lease(inner, attempt).await?;
-        Ok(Holding::new(inner, self.held_kind, name, lease, key, token))
+        let (grant, (key, token)) = self.wait.with_lease(inner, attempt).await?;
+        Holding::new(inner, self.held_kind, name, grant, key, token)
     }
 
     /// Checks the request. `None` is exclusive.

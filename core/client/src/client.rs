@@ -29,6 +29,7 @@ use crate::driver::sites::Sites;
 use crate::driver::watches::WatchHub;
 use crate::engine::promotion::Site;
 use crate::error::Operation;
+use crate::holding::{Closing, Holds, Worker};
 use crate::metrics::{Counters, Metrics};
 use crate::queue::Markers;
 
@@ -63,6 +64,7 @@ pub(crate) struct Inner {
     pub(crate) calls: Calls,
     pub(crate) counters: Arc<Counters>,
     pub(crate) leases: LeaseKeeper,
+    pub(crate) holds: Holds,
     pub(crate) watches: WatchHub,
     pub(crate) markers: Markers,
     pub(crate) barrier_waiters: Waiters,
@@ -142,6 +144,7 @@ impl Client {
                 calls,
                 counters,
                 leases,
+                holds: Holds::default(),
                 watches,
                 markers: Markers::default(),
                 barrier_waiters: Waiters::default(),
@@ -193,28 +196,43 @@ impl Client {
         }
     }
 
-    /// Ends everything this client does for the program, within the request timeout: locks are
-    /// released, leadership is given up, leases are revoked, watches end. Afterwards every call on
-    /// it, its clones and its handles is [`ErrorCode::Closed`].
+    /// Ends everything this client does for the program, within the request timeout: instances are deregistered,
+    /// leases are revoked, watches end. Afterwards every call on it, its clones and its handles is
+    /// [`ErrorCode::Closed`].
+    ///
+    /// Every guard signals its loss. One that only the calling task has acquired and used is released. Work may be
+    /// running under any other, so that passes on when it is released or dropped, or after its TTL.
     pub async fn close(&self) {
+        self.close_as(Closing::By(Some(Worker::current()))).await;
+    }
+
+    /// For the bindings: [`Client::close`] in these circumstances. A later call can release more guards.
+    #[doc(hidden)]
+    pub async fn close_as(&self, closing: Closing) {
         let inner = &self.inner;
         inner.closing.cancel();
+        let released = inner.holds.close(&closing);
         inner.tasks.close();
         inner.revocation.close();
         let end = async {
             inner.tasks.wait().await;
             inner.finish.cancel();
             inner.revocation.wait().await;
+            released.await;
         };
         let limit = inner.options.request_timeout;
         if tokio::time::timeout(limit, end).await.is_err() {
             tracing::warn!("timed out closing the client; remaining leases expire at their TTL");
             inner.abandon.cancel();
         }
-        // A garbage-collected host may keep its handles for a long time.
-        for servers in inner.calls.sites().all() {
-            servers.disconnect();
-        }
+        inner.disconnect_if_closed();
+    }
+
+    /// For the bindings: whether a guard of this client is not released yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_guards(&self) -> bool {
+        !self.inner.holds.is_empty()
     }
 
     /// Resolves when this client's background work has ended: after [`Client::close`], or after its
@@ -239,6 +257,15 @@ impl Client {
 }
 
 impl Inner {
+    /// A garbage-collected host may keep a closed client's handles for a long time.
+    pub(crate) fn disconnect_if_closed(&self) {
+        if self.closing.is_cancelled() {
+            for servers in self.calls.sites().all() {
+                servers.disconnect();
+            }
+        }
+    }
+
     /// A lease id of this side's choice: greater than 0, and of no other client. They follow each other from a
     /// random one, so that they share pages of the server's store.
     pub(crate) fn new_lease_id(&self) -> i64 {

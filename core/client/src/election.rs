@@ -21,7 +21,7 @@ pub use crate::engine::leaders::{ELECTION_METADATA, TOKEN_METADATA};
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
 use crate::fence::Fence;
-use crate::holding::{DEFAULT_TTL, Holding};
+use crate::holding::{DEFAULT_TTL, HoldLimits, Holding};
 use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
 use crate::waiting::{first_range, patient_range};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
@@ -38,6 +38,7 @@ pub struct Election {
     name: String,
     ttl: Duration,
     timeout: Option<Duration>,
+    limits: HoldLimits,
 }
 
 /// Who leads.
@@ -70,6 +71,7 @@ impl Client {
             name: name.into(),
             ttl: DEFAULT_TTL,
             timeout: None,
+            limits: HoldLimits::new(),
         }
     }
 }
@@ -88,6 +90,12 @@ impl Election {
         self
     }
 
+    /// A health check and a longest hold, which end the leadership if the program hangs. Default: none.
+    pub fn limits(mut self, limits: HoldLimits) -> Self {
+        self.limits = limits;
+        self
+    }
+
     /// Waits to become the leader, in the order of arrival; `value` is what others then see.
     /// Dropping the future leaves the line.
     ///
@@ -99,6 +107,7 @@ impl Election {
         wanted.value = value.into();
         wanted.wait.ttl = self.ttl;
         wanted.wait.timeout = self.timeout;
+        wanted.wait.limits = self.limits.clone();
         let holding = wanted.acquire(&self.client.inner).await?;
         Ok(Leadership { holding })
     }
@@ -296,7 +305,7 @@ impl Leadership {
     }
 
     /// Resolves when leadership is lost: it could not be renewed in time, its lease was revoked or
-    /// its key deleted by somebody else, the cluster was restored or replaced, or the client was
+    /// its key deleted by somebody else, the cluster was restored or replaced, it exceeded a limit, or the client was
     /// closed. It never resolves after a resignation.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
         self.holding.lost()

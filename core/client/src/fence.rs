@@ -68,6 +68,7 @@ impl Fence {
         op: Op,
     ) -> Result<(Option<OpResult>, i64), Error> {
         let (client, hold) = (self.client()?, &self.hold);
+        hold.observe_worker();
         // After a restore, another holder can create the same key at the same revision.
         let is_held = [
             Compare::create_revision(&*hold.key, Comparison::Equal, hold.token),
@@ -82,6 +83,14 @@ impl Fence {
             return Err(hold.ended_error());
         }
         Ok((result.responses.pop(), result.revision))
+    }
+
+    /// For the bindings: whether a request of this client has failed for an outage since the grant.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_met_outage(&self) -> bool {
+        let client = self.hold.client.upgrade();
+        client.is_some_and(|client| client.calls.outages() > self.hold.earlier_outages)
     }
 
     /// The client, unless the hold has ended. A closed client is returned, to fail with its own error.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
@@ -50,17 +51,8 @@ impl Registered {
     where
         F: Future<Output = bool> + Send,
     {
-        let check = Arc::new(check);
-        self.client
-            .runtime
-            .spawn(self.checks(interval)?.for_each(move |question| {
-                let check = Arc::clone(&check);
-                tokio::spawn(async move {
-                    let answer = timeout(question.patience(), check()).await;
-                    question.report(answer == Ok(true));
-                });
-                std::future::ready(())
-            }));
+        let checks = self.checks(interval)?;
+        self.client.runtime.spawn(answer(checks, Arc::new(check)));
         Ok(())
     }
 
@@ -73,12 +65,7 @@ impl Registered {
         &self,
         interval: Duration,
     ) -> Result<impl Stream<Item = Check> + Send + Unpin + use<>, Error> {
-        if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&interval) {
-            return Err(Error::new(
-                ErrorCode::InvalidArgument,
-                "the health check interval must be between 10 ms and 1 h",
-            ));
-        }
+        check_interval(interval)?;
         let (questions, stream) = mpsc::channel(1);
         let (session, closing) = (self.client.session.clone(), self.client.closing.clone());
         let (name, owner) = (Arc::clone(&self.standing.name), self.standing.owner);
@@ -102,8 +89,37 @@ impl Registered {
     }
 }
 
+pub(crate) fn check_interval(interval: Duration) -> Result<(), Error> {
+    if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&interval) {
+        return Err(Error::new(
+            ErrorCode::InvalidArgument,
+            "the health check interval must be between 10 ms and 1 h",
+        ));
+    }
+    Ok(())
+}
+
+/// Runs `check` for each of `checks`, in a task of its own so that a panic only fails that one.
+pub(crate) fn answer<F: Future<Output = bool> + Send>(
+    checks: impl Stream<Item = Check> + Send + 'static,
+    check: Arc<impl Fn() -> F + Send + Sync + 'static>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(checks.for_each(move |question| {
+        let check = Arc::clone(&check);
+        tokio::spawn(async move {
+            let answer = timeout(question.patience(), check()).await;
+            question.report(answer == Ok(true));
+        });
+        std::future::ready(())
+    }))
+}
+
 /// Asks again and again, one question at a time.
-async fn ask(questions: &mpsc::Sender<Check>, interval: Duration, mut found: impl FnMut(bool)) {
+pub(crate) async fn ask(
+    questions: &mpsc::Sender<Check>,
+    interval: Duration,
+    mut found: impl FnMut(bool),
+) {
     let patience = interval.max(PATIENCE);
     loop {
         let (question, mut answer) = oneshot::channel();

@@ -1,28 +1,48 @@
 //! Holding a leased key, and noticing its loss: what every guard and leadership has inside.
 
-use std::sync::{Arc, Weak};
+mod ending;
+mod limits;
+mod workers;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use antidote::Mutex;
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_types::{Error, ErrorCode};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
+pub use self::ending::Closing;
+pub(crate) use self::ending::Holds;
+use self::ending::{Ending, Work};
+pub use self::limits::HoldLimits;
+pub(crate) use self::limits::Supervision;
+pub use self::workers::Worker;
+use self::workers::Workers;
 use crate::client::Inner;
+use crate::driver::call::closed;
 use crate::driver::leases::LeaseStatus;
-use crate::error::is_denial;
+use crate::error::{Operation, is_denial};
 use crate::fence::Fence;
 use crate::lease::Lease;
-use crate::waiting::{deletion, patient_range};
+use crate::waiting::{WITHDRAWAL, deletion, patient_range};
 
 /// The time to live of a lock that names none.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// Shorter holds need no watch. The watch starts in the past, so it misses nothing.
 const WATCH_DELAY: Duration = Duration::from_millis(50);
 
+/// The lease and the limits that a successful wait passes on to its guard.
+pub(crate) struct Grant {
+    pub(crate) lease: Lease,
+    pub(crate) supervision: Supervision,
+}
+
 /// A held key with its lease. Dropping it revokes the lease in the background.
 pub(crate) struct Holding {
-    /// Cancels `released`. First, so that the revocation is not taken for a loss.
-    _releases: DropGuard,
+    /// First, because it allows the revocation, and keeps that from being taken for a loss.
+    _work: Work,
     lease: Lease,
     fence: Fence,
     inner: Arc<Inner>,
@@ -42,10 +62,23 @@ pub(crate) struct Hold {
     lease: Arc<LeaseStatus>,
     /// Cancelled with the lease's loss, or when the key is gone.
     lost: CancellationToken,
+    /// Set if this client has caused the loss.
+    cause: OnceLock<&'static str>,
     released: CancellationToken,
+    ending: Ending,
+    workers: Mutex<Workers>,
+    is_released_at_close: AtomicBool,
+    is_collectable: AtomicBool,
+    /// The client's count of requests that met an outage, at the grant.
+    pub(crate) earlier_outages: u64,
 }
 
 impl Hold {
+    /// Records that the calling thread or task works under the guard.
+    pub(crate) fn observe_worker(&self) {
+        self.workers.lock().observe();
+    }
+
     fn is_lost(&self) -> bool {
         self.lease.is_lost() || self.lost.is_cancelled()
     }
@@ -69,7 +102,8 @@ impl Hold {
     }
 
     pub(crate) fn lost_error(&self) -> Error {
-        self.error("lost: its lease ended, its key was deleted or its permission was revoked")
+        let other = "its lease ended, its key was deleted or its permission was revoked";
+        self.error(&format!("lost: {}", self.cause.get().unwrap_or(&other)))
     }
 
     /// The error of a write that comes too late.
@@ -88,14 +122,17 @@ impl Hold {
 
 impl Holding {
     /// `key` is attached to `lease` and was created at `token`. `kind` precedes the name in messages.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Closed`].
     pub(crate) fn new(
         inner: &Arc<Inner>,
         kind: &'static str,
         name: &str,
-        lease: Lease,
+        Grant { lease, supervision }: Grant,
         key: Vec<u8>,
         token: i64,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         let hold = Arc::new(Hold {
             client: Arc::downgrade(inner),
             kind,
@@ -105,15 +142,25 @@ impl Holding {
             lease_id: lease.id(),
             lease: lease.status().clone(),
             lost: lease.status().child_token(),
+            cause: OnceLock::new(),
             released: CancellationToken::new(),
+            ending: Ending::default(),
+            workers: Mutex::new(Workers::observed()),
+            is_released_at_close: AtomicBool::new(false),
+            is_collectable: AtomicBool::new(false),
+            earlier_outages: inner.calls.outages(),
         });
-        inner.tasks.spawn(watch_over(inner.clone(), hold.clone()));
-        Self {
-            _releases: hold.released.clone().drop_guard(),
+        let holding = Self {
+            _work: Work::begin(inner, &hold, supervision, lease.ttl()),
             lease,
             fence: Fence { hold },
             inner: inner.clone(),
+        };
+        // A close that began before the work may have revoked the lease as a waiter's.
+        if inner.closing.is_cancelled() {
+            return Err(closed(Operation::on(kind, name.as_bytes())));
         }
+        Ok(holding)
     }
 
     pub(crate) fn inner(&self) -> &Arc<Inner> {
@@ -141,12 +188,16 @@ impl Holding {
     }
 
     pub(crate) fn is_lost(&self) -> bool {
+        self.fence.hold.observe_worker();
         self.fence.hold.is_lost()
     }
 
     pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        let hold = &self.fence.hold;
-        hold.lease.clone().lost(hold.lost.clone())
+        let hold = self.fence.hold.clone();
+        async move {
+            hold.observe_worker();
+            hold.lease.clone().lost(hold.lost.clone()).await;
+        }
     }
 
     pub(crate) fn lost_error(&self) -> Error {
@@ -173,13 +224,24 @@ impl Holding {
     /// # Errors
     /// [`ErrorCode::LockLost`] if it was lost before; [`ErrorCode::Unavailable`] or
     /// [`ErrorCode::Timeout`] if no server answers: it then ends by its time to live at the latest.
+    /// [`ErrorCode::Closed`] if its owner has released it by closing the client.
     pub(crate) async fn release(self) -> Result<(), Error> {
         let hold = self.fence.hold.clone();
         let was_lost = hold.is_lost();
-        let closed = self.lease.client_is_closed();
-        match self.into_lease().revoke().await {
+        let was_released = hold.ending.work_ended.is_cancelled();
+        let result = self.into_lease().revoke().await;
+        if result
+            .as_ref()
+            .is_err_and(|error| error.code() == ErrorCode::Closed)
+        {
+            // The hold's task revokes the lease.
+            let _ = tokio::time::timeout(WITHDRAWAL, hold.ending.settled.cancelled()).await;
+        }
+        match result {
             Ok(()) if !was_lost => Ok(()),
-            Err(error) if error.code() != ErrorCode::SessionExpired && (closed || !was_lost) => {
+            Err(error)
+                if error.code() != ErrorCode::SessionExpired && (was_released || !was_lost) =>
+            {
                 Err(error)
             }
             _ => Err(hold.lost_error()),
@@ -195,13 +257,13 @@ impl std::fmt::Debug for Holding {
 
 /// Signals the loss when the key is deleted although its lease lives, since the next waiter then
 /// holds. The lock also counts as lost if the user may no longer watch the key.
-async fn watch_over(inner: Arc<Inner>, hold: Arc<Hold>) {
+async fn watch_over(inner: &Arc<Inner>, hold: &Hold) {
     let (key, token) = (&hold.key, hold.token);
     let gone = async {
         tokio::time::sleep(WATCH_DELAY).await;
         let mut from = token + 1;
         loop {
-            match deletion(&inner, key.clone(), from).await {
+            match deletion(inner, key.clone(), from).await {
                 Ok(()) => {}
                 Err(error) if is_denial(&error) => return error.to_string(),
                 Err(error) => {
@@ -214,7 +276,7 @@ async fn watch_over(inner: Arc<Inner>, hold: Arc<Hold>) {
                 key: key.clone(),
                 ..RangeRequest::default()
             };
-            match patient_range(&inner, &request).await {
+            match patient_range(inner, &request).await {
                 Ok(result) if result.kvs.iter().any(|kv| kv.create_revision == token) => {
                     from = result.revision + 1;
                 }

@@ -58,7 +58,7 @@ impl Lease {
         &self.status
     }
 
-    pub(crate) fn client_is_closed(&self) -> bool {
+    fn client_is_closed(&self) -> bool {
         self.inner.closing.is_cancelled()
     }
 
@@ -97,7 +97,7 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        if self.held {
+        if self.held && !self.status.is_guarding() {
             self.status.release();
             self.inner.leases.revoke(self.id);
         }

@@ -86,6 +86,8 @@ pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};
 pub use health::Check;
+#[doc(hidden)]
+pub use holding::{Closing, Worker};
 pub use identity::caller_of_certificate_der;
 pub use metrics::{BackupMetrics, Metrics, ServiceCounts};
 pub use quorate_balance::{

@@ -13,8 +13,9 @@
 //! The keys are those of etcd's concurrency package, `<name>/<lease id>`, so programs that use it
 //! contend for the same lock. As there, one lock's name must not be another's plus `/` and more.
 //!
-//! A lock is a lease: a program that stalls for longer than the time to live loses it, and may not
-//! know yet. What must never happen twice needs the fencing token checked where it happens.
+//! A lock is a lease: a process that is frozen or cut off for longer than the time to live loses it, and may not
+//! know yet. What must never happen twice needs the fencing token checked where it happens. A task that hangs keeps
+//! its lock, unless it has [`HoldLimits`].
 
 use std::fmt;
 use std::time::Duration;
@@ -26,8 +27,8 @@ use crate::Client;
 use crate::acquiring::Wanted;
 pub use crate::engine::shared_ticket::MAX_LIMIT;
 pub use crate::fence::Fence;
-pub use crate::holding::DEFAULT_TTL;
 use crate::holding::Holding;
+pub use crate::holding::{DEFAULT_TTL, HoldLimits};
 use crate::kv::{PutOptions, PutResult, Txn, TxnResult};
 
 /// A lock or a permit to be acquired; see [`Client::lock`] and [`Client::semaphore`].
@@ -79,6 +80,12 @@ impl LockRequest {
     /// How long to wait in the queue. Default: as long as it takes. Zero tries once.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.wanted.wait.timeout = Some(timeout);
+        self
+    }
+
+    /// A health check and a longest hold, which end the guard if the program hangs. Default: none.
+    pub fn limits(mut self, limits: HoldLimits) -> Self {
+        self.wanted.wait.limits = limits;
         self
     }
 
@@ -200,7 +207,7 @@ impl LockGuard {
     }
 
     /// Resolves when the lock is lost: it could not be renewed in time, its lease was revoked or its
-    /// key deleted by somebody else, the cluster was restored or replaced, or the client was closed.
+    /// key deleted by somebody else, the cluster was restored or replaced, it exceeded a limit, or the client was closed.
     /// It never resolves after a release.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
         self.holding.lost()

@@ -22,7 +22,7 @@ use quorate_types::{Error, ErrorCode};
 use crate::Client;
 use crate::driver::protocol::{self, Mode};
 use crate::engine::once::{Acquisition, Occurrence, directory, is_completed};
-use crate::holding::Holding;
+use crate::holding::{HoldLimits, Holding};
 use crate::lock::{DEFAULT_TTL, LockGuard};
 use crate::waiting::{Wait, patient_txn, within};
 
@@ -52,6 +52,7 @@ impl Client {
                 name: name.into(),
                 ttl: DEFAULT_TTL,
                 timeout: None,
+                limits: HoldLimits::new(),
             },
             scheduled,
         }
@@ -84,6 +85,12 @@ impl Once {
         self
     }
 
+    /// A health check and a longest hold, which end the run if the program hangs. Default: none.
+    pub fn limits(mut self, limits: HoldLimits) -> Self {
+        self.wait.limits = limits;
+        self
+    }
+
     /// For the command line: the prefix of the job's keys.
     #[doc(hidden)]
     #[must_use]
@@ -111,13 +118,13 @@ impl Once {
                 Ok(Some(outcome))
             }
         };
-        let (lease, token) = self.wait.with_lease_or(inner, BUSY, attempt).await?;
-        Ok(token.map(|token| {
-            let key = occurrence.running().into();
-            let guard = LockGuard::new(Holding::new(inner, KIND, name, lease, key, token))
-                .on_finish(move |holding, timeout| complete(holding, occurrence, timeout));
-            Run { guard }
-        }))
+        let (grant, Some(token)) = self.wait.with_lease_or(inner, BUSY, attempt).await? else {
+            return Ok(None);
+        };
+        let key = occurrence.running().into();
+        let guard = LockGuard::new(Holding::new(inner, KIND, name, grant, key, token)?)
+            .on_finish(move |holding, timeout| complete(holding, occurrence, timeout));
+        Ok(Some(Run { guard }))
     }
 
     /// Runs `job` unless this time is done, and returns whether it did. The job is not cancelled if the run is lost:

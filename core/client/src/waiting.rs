@@ -19,6 +19,7 @@ use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
 use crate::error::{NO_LEADER, NO_QUORUM, Operation};
+use crate::holding::{Grant, HoldLimits, Supervision};
 use crate::kv::{RangeResult, TxnResult, range, txn_call};
 use crate::lease::{Lease, grant};
 use crate::watch::{EventKind, KeyEvent, watch};
@@ -37,6 +38,7 @@ pub(crate) struct Wait {
     pub(crate) ttl: Duration,
     /// `None` waits as long as it takes; zero tries once.
     pub(crate) timeout: Option<Duration>,
+    pub(crate) limits: HoldLimits,
 }
 
 /// How a ticket's wait ended.
@@ -56,12 +58,12 @@ impl Wait {
     }
 
     /// Grants a lease and runs `attempt` with its id. Starts again with a new lease if that returns
-    /// `None` or `NotFound`, or if the lease is lost. Only a success leaves a lease behind.
+    /// `None` or `NotFound`, or if the lease is lost or the health check fails. Only a success leaves a lease behind.
     pub(crate) async fn with_lease<T, F>(
         &self,
         inner: &Arc<Inner>,
         attempt: impl FnMut(i64) -> F,
-    ) -> Result<(Lease, T), Error>
+    ) -> Result<(Grant, T), Error>
     where
         F: Future<Output = Result<Option<T>, Error>>,
     {
@@ -74,22 +76,31 @@ impl Wait {
         inner: &Arc<Inner>,
         failure: &str,
         attempt: impl FnMut(i64) -> F,
-    ) -> Result<(Lease, T), Error>
+    ) -> Result<(Grant, T), Error>
     where
         F: Future<Output = Result<Option<T>, Error>>,
     {
         let mut lease = None;
         let failure = format!("{} \"{}\": {failure}", self.kind, self.name);
-        let attempts = Box::pin(self.attempts(inner, &mut lease, attempt));
-        let result = within(inner, self.timeout, &failure, attempts).await;
+        let supervision = self.limits.start()?;
+        let attempts = Box::pin(self.attempts(inner, &supervision, &mut lease, attempt));
+        let result = tokio::select! {
+            biased;
+            () = supervision.stopped() => {
+                let message = format!("{} \"{}\" was cancelled", self.kind, self.name);
+                Err(Error::new(ErrorCode::Cancelled, message))
+            }
+            result = within(inner, self.timeout, &failure, attempts) => result,
+        };
         withdraw(lease).await;
-        result
+        result.map(|(lease, outcome)| (Grant { lease, supervision }, outcome))
     }
 
     /// The lease is kept in `slot` during an attempt, where the caller can withdraw it.
     async fn attempts<T, F>(
         &self,
         inner: &Arc<Inner>,
+        supervision: &Supervision,
         slot: &mut Option<Lease>,
         mut attempt: impl FnMut(i64) -> F,
     ) -> Result<(Lease, T), Error>
@@ -98,13 +109,16 @@ impl Wait {
     {
         let mut backoff = Backoff::default();
         let mut retries = false;
+        let operation = Operation::on(self.kind, self.name.as_bytes());
         loop {
+            supervision.healthy(inner, operation, self.waits()).await?;
             let granted = retry_if(retries, true, inner, || grant(inner, self.ttl));
             let lease = slot.insert(granted.await?);
             retries = self.waits();
             let outcome = tokio::select! {
                 biased;
                 () = lease.lost() => None,
+                () = supervision.unhealthy() => None,
                 result = attempt(lease.id()) => match result {
                     // The lease ended before a key could be attached to it.
                     Err(error) if error.code() == ErrorCode::NotFound => None,
@@ -115,7 +129,7 @@ impl Wait {
                 return Ok(both);
             }
             if inner.closing.is_cancelled() {
-                return Err(closed(Operation::on(self.kind, self.name.as_bytes())));
+                return Err(closed(operation));
             }
             tracing::info!(
                 name = self.name,

@@ -13,7 +13,7 @@ use crate::client::Inner;
 use crate::driver::leases::revoke;
 use crate::driver::protocol::{Mode, run};
 use crate::engine::double_barrier::{Entry, Exit, check_name};
-use crate::holding::Holding;
+use crate::holding::{HoldLimits, Holding};
 use crate::lock::{DEFAULT_TTL, LockGuard};
 use crate::waiting::{Wait, within};
 
@@ -41,6 +41,7 @@ impl Client {
                 name: name.into(),
                 ttl: DEFAULT_TTL,
                 timeout: None,
+                limits: HoldLimits::new(),
             },
             count,
         }
@@ -92,8 +93,8 @@ impl DoubleBarrier {
                 }
             }
         };
-        let (lease, (member, departure)) = self.wait.with_lease_or(inner, failure, attempt).await?;
-        let holding = Holding::new(inner, KIND, name, lease, member.key.into(), member.token);
+        let (grant, (member, departure)) = self.wait.with_lease_or(inner, failure, attempt).await?;
+        let holding = Holding::new(inner, KIND, name, grant, member.key.into(), member.token)?;
         let departure = Arc::new(departure);
         let shared = departure.clone();
         let guard = LockGuard::new(holding)

@@ -28,7 +28,7 @@ use crate::driver::protocol::Mode;
 use crate::engine::barrier::conflict;
 use crate::engine::layout::check_name;
 use crate::engine::protocol::first;
-use crate::holding::Holding;
+use crate::holding::{HoldLimits, Holding};
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lock::LockGuard;
 use crate::waiting::{Wait, patient_txn, within};
@@ -71,6 +71,7 @@ impl Barrier {
             name: name.to_owned(),
             ttl,
             timeout: Some(Duration::ZERO),
+            limits: HoldLimits::new(),
         };
         let create = |lease| async move {
             let result = patient_txn(inner, &self.create(lease).into_wire()?, false).await?;
@@ -81,8 +82,8 @@ impl Barrier {
                 Some(other) => Err(conflict(name, other)),
             }
         };
-        let (lease, token) = wait.with_lease(inner, create).await?;
-        let holding = Holding::new(inner, KIND, name, lease, name.into(), token);
+        let (grant, token) = wait.with_lease(inner, create).await?;
+        let holding = Holding::new(inner, KIND, name, grant, name.into(), token)?;
         Ok(LockGuard::new(holding))
     }
 

@@ -14,6 +14,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use quorate_types::{Error, ErrorCode};
@@ -108,6 +109,19 @@ impl Calls {
         &self.counters
     }
 
+    /// How many calls have failed because no server completed them.
+    pub(crate) fn outages(&self) -> u64 {
+        self.counters.outages.load(Ordering::Relaxed)
+    }
+
+    fn count_outage<T>(&self, result: Result<T, CallError>) -> Result<T, CallError> {
+        result.inspect_err(|CallError { error, .. }| {
+            if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) {
+                count(&self.counters.outages);
+            }
+        })
+    }
+
     pub(super) fn watch_starts(&self) -> &WatchStarts {
         &self.watch_starts
     }
@@ -153,7 +167,7 @@ impl Calls {
         tokio::select! {
             biased;
             () = self.gate.cancelled() => Err(CallError { error: closed(operation), reach: Reach::Unknown }),
-            result = call => result,
+            result = call => self.count_outage(result),
         }
     }
 
@@ -204,7 +218,7 @@ impl Calls {
         tokio::select! {
             biased;
             () = self.gate.cancelled() => Err(closed(operation)),
-            result = self.attempts(operation, repeat, now() + self.timeout, attempt) => Ok(result?),
+            result = self.attempts(operation, repeat, now() + self.timeout, attempt) => Ok(self.count_outage(result)?),
         }
     }
 

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::status::{LeaseStatus, boot_time};
 use super::call::{Calls, Repeat};
 use super::channel::Channel;
+use super::connection::Connection;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::sites::Sites;
 use crate::engine::denied_lease::DenialSearch;
@@ -116,8 +117,8 @@ impl LeaseKeeper {
 }
 
 impl LeaseQueues {
-    /// The task that renews, until `closing`: then everything is lost, and revoked. And the task
-    /// that revokes, with `calls`, which must outlive `closing`.
+    /// The task that renews, until `closing`: then every lease is lost, and revoked unless it guards work.
+    /// And the task that revokes, with `calls`, which must outlive `closing`.
     pub(crate) fn start(
         self,
         calls: &Calls,
@@ -200,10 +201,16 @@ impl Renewal {
             self.heard(message);
         }
         for id in self.book.ids().chain(self.asked.iter().copied()) {
-            let _ = self.revocations.send(id);
+            self.lose(id, true);
         }
-        for status in self.statuses.values() {
-            status.lose();
+    }
+
+    /// Signals the loss. A lease that `may_exist` on the server is revoked, because others wait for its keys to go,
+    /// unless it guards work.
+    fn lose(&self, id: i64, may_exist: bool) {
+        let status = self.statuses.get(&id).inspect(|status| status.lose());
+        if may_exist && !status.is_some_and(|status| status.is_guarding()) {
+            let _ = self.revocations.send(id);
         }
     }
 
@@ -309,13 +316,8 @@ impl Renewal {
             Command::Lost(id, loss) => {
                 tracing::warn!(lease = format_args!("{id:x}"), ?loss, "lease lost");
                 count(&self.counters.leases_lost);
-                if let Some(status) = self.statuses.remove(&id) {
-                    status.lose();
-                }
-                if loss != Loss::Gone {
-                    // The server may still have it, and others wait for its keys to go.
-                    let _ = self.revocations.send(id);
-                }
+                self.lose(id, loss != Loss::Gone);
+                self.statuses.remove(&id);
             }
         }
     }
@@ -353,7 +355,22 @@ async fn revoke_all(
     }
 }
 
-async fn revoke_quietly(calls: &Calls, id: i64) {
+/// Renews a lease once, without the renewal task. Returns whether the server still has it.
+pub(crate) async fn renew(calls: &Calls, id: i64) -> Result<bool, Error> {
+    let attempt = |connection: Arc<Connection>, _| async move {
+        let (requests, outbound) = mpsc::unbounded_channel();
+        let _ = requests.send(LeaseKeepAliveRequest { id });
+        let response = keep_alive(connection.channel(), outbound.into())
+            .next()
+            .await;
+        let ended = || Err(tonic::Status::unavailable("the stream ended"));
+        response.unwrap_or_else(ended).map(tonic::Response::new)
+    };
+    let operation = Operation::plain("renew lease");
+    Ok(calls.call(operation, Repeat::Safe, attempt).await?.ttl > 0)
+}
+
+pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) {
     if let Err(error) = revoke(calls, id).await
         && error.code() != ErrorCode::NotFound
     {

@@ -17,9 +17,8 @@ use crate::engine::queue::keys::OWNERS;
 use crate::engine::queue::marker::Written;
 use crate::engine::queue::settings::Settings;
 use crate::error::{CallError, Operation, Reach};
-use crate::holding::Holding;
+use crate::holding::{Grant, Holding};
 use crate::kv::Txn;
-use crate::lease::Lease;
 use crate::lock::LockGuard;
 use crate::waiting::{pause, within};
 
@@ -117,13 +116,13 @@ impl Claim {
     pub(super) fn new(
         queue: &Queue,
         settings: Settings,
-        lease: Lease,
+        grant: Grant,
         record: Record,
         token: i64,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         let key = record.key(&queue.keys, OWNERS);
         let inner = &queue.client.inner;
-        let holding = Holding::new(inner, "claim in queue", &queue.name, lease, key, token);
+        let holding = Holding::new(inner, "claim in queue", &queue.name, grant, key, token)?;
         let source = Arc::new(Source {
             queue: queue.clone(),
             settings,
@@ -143,11 +142,11 @@ impl Claim {
                 let txn = record.release(&queue.keys, &released.settings, token, holding.lease());
                 queue.end_claim(holding, txn, "release", timeout).await
             });
-        Self {
+        Ok(Self {
             guard,
             item: record.into(),
             source,
-        }
+        })
     }
 
     /// The item's value.
@@ -225,6 +224,10 @@ impl Queue {
         timeout: Duration,
     ) -> Result<(), Error> {
         let inner = &self.client.inner;
+        if inner.closing.is_cancelled() {
+            // This fails, with the error that a lock would have.
+            return holding.release().await;
+        }
         holding.stop_watching();
         let attempts = async {
             let mut backoff = Backoff::default();
@@ -248,7 +251,10 @@ impl Queue {
         if within(inner, Some(timeout), &failure, Box::pin(attempts)).await? != Written::Applied {
             return Err(holding.lost_error());
         }
-        self.idle_leases.keep(inner, holding.into_lease());
+        // A claim that has exceeded a limit meanwhile is no longer renewed.
+        if !holding.is_lost() {
+            self.idle_leases.keep(inner, holding.into_lease());
+        }
         Ok(())
     }
 }

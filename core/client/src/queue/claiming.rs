@@ -11,6 +11,7 @@ use crate::engine::backoff::Backoff;
 use crate::engine::queue::consumer::{Consumer, Step, token_of};
 use crate::engine::queue::item::Record;
 use crate::error::Operation;
+use crate::holding::Grant;
 use crate::lease::{Lease, grant};
 use crate::waiting::{WITHDRAWAL, deletion, event, pause, retry_if, withdraw, within};
 
@@ -95,7 +96,10 @@ impl Claiming<'_> {
         let settings = queue.cached_settings().await?;
         let mut backoff = Backoff::default();
         let mut retries = false;
+        let supervision = queue.limits.start()?;
+        let operation = Operation::on("claim", queue.name.as_bytes());
         loop {
+            supervision.healthy(inner, operation, waits).await?;
             let lease = match queue.idle_leases.take() {
                 Some(lease) => lease,
                 None => retry_if(retries, true, inner, || grant(inner, queue.ttl)).await?,
@@ -107,6 +111,7 @@ impl Claiming<'_> {
             let outcome = tokio::select! {
                 biased;
                 () = lease.lost() => None,
+                () = supervision.unhealthy() => None,
                 result = queue.consume(consumer, waits) => match result {
                     // The lease ended before a key could be attached to it.
                     Err(error) if error.code() == ErrorCode::NotFound => None,
@@ -121,7 +126,8 @@ impl Claiming<'_> {
             match self.attempt.take().zip(outcome) {
                 Some(((lease, consumer), Some((record, token)))) => {
                     let settings = consumer.settings().clone();
-                    return Ok(Some(Claim::new(queue, settings, lease, record, token)));
+                    let grant = Grant { lease, supervision };
+                    return Claim::new(queue, settings, grant, record, token).map(Some);
                 }
                 Some(((lease, consumer), None)) => {
                     if consumer.has_joined() {
@@ -132,7 +138,7 @@ impl Claiming<'_> {
                     return Ok(None);
                 }
                 None if inner.closing.is_cancelled() => {
-                    return Err(closed(Operation::on("claim", queue.name.as_bytes())));
+                    return Err(closed(operation));
                 }
                 None => pause(inner, &mut backoff).await,
             }

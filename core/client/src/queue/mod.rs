@@ -40,7 +40,7 @@ pub use crate::engine::queue::settings::DEFAULT_MAX_DELIVERIES;
 use crate::engine::queue::settings::{
     AT_SIZE, KIND, MAX_DELIVERIES, ON_ITEM, ON_RELEASE, PRIORITY, Settings,
 };
-use crate::holding::DEFAULT_TTL;
+use crate::holding::{DEFAULT_TTL, HoldLimits};
 use crate::kv::{Txn, TxnResult};
 use crate::waiting::patient_txn;
 
@@ -57,6 +57,7 @@ pub struct Queue {
     name: Arc<str>,
     keys: Keys,
     ttl: Duration,
+    limits: HoldLimits,
     stated: Settings,
     /// The stored settings, once they are known to include the stated ones.
     stored: Arc<Mutex<Option<Settings>>>,
@@ -72,6 +73,7 @@ impl Client {
             keys: Keys::new(&name),
             name: name.into(),
             ttl: DEFAULT_TTL,
+            limits: HoldLimits::new(),
             stated: Settings::default(),
             stored: Arc::default(),
             idle_leases: Arc::default(),
@@ -90,6 +92,12 @@ impl Queue {
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self.idle_leases = Arc::default();
+        self
+    }
+
+    /// A health check and a longest hold, which end a claim if the program hangs. Default: none.
+    pub fn limits(mut self, limits: HoldLimits) -> Self {
+        self.limits = limits;
         self
     }
 

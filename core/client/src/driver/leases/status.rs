@@ -6,6 +6,7 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -40,6 +41,8 @@ pub(crate) struct LeaseStatus {
     /// `None` before the grant and after the release.
     term: Mutex<Option<Term>>,
     lost: CancellationToken,
+    /// Work may be running under a guard with this lease, so nothing revokes it.
+    is_guarding: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -54,7 +57,16 @@ impl LeaseStatus {
         Arc::new(Self {
             term: Mutex::new(None),
             lost: CancellationToken::new(),
+            is_guarding: AtomicBool::new(false),
         })
+    }
+
+    pub(crate) fn is_guarding(&self) -> bool {
+        self.is_guarding.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_guarding(&self, is_guarding: bool) {
+        self.is_guarding.store(is_guarding, Ordering::SeqCst);
     }
 
     pub(crate) fn granted(&self, deadline: BootTime, cluster_replaced: CancellationToken) {
