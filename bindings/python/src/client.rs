@@ -13,7 +13,7 @@ use pyo3::types::{PyDict, PyString};
 use quorate::kv::RangeOptions;
 use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
-use quorate::{Client, ConnectionState, Error, ErrorCode, Instance};
+use quorate::{Client, Closing, ConnectionState, Error, ErrorCode, Instance};
 use quorate_bridge::polling::on_capable_thread;
 use quorate_types::Ttl;
 
@@ -21,6 +21,7 @@ use crate::admission::Admission;
 use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::call::{self, Labels};
 use crate::errors::{raise, raised};
+use crate::limits::Limits;
 use crate::locks::{Fence, Guard, Leadership, Lease};
 use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
@@ -209,11 +210,16 @@ impl Core {
             return Ok(Operation::unit(async { Ok(()) }));
         };
         // A task of its own, so that cancelling the operation does not stop it.
-        let closing = runtime::handle()?.spawn(async move { client.close().await });
+        let closing =
+            runtime::handle()?.spawn(async move { client.close_as(Closing::By(None)).await });
         Ok(Operation::unit(async move {
             let _ = closing.await;
             Ok(())
         }))
+    }
+
+    fn has_guards(&self) -> bool {
+        self.client.existing().is_some_and(Client::has_guards)
     }
 
     fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
@@ -387,8 +393,13 @@ impl Core {
         ttl: Seconds,
         timeout: Option<Seconds>,
         shared: &Bound<'_, PyAny>,
+        limits: &Limits,
     ) -> PyResult<Operation> {
-        acquire(self.lock_request(name, shared)?, ttl, timeout)
+        acquire(
+            self.lock_request(name, shared)?.limits(limits.get()),
+            ttl,
+            timeout,
+        )
     }
 
     fn semaphore(
@@ -397,9 +408,11 @@ impl Core {
         limit: &Bound<'_, PyAny>,
         ttl: Seconds,
         timeout: Option<Seconds>,
+        limits: &Limits,
     ) -> PyResult<Operation> {
         let limit = arguments::count("limit", limit)?;
-        acquire(self.client()?.semaphore(name, limit), ttl, timeout)
+        let request = self.client()?.semaphore(name, limit);
+        acquire(request.limits(limits.get()), ttl, timeout)
     }
 
     fn try_lock(
@@ -407,10 +420,12 @@ impl Core {
         name: String,
         ttl: Seconds,
         shared: &Bound<'_, PyAny>,
+        limits: &Limits,
     ) -> PyResult<Operation> {
         let acquire = self
             .lock_request(name, shared)?
             .ttl(duration(ttl)?)
+            .limits(limits.get())
             .try_acquire();
         Ok(Operation::new(acquire, |py, guard| {
             object(py, Guard::new(guard))
@@ -423,8 +438,10 @@ impl Core {
         value: Bytes,
         ttl: Seconds,
         timeout: Option<Seconds>,
+        limits: &Limits,
     ) -> PyResult<Operation> {
-        let mut election = self.client()?.election(name).ttl(duration(ttl)?);
+        let election = self.client()?.election(name).limits(limits.get());
+        let mut election = election.ttl(duration(ttl)?);
         if let Some(timeout) = timeout {
             election = election.timeout(duration(timeout)?);
         }

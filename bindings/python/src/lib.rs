@@ -26,6 +26,7 @@ mod config;
 mod errors;
 mod holding;
 mod json_rpc;
+mod limits;
 mod locks;
 mod logs;
 mod once;
@@ -63,6 +64,8 @@ mod _quorate {
     #[pymodule_export]
     use crate::json_rpc::{json_rpc_failed, json_rpc_labels};
     #[pymodule_export]
+    use crate::limits::Limits;
+    #[pymodule_export]
     use crate::locks::{Fence, Guard, Leadership, Lease};
     #[pymodule_export]
     use crate::logs::{log_fileno, next_logs, set_log_level};
@@ -77,7 +80,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::registration::{Check, Registration, bare_address};
     #[pymodule_export]
-    use crate::runtime::{close_all, close_at_c_exit, shut_down};
+    use crate::runtime::{begin_exit, close_all, close_at_c_exit, end_with};
     #[pymodule_export]
     use crate::signals::{intercept_signal, is_unhandled, restore_signal, take_signal};
     #[pymodule_export]

@@ -20,6 +20,22 @@ pub(crate) struct Fence(pub(crate) Shared<lock::Fence>);
 
 #[pymethods]
 impl Fence {
+    fn release_at_close(&self) -> PyResult<()> {
+        self.0.get().map(lock::Fence::release_at_close)
+    }
+
+    fn set_collectable(&self) -> PyResult<()> {
+        self.0.get().map(lock::Fence::set_collectable)
+    }
+
+    fn abandon(&self) -> PyResult<()> {
+        self.0.get().map(lock::Fence::abandon)
+    }
+
+    fn has_met_outage(&self) -> PyResult<bool> {
+        self.0.get().map(lock::Fence::has_met_outage)
+    }
+
     fn put(
         &self,
         key: Bytes,

@@ -5,6 +5,7 @@ use quorate::once;
 
 use crate::arguments::{Seconds, Time, duration};
 use crate::client::Core;
+use crate::limits::Limits;
 use crate::locks::Guard;
 use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
@@ -34,9 +35,10 @@ impl Once {
         .map(Self)
     }
 
-    fn acquire(&self) -> PyResult<Operation> {
+    fn acquire(&self, limits: &Limits) -> PyResult<Operation> {
+        let limits = limits.get();
         self.0.run(
-            |once| async move { once.acquire().await },
+            |once| async move { once.limits(limits).acquire().await },
             |py, run| object(py, run.map(|run| Guard::new(run.into_guard()))),
         )
     }

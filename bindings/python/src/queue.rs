@@ -9,6 +9,7 @@ use quorate_bridge::Inherited;
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
 use crate::errors::raise;
+use crate::limits::Limits;
 use crate::locks::Guard;
 use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
@@ -84,10 +85,11 @@ impl Queue {
         )
     }
 
-    fn claim(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+    fn claim(&self, timeout: Option<Seconds>, limits: &Limits) -> PyResult<Operation> {
+        let limits = limits.get();
         let timeout = timeout.map(duration).transpose()?;
         self.0.run(
-            |queue| async move { Ok(queue.claim(timeout).await?.undelivered()) },
+            |queue| async move { Ok(queue.limits(limits).claim(timeout).await?.undelivered()) },
             |py, claim| object(py, PendingClaim(Inherited::new(Mutex::new(Some(claim))))),
         )
     }

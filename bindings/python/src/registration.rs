@@ -112,9 +112,7 @@ impl Registration {
                 ))
             })
             .map_err(|error| raise(&error))?;
-        Ok(Stream::new(checks.map(Ok), |py, check| {
-            Ok(Py::new(py, Check(Inherited::new(antidote::Mutex::new(Some(check)))))?.into_any())
-        }))
+        Ok(Check::stream(checks))
     }
 
     /// Deregisters a stopping worker. With `hand_over`, its address stays listed for its successor.
@@ -140,6 +138,16 @@ impl Registration {
 /// The question whether an instance is healthy.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Check(Inherited<antidote::Mutex<Option<quorate::Check>>>);
+
+impl Check {
+    pub(crate) fn stream(
+        checks: impl futures::Stream<Item = quorate::Check> + Send + 'static,
+    ) -> Stream {
+        Stream::new(checks.map(Ok), |py, check| {
+            Ok(Py::new(py, Self(Inherited::new(antidote::Mutex::new(Some(check)))))?.into_any())
+        })
+    }
+}
 
 #[pymethods]
 impl Check {

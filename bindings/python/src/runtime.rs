@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use pyo3::prelude::*;
-use quorate::Client;
+use pyo3::types::PyTuple;
+use quorate::{Client, Closing, Worker};
 use quorate_bridge::Runtimes;
 use quorate_bridge::polling::on_capable_thread;
 use tokio::runtime::{Handle, Runtime};
@@ -28,31 +29,46 @@ pub(crate) fn close_at_exit(client: &Client) {
     RUNTIMES.track(client);
 }
 
-/// Closes the open clients of this process, all together within a second.
+/// Closes the open clients of a process that is shutting down, within a second. Returns whether a guard is left.
 #[pyfunction]
-pub(crate) fn close_all(py: Python<'_>) {
-    // uWSGI finalizes Python inside `exit(3)`, which has destroyed the thread-locals by then.
-    py.detach(|| on_capable_thread(|| RUNTIMES.close_all()));
+pub(crate) fn close_all(py: Python<'_>) -> bool {
+    py.detach(|| on_capable_thread(|| RUNTIMES.close_all(&Closing::Stopping)))
 }
 
-/// Runs [`close_all`] in `exit(3)`, for a host that may exit without finalizing Python.
+/// Releases everything, and calls `end`, which ends the process. It keeps the GIL, so that no other thread works meanwhile.
+#[pyfunction]
+pub(crate) fn end_with(end: &Bound<'_, PyAny>, arguments: &Bound<'_, PyTuple>) -> PyResult<()> {
+    on_capable_thread(|| RUNTIMES.close_all(&Closing::Ended));
+    end.call1(arguments).map(drop)
+}
+
+/// Closes the clients in `exit(3)`, for a host that may exit without finalizing Python. Its other threads still run.
 #[pyfunction]
 #[allow(unsafe_code)]
 pub(crate) fn close_at_c_exit() {
     extern "C" fn close() {
+        let how = Closing::By(Some(Worker::current()));
         // A signal handler may call `exit` on a thread that is inside the runtime, and cannot enter it again.
-        let closing = std::thread::Builder::new().spawn(|| RUNTIMES.close_all());
+        let closing = std::thread::Builder::new().spawn(move || RUNTIMES.close_all(&how));
         let _ = closing.map(std::thread::JoinHandle::join);
     }
     // SAFETY: Python never unloads an extension module, so the function outlives the process's exit.
     unsafe { libc::atexit(close) };
 }
 
-/// Ends the log and the threads, for the interpreter's exit. Afterwards no client can be made.
+/// Closes the clients and ends the log, for `atexit`. Other exit handlers and daemon threads may still work, so guards
+/// are released only when the interpreter is finalized.
 #[pyfunction]
-pub(crate) fn shut_down(py: Python<'_>) {
+#[allow(unsafe_code)]
+pub(crate) fn begin_exit(py: Python<'_>) {
+    extern "C" fn finish() {
+        on_capable_thread(|| RUNTIMES.finish_exit(&Closing::Ended));
+    }
+    // SAFETY: the function calls nothing of Python's, and is never unloaded. If Python's table is full, guards expire.
+    unsafe { pyo3::ffi::Py_AtExit(Some(finish)) };
     py.detach(|| {
+        // uWSGI finalizes Python inside `exit(3)`, which has destroyed the thread-locals by then.
+        on_capable_thread(|| RUNTIMES.begin_exit());
         logs::stop();
-        on_capable_thread(|| RUNTIMES.shut_down());
     });
 }

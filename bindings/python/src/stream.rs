@@ -2,9 +2,10 @@
 
 use futures::StreamExt;
 use pyo3::prelude::*;
-use quorate::Error;
+use quorate::{Error, ErrorCode};
 use quorate_bridge::Delivery;
 
+use crate::arguments::{Seconds, duration};
 use crate::errors::raise;
 use crate::operation::{Convert, Operation};
 
@@ -35,10 +36,21 @@ impl Stream {
 #[pymethods]
 impl Stream {
     /// The next item; `None` at the end. An item whose reader was cancelled is not lost.
-    fn next(&self) -> PyResult<Operation> {
+    #[pyo3(signature = (timeout = None))]
+    fn next(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        let timeout = timeout.map(duration).transpose()?;
         let next = self.items.next().map_err(|error| raise(&error))?;
         Ok(Operation::new(
-            async move { Ok(next.await) },
+            async move {
+                let Some(timeout) = timeout else {
+                    return Ok(next.await);
+                };
+                tokio::time::timeout(timeout, next).await.map_err(|_| {
+                    let message =
+                        format!("the stream had no item within {} ms", timeout.as_millis());
+                    Error::new(ErrorCode::Timeout, message)
+                })
+            },
             |py, delivery: Delivery<Convert>| match delivery.take() {
                 None => Ok(py.None()),
                 Some(Ok(convert)) => convert(py),

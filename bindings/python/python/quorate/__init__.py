@@ -9,7 +9,6 @@ and streams stay the parent's, and raise ``ForkedClientError`` in the child.
 
 from quorate._async import AsyncClient
 from quorate._async_handles import (
-    AsyncElection,
     AsyncLeadership,
     AsyncLease,
     AsyncLock,
@@ -29,6 +28,7 @@ from quorate._barrier import (
 )
 from quorate._config import AsyncConfig, Config
 from quorate._context import call_context, current_baggage, current_lane
+from quorate._election import AsyncElection, Election
 from quorate._errors import (
     CancelledError,
     ClosedError,
@@ -54,6 +54,7 @@ from quorate._errors import (
 )
 from quorate._exit import close_on_sigterm
 from quorate._http import HttpResponse
+from quorate._limits import HoldLimits
 from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
 from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
@@ -61,7 +62,6 @@ from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, wit
 from quorate._snapshot import ConfigSnapshot
 from quorate._sync import Client
 from quorate._sync_handles import (
-    Election,
     Leadership,
     Lease,
     Lock,
@@ -141,6 +141,7 @@ __all__ = [
     "FailedPreconditionError",
     "ForkedClientError",
     "Freshness",
+    "HoldLimits",
     "HttpResponse",
     "Instance",
     "InstanceStatus",

@@ -7,20 +7,22 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import partial
 
-from quorate import _loop, _quorate
+from quorate import _closing, _loop, _quorate
 from quorate._async_handles import (
-    AsyncElection,
     AsyncLease,
     AsyncLock,
     AsyncLockGuard,
     AsyncRegistration,
     AsyncStream,
     Entering,
+    check_in_task,
 )
 from quorate._barrier import AsyncBarrier, AsyncDoubleBarrier
 from quorate._base import BaseClient, SortBy, decided
 from quorate._config import AsyncConfig, Updater, Validator
+from quorate._election import AsyncElection
 from quorate._handles import registering
+from quorate._limits import HoldLimits, start_limits
 from quorate._once import AsyncOnce, AsyncRun
 from quorate._ownership import call_site, hand_over
 from quorate._queue import AsyncQueue
@@ -50,9 +52,13 @@ class AsyncClient(BaseClient):
         await _loop.run(self._core.connected())
 
     async def close(self) -> None:
-        """Ends everything this client does for the program: instances are deregistered, locks
-        released, iterators end. Afterwards every call raises ``ClosedError``."""
-        await _loop.run(self._core.close())
+        """Ends everything this client does for the program: instances are deregistered, and
+        iterators end. Afterwards every call raises ``ClosedError``.
+
+        Every guard signals its loss. Those of the calling task are released, except in a signal
+        handler. Any other passes on when it is released, when the process ends, or after its TTL.
+        """
+        await _loop.run(_closing.close(self._core))
 
     async def __aenter__(self) -> AsyncClient:
         return self
@@ -159,12 +165,13 @@ class AsyncClient(BaseClient):
         timeout: Duration | None = None,
         cancel_on_loss: bool = True,
         shared: bool = False,
+        limits: HoldLimits | None = None,
     ) -> AsyncLock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
         to wait; 0 tries once. ``cancel_on_loss``: cancel the block's task when the lock is lost.
         ``shared``: a read lock, held together with other shared holders."""
         request = partial(self._core.lock, name, ttl, timeout, shared)
-        return AsyncLock(self._core, name, request, cancel_on_loss)
+        return AsyncLock(self._core, name, request, cancel_on_loss, limits)
 
     def try_lock(
         self,
@@ -174,6 +181,7 @@ class AsyncClient(BaseClient):
         cancel_on_loss: bool = True,
         keep: bool = False,
         shared: bool = False,
+        limits: HoldLimits | None = None,
     ) -> Entering[AsyncLockGuard]:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. Await it, or enter it with ``async with``. ``keep``: hold it without a
@@ -182,7 +190,8 @@ class AsyncClient(BaseClient):
         site = call_site()
 
         async def make() -> AsyncLockGuard:
-            guard = await _loop.run(self._core.try_lock(name, ttl, shared))
+            started = start_limits(limits, check_in_task)
+            guard = await _loop.run(self._core.try_lock(name, ttl, shared, started))
             return hand_over(AsyncLockGuard(guard, cancel_on_loss), self._core, site, keep)
 
         return Entering(make)
@@ -195,15 +204,18 @@ class AsyncClient(BaseClient):
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
         cancel_on_loss: bool = True,
+        limits: HoldLimits | None = None,
     ) -> AsyncLock:
         """A lock with up to ``limit`` holders, admitted in the order of arrival. Acquiring it raises
         ``ConflictError`` while it is in use with another limit."""
         request = partial(self._core.semaphore, name, limit, ttl, timeout)
-        return AsyncLock(self._core, name, request, cancel_on_loss)
+        return AsyncLock(self._core, name, request, cancel_on_loss, limits)
 
-    def election(self, name: str, *, ttl: Duration = 10.0) -> AsyncElection:
+    def election(
+        self, name: str, *, ttl: Duration = 10.0, limits: HoldLimits | None = None
+    ) -> AsyncElection:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
-        return AsyncElection(self._core, name, ttl)
+        return AsyncElection(self._core, name, ttl, limits)
 
     def lease(self, ttl: Duration, *, keep: bool = False) -> Entering[AsyncLease]:
         """Takes a lease of so many seconds, and renews it. Await it, or enter it with
@@ -232,6 +244,7 @@ class AsyncClient(BaseClient):
         opens_at_size: int | None = None,
         opens_on_item: str | None = None,
         opens_on_release: bool = False,
+        limits: HoldLimits | None = None,
     ) -> AsyncQueue:
         """A work queue. Keep the object and share it: it caches settings and leases.
 
@@ -241,12 +254,12 @@ class AsyncClient(BaseClient):
         ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
         has so many items, an item of this name is put, or ``release()`` is called.
 
-        All but ``ttl`` are stored on first use. An option that is left out follows the stored
-        setting, and a different one makes calls raise ``ConflictError``.
+        All but ``ttl`` and ``limits`` are stored on first use. An option that is left out follows
+        the stored setting, and a different one makes calls raise ``ConflictError``.
         """
         conditions = opens_at_size, opens_on_item, opens_on_release
         queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
-        return AsyncQueue(self._core, name, queue)
+        return AsyncQueue(self._core, name, queue, limits)
 
     def barrier(self, name: str) -> AsyncBarrier:
         """A barrier, at which programs wait while it is set or held."""
@@ -266,9 +279,10 @@ class AsyncClient(BaseClient):
         *,
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
+        limits: HoldLimits | None = None,
     ) -> AsyncOnce:
         """One scheduled time of a job that only one replica is to run; see ``run_once``."""
-        return AsyncOnce(self._core, name, scheduled, ttl, timeout)
+        return AsyncOnce(self._core, name, scheduled, ttl, timeout, limits)
 
     async def run_once(
         self,
@@ -279,6 +293,7 @@ class AsyncClient(BaseClient):
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
         cancel_on_loss: bool = True,
+        limits: HoldLimits | None = None,
     ) -> bool:
         """Awaits ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
         returns whether it did. While another replica runs the job, it waits, at most ``timeout``
@@ -287,7 +302,8 @@ class AsyncClient(BaseClient):
         ``scheduled``: the time in the schedule, not the current time, as a ``datetime`` with a time
         zone or as Unix seconds. Raises ``OutOfRangeError`` if it is older than the records.
         """
-        return await self.once(name, scheduled, ttl=ttl, timeout=timeout).run(job, cancel_on_loss=cancel_on_loss)
+        once = self.once(name, scheduled, ttl=ttl, timeout=timeout, limits=limits)
+        return await once.run(job, cancel_on_loss=cancel_on_loss)
 
     def config(
         self,

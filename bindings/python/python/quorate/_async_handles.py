@@ -3,25 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
+from concurrent.futures import Future
 from contextlib import suppress
 from functools import cached_property
 from types import TracebackType
 from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
-from quorate._backoff import pauses
-from quorate._errors import ForkedClientError, LockLostError, QuorateError
+from quorate._errors import ForkedClientError, LockLostError, QuorateError, QuorateTimeoutError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
-from quorate._jobs import await_job
-from quorate._logging import logger, notices
+from quorate._limits import HoldLimits, start_limits
+from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
+from quorate._thread_calls import ThreadCalls, after
 from quorate._values import (
     Duration,
     HasId,
     InstanceStatus,
-    Leader,
     LeaseInfo,
     PutResult,
     RemovalReason,
@@ -31,6 +32,7 @@ from quorate._values import (
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_AsyncHeld")
 Held = TypeVar("Held", bound="_AsyncHeld")
+Guard = TypeVar("Guard", bound="_AsyncFenced")
 
 
 class AsyncStream(Generic[T]):
@@ -45,18 +47,24 @@ class AsyncStream(Generic[T]):
         return self
 
     async def __anext__(self) -> T:
-        if self._unread:
-            item, error = self._unread.pop(0)
-            if error is not None:
-                raise error
-        else:
-            item = await _loop.run(self._stream.next(), self._keep)
+        item = await self.next()
         if item is None:
             raise StopAsyncIteration
         return item
 
+    async def next(self, timeout: Duration | None = None) -> T | None:
+        """The next item, or ``None`` at the end. Raises ``QuorateTimeoutError`` after ``timeout``
+        seconds; the stream stays open, and loses no item."""
+        if not self._unread:
+            return await _loop.run(self._stream.next(timeout), self._keep)
+        item, error = self._unread.pop(0)
+        if error is not None:
+            raise error
+        return item
+
     def _keep(self, item: T | None, error: BaseException | None) -> None:
-        self._unread.append((item, error))
+        if not isinstance(error, QuorateTimeoutError):
+            self._unread.append((item, error))
 
     async def close(self) -> None:
         """Ends it, also for a task that waits for the next item."""
@@ -83,6 +91,7 @@ class AsyncLostSignal:
 
     async def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
+        self._handle._add_worker()
         return await _loop.run(self._handle._losable.wait_lost(timeout))
 
 
@@ -126,22 +135,10 @@ class _AsyncHeld:
     """Something that is held until it is given up; as a context manager, until the end of its
     block."""
 
-    #: Cancel the block's task on a loss of this.
-    _guarded: Losable | None = None
-    _watch: _LossWatch | None = None
-
     async def _give_up(self) -> None:
         raise NotImplementedError
 
-    def _lost_error(self) -> QuorateError:
-        raise NotImplementedError
-
-    def _withdraw(self) -> None:
-        """Gives up what was lost, in the background."""
-
     async def __aenter__(self: Self) -> Self:
-        if self._guarded is not None:
-            self._watch = _LossWatch(self._guarded)
         return self
 
     async def __aexit__(
@@ -150,12 +147,6 @@ class _AsyncHeld:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        watch, self._watch = self._watch, None
-        if watch is not None and await watch.end(error):
-            self._withdraw()
-            if error is None or isinstance(error, asyncio.CancelledError):
-                raise self._lost_error() from None
-            return
         await self._end_block(error)
 
     async def _end_block(self, error: BaseException | None) -> None:
@@ -212,7 +203,55 @@ class Entering(Coroutine[Any, Any, Held], Generic[Held]):
 
 
 class _AsyncFenced(Fenced, _AsyncRenewed):
-    """Offers fenced writes."""
+    """Guards a block, and offers fenced writes."""
+
+    #: Cancel the block's task on a loss of this.
+    _guarded: Losable | None = None
+    _watch: _LossWatch | None = None
+    _calls: ThreadCalls | None = None
+    #: The calls in threads that have outlived the block.
+    _late_calls: tuple[Future[None], ...] = ()
+    #: Whether a block that succeeds completes its work, so that nobody repeats it.
+    _completes: ClassVar[bool] = False
+
+    def _release(self) -> _quorate.Operation[None]:
+        raise NotImplementedError
+
+    def _lost_error(self) -> QuorateError:
+        raise NotImplementedError
+
+    async def _give_up(self) -> None:
+        await _loop.run(self._release())
+
+    async def __aenter__(self: Guard) -> Guard:
+        self._add_worker()
+        self._calls = ThreadCalls()
+        if self._guarded is not None:
+            self._watch = _LossWatch(self._guarded)
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        watch, self._watch = self._watch, None
+        is_lost = watch is not None and await watch.end(error)
+        has_failed = error is not None or not self._losable.is_active()
+        late = self._calls.close(has_failed) if self._calls else []
+        if late and (has_failed or not self._completes):
+            is_lost = is_lost or (error is None and self.is_lost)
+            self._late_calls = tuple(late)
+            self._fence.abandon()
+            # A cancelled release takes effect in the background, and needs no event loop.
+            after(late, lambda: self._release().cancel())
+        elif is_lost:
+            _loop.start(self._release())
+        else:
+            await self._end_block(error)
+        if is_lost and (error is None or isinstance(error, asyncio.CancelledError)):
+            raise self._lost_error() from None
 
     async def put(
         self,
@@ -224,6 +263,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     ) -> PutResult:
         """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
         raises ``LockLostError``."""
+        self._add_worker()
         return await _loop.run(self._fence.put(key, value, lease, previous))
 
     async def txn(
@@ -234,6 +274,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     ) -> TxnResult:
         """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
         branch and raises ``LockLostError``."""
+        self._add_worker()
         return await _loop.run(self._fence.txn(list(when), list(then), list(otherwise)))
 
 
@@ -247,11 +288,8 @@ class _AsyncGuard(_AsyncFenced):
         if cancel_on_loss:
             self._guarded = guard
 
-    async def _give_up(self) -> None:
-        await _loop.run(self._guard.unlock())
-
-    def _withdraw(self) -> None:
-        _loop.start(self._guard.unlock())
+    def _release(self) -> _quorate.Operation[None]:
+        return self._guard.unlock()
 
     def _lost_error(self) -> QuorateError:
         return LockLostError(f'{self._kind} "{self._guard.name}" was lost; the block was cancelled')
@@ -263,6 +301,7 @@ class AsyncWork(_AsyncGuard):
 
     #: Limits the completion at the end of a block.
     _timeout: Duration | None = None
+    _completes = True
 
     async def _end_block(self, error: BaseException | None) -> None:
         if error is not None:
@@ -299,11 +338,13 @@ class AsyncLock:
         self,
         core: _quorate.Core,
         name: str,
-        request: Callable[[], _quorate.Operation[_quorate.Guard]],
+        request: Callable[[_quorate.Limits], _quorate.Operation[_quorate.Guard]],
         cancel_on_loss: bool,
+        limits: HoldLimits | None = None,
     ) -> None:
         self._core = core
         self._request = request
+        self._limits = limits
         self._cancel_on_loss = cancel_on_loss
         self._acquisitions: Acquisitions[AsyncLockGuard] = Acquisitions(name)
         self.name = name
@@ -311,12 +352,12 @@ class AsyncLock:
     async def acquire(self, *, keep: bool = False) -> AsyncLockGuard:
         """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
 
-        ``keep``: hold it without a variable, until ``release()`` or the client is closed.
-        Otherwise it is released when the returned guard is garbage-collected.
+        It is held until ``release()``, as long as the program keeps this object or the guard.
+        ``keep``: hold it without either, until it is released or the client is closed.
         """
-        held = await _loop.run(self._request())
+        held = await _loop.run(self._request(start_limits(self._limits, check_in_task)))
         guard = AsyncLockGuard(held, self._cancel_on_loss)
-        self._acquisitions.add(guard, id(asyncio.current_task()), keep)
+        self._acquisitions.add(guard, id(asyncio.current_task()))
         return hand_over(guard, self._core, call_site(), keep)
 
     async def release(self) -> None:
@@ -385,93 +426,13 @@ class AsyncLeadership(_AsyncFenced):
     async def resign(self) -> None:
         """Gives leadership up; the next in line leads when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
-        await _loop.run(self._leadership.resign())
+        await self._give_up()
 
-    _give_up = resign
-
-    def _withdraw(self) -> None:
-        _loop.start(self._leadership.resign())
+    def _release(self) -> _quorate.Operation[None]:
+        return self._leadership.resign()
 
     def _lost_error(self) -> QuorateError:
         return LockLostError(f'leadership of "{self.name}" was lost; the block was cancelled')
-
-
-class AsyncElection:
-    """One leader at a time, known to all who ask."""
-
-    def __init__(self, core: _quorate.Core, name: str, ttl: Duration) -> None:
-        self._core = core
-        self._ttl = ttl
-        self.name = name
-
-    def campaign(
-        self,
-        value: str | bytes,
-        *,
-        timeout: Duration | None = None,
-        cancel_on_loss: bool = True,
-        keep: bool = False,
-    ) -> Entering[AsyncLeadership]:
-        """Waits to become the leader, in the order of arrival; others then see ``value``. Await
-        it, or enter it with ``async with``: if leadership is lost meanwhile, the block's task is
-        cancelled, and leaving it raises ``LockLostError``.
-
-        ``timeout``: seconds to wait; 0 tries once.
-        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
-        """
-        site = call_site()
-
-        async def make() -> AsyncLeadership:
-            operation = self._core.campaign(self.name, value, self._ttl, timeout)
-            leadership = AsyncLeadership(self._core, await _loop.run(operation), cancel_on_loss)
-            return hand_over(leadership, self._core, site, keep)
-
-        return Entering(make)
-
-    async def run(self, job: Callable[[AsyncLeadership], Awaitable[T]], *, value: str | bytes = "") -> T:
-        """See ``Election.run``. A loss cancels ``job``, and the next campaign begins once it has ended."""
-        while True:
-            leadership = await self._campaign_through_outages(value)
-            is_lost = True
-            try:
-                async with leadership:
-                    try:
-                        result: T = await await_job(job, leadership)
-                    except LockLostError:
-                        # It may concern another lock. An empty fenced write tells.
-                        with suppress(QuorateError):
-                            await leadership.txn()
-                            is_lost = False
-                        raise
-                    except Exception as error:
-                        if not leadership.is_lost:
-                            raise
-                        if not isinstance(error, QuorateError):
-                            notices.exception("the leader of %r failed after its loss", self.name)
-                        continue
-                    if not leadership.is_lost:
-                        return result
-            except LockLostError:
-                if not is_lost:
-                    raise
-
-    async def _campaign_through_outages(self, value: str | bytes) -> AsyncLeadership:
-        delays = pauses()
-        while True:
-            try:
-                return await self.campaign(value)
-            except QuorateError as error:
-                if not error.retryable:
-                    raise
-            await asyncio.sleep(next(delays))
-
-    async def leader(self) -> Leader | None:
-        """Who leads now."""
-        return await _loop.run(self._core.leader(self.name))
-
-    def observe(self) -> AsyncStream[Leader]:
-        """The leader there is, then every new leader and every new value."""
-        return AsyncStream(self._core.observe(self.name))
 
 
 class AsyncLease(Leased, _AsyncRenewed):
@@ -515,10 +476,7 @@ class AsyncRegistration(Registered, _AsyncHeld):
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
         is up. One that is draining stays so."""
-        loop = asyncio.get_running_loop()
-        task = loop.create_task(_answer(AsyncStream(self._registration.checks(interval)), healthy))
-        _checking.add(task)
-        task.add_done_callback(_checking.discard)
+        check_in_task(self._registration.checks(interval), healthy)
 
     async def deregister(self) -> None:
         """Removes the instance; does nothing the second time."""
@@ -531,9 +489,13 @@ class AsyncRegistration(Registered, _AsyncHeld):
 _checking: set[asyncio.Task[None]] = set()
 
 
-async def _answer(
-    questions: AsyncStream[_quorate.Check], healthy: Callable[[], Awaitable[bool]]
-) -> None:
+def check_in_task(checks: _quorate.Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
+    task = asyncio.create_task(_answer(AsyncStream(checks), healthy))
+    _checking.add(task)
+    task.add_done_callback(_checking.discard)
+
+
+async def _answer(questions: AsyncStream[_quorate.Check], healthy: Callable[[], object]) -> None:
     # Only the end of the program, or a fork, fails it.
     with suppress(QuorateError):
         async for question in questions:
@@ -544,5 +506,8 @@ async def _answer(
             question.report(answer is True)
 
 
-async def _within(question: _quorate.Check, healthy: Callable[[], Awaitable[bool]]) -> bool:
-    return bool(await asyncio.wait_for(healthy(), question.patience()))
+async def _within(question: _quorate.Check, healthy: Callable[[], object]) -> bool:
+    result = healthy()
+    if inspect.isawaitable(result):
+        result = await asyncio.wait_for(result, question.patience())
+    return bool(result)

@@ -21,39 +21,45 @@ _imported_by = os.getpid()
 
 
 def close_on_sigterm() -> None:
-    """From now on SIGTERM first closes all open clients, within a second: instances are
-    deregistered and locks released at once, not after their time to live. Then it does what it
-    did before: ends the process, or calls the handler there was.
+    """From now on SIGTERM first closes all open clients, within a second, which deregisters their
+    instances. Then it does what it did before: it ends the process, or calls the earlier handler.
 
-    For programs that do not handle SIGTERM themselves; call it in the main thread. A handler
-    that is set later takes its place, as that of ``asyncio``'s ``add_signal_handler`` does.
+    A process that ends releases its locks at once. A container's first process ends with code 143.
+    If the process continues, its guards signal their loss, and stay held until their work ends.
+
+    Call it in the main thread. A handler that is set later takes its place, as that of
+    ``asyncio``'s ``add_signal_handler`` does.
     """
     before = signal.getsignal(signal.SIGTERM)
 
     def handle(number: int, frame: FrameType | None) -> None:
-        _quorate.close_all()
-        if callable(before):
-            before(number, frame)
-        elif before is not signal.SIG_IGN:
+        if callable(before) or before is signal.SIG_IGN:
+            if _quorate.close_all():
+                hook_os_exit()
+            if callable(before):
+                before(number, frame)
+        elif os.getpid() == 1:
+            _end_with(os._exit, 128 + number)
+        else:
             signal.signal(number, signal.SIG_DFL)
-            os.kill(os.getpid(), number)
+            _end_with(os.kill, os.getpid(), number)
 
     signal.signal(signal.SIGTERM, handle)
 
 
 def before_signal(number: int) -> None:
-    """Closes the clients if a signal that this process is about to send itself will end it."""
+    """Closes the clients and ends the process, if a signal that it is about to send itself would end it."""
     ends = number in _TERMINATING and _quorate.is_unhandled(number)
     # The kernel drops the unhandled signals of a container's first process.
-    if ends and os.getpid() != 1:
-        _close()
+    if ends and os.getpid() != 1 and number not in signal.pthread_sigmask(signal.SIG_BLOCK, ()):
+        _end_with(os.kill, os.getpid(), number)
 
 
 def install_hooks() -> None:
     """Covers the orderly exits that skip ``atexit``."""
     _hook_raise_signal()
     if _is_child():
-        _hook_os_exit()
+        hook_os_exit()
 
 
 @cache
@@ -71,14 +77,14 @@ def _hook_raise_signal() -> None:
 
 
 @cache
-def _hook_os_exit() -> None:
+def hook_os_exit() -> None:
     """The children of multiprocessing, Celery and socketserver end by ``os._exit``. The finalizers
     of multiprocessing are no substitute: they run while threads still work, and never in Celery."""
     original = os._exit
 
     def _exit(status: int) -> NoReturn:
         try:
-            _close()
+            _end_with(original, status)
         finally:
             original(status)
 
@@ -94,12 +100,17 @@ def _is_child() -> bool:
     )
 
 
-def _close() -> None:
+def _after_hooks(close: Callable[[], object]) -> None:
     try:
         for hook in before_closing:
             hook()
     finally:
-        _quorate.close_all()
+        close()
+
+
+def _end_with(end: Callable[..., object], *arguments: int) -> None:
+    """Releases everything, and calls the built-in function ``end`` before any other thread can run."""
+    _after_hooks(lambda: _quorate.end_with(end, arguments))
 
 
 @atexit.register
@@ -109,8 +120,7 @@ def _end() -> None:
         with suppress(ValueError):
             for number in _TERMINATING:
                 signal.signal(number, signal.SIG_IGN)
-    _close()
-    _quorate.shut_down()
+    _after_hooks(_quorate.begin_exit)
     _logging.join(0.2)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from quorate import _quorate
+from quorate._closing import Workers
 from quorate._errors import (
     ClosedError,
     ForkedClientError,
@@ -36,6 +37,7 @@ class Renewed(Handle):
     def is_lost(self) -> bool:
         """Whether it is lost, without having been given up here. It reads a clock that counts
         suspend. ``False`` is a snapshot, not a promise."""
+        self._add_worker()
         return self._losable.is_lost()
 
 
@@ -45,11 +47,20 @@ class Fenced(Renewed):
     def __init__(self, held: _quorate.Guard | _quorate.Leadership) -> None:
         super().__init__(held)
         self._fence = held.fence()
+        self._workers = Workers(self._fence)
         #: The key that stands for this holder.
         self.key = held.key
         #: The fencing token: greater than that of every earlier holder. What is written under a
         #: lock should carry it, since ``is_lost`` may be late.
         self.token = held.token
+
+    def _add_worker(self) -> None:
+        self._workers.add()
+
+    def _hand_over(self, core: _quorate.Core, keep: bool) -> None:
+        self._workers.belong_to(core)
+        if keep:
+            self._fence.set_collectable()
 
 
 class Leased(Renewed):
@@ -119,7 +130,7 @@ def not_given_up(failure: QuorateError, error: BaseException | None) -> None:
     program has to know."""
     match failure:
         case ForkedClientError() | ClosedError():
-            # It is the parent's; or the client gave it up when it was closed.
+            # It is the parent's; or closing the client has released it, as its owner asked.
             pass
         case UnavailableError() | QuorateTimeoutError():
             logger.warning("%s; releasing it in the background", failure)

@@ -6,10 +6,11 @@ from collections.abc import Callable
 from datetime import datetime
 
 from quorate import _loop, _quorate
-from quorate._async_handles import AsyncWork
+from quorate._async_handles import AsyncWork, check_in_task
 from quorate._jobs import await_job, call_job
+from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import call_site, hand_over
-from quorate._sync_handles import Work
+from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration
 
 
@@ -53,9 +54,16 @@ class AsyncRun(AsyncWork):
 
 class _BaseOnce:
     def __init__(
-        self, core: _quorate.Core, name: str, scheduled: datetime | float, ttl: Duration, timeout: Duration | None
+        self,
+        core: _quorate.Core,
+        name: str,
+        scheduled: datetime | float,
+        ttl: Duration,
+        timeout: Duration | None,
+        limits: HoldLimits | None = None,
     ) -> None:
         self._core = core
+        self._limits = limits
         self._once = _quorate.Once(core, name, scheduled, ttl, timeout)
         self.name = name
 
@@ -66,7 +74,7 @@ class Once(_BaseOnce):
     def acquire(self, *, keep: bool = False) -> Run | None:
         """The right to run the job, or ``None`` if it is done. Waits while another replica runs it. Raises
         ``QuorateTimeoutError``. ``keep``: hold the run without a variable."""
-        guard = self._once.acquire().wait()
+        guard = self._once.acquire(start_limits(self._limits, check_on_thread)).wait()
         return None if guard is None else hand_over(Run(guard), self._core, call_site(), keep)
 
     def run(self, job: Callable[[Run], object]) -> bool:
@@ -86,7 +94,7 @@ class AsyncOnce(_BaseOnce):
 
     async def acquire(self, *, cancel_on_loss: bool = True, keep: bool = False) -> AsyncRun | None:
         """See ``Once.acquire``. ``cancel_on_loss``: cancel the task of the run's block when the run is lost."""
-        guard = await _loop.run(self._once.acquire())
+        guard = await _loop.run(self._once.acquire(start_limits(self._limits, check_in_task)))
         return None if guard is None else hand_over(AsyncRun(guard, cancel_on_loss), self._core, call_site(), keep)
 
     async def run(self, job: Callable[[AsyncRun], object], *, cancel_on_loss: bool = True) -> bool:

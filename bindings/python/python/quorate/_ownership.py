@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import sys
 import warnings
-import weakref
 from contextlib import suppress
 from typing import Any, ClassVar, Generic, NamedTuple, Protocol, TypeVar
 
@@ -53,6 +52,12 @@ class Handle:
     _native: _Native
     _site: CallSite | None = None
 
+    def _add_worker(self) -> None:
+        """A guard records here that the caller works under it."""
+
+    def _hand_over(self, core: _quorate.Core, keep: bool) -> None:
+        """A guard's part of ``hand_over``."""
+
     # The default argument survives interpreter shutdown, which clears the module's globals.
     def __del__(self, is_finalizing: Any = sys.is_finalizing) -> None:
         site = self._site
@@ -96,6 +101,7 @@ _kept = _Kept()
 
 def hand_over(handle: H, core: _quorate.Core, site: CallSite, keep: bool) -> H:
     """Prepares a new handle for the program that asked for it at ``site``."""
+    handle._hand_over(core, keep)
     if keep:
         _kept.add(handle, core)
     else:
@@ -109,6 +115,8 @@ class _Guard(Protocol):
 
 
 G = TypeVar("G", bound=_Guard)
+#: A lock object keeps so many lost guards, so that their ``release()`` reports the loss.
+_MAX_LOST = 1000
 
 
 class Acquisitions(Generic[G]):
@@ -117,8 +125,8 @@ class Acquisitions(Generic[G]):
 
     def __init__(self, name: str) -> None:
         self._name = name
-        #: The id of the thread or task; and a kept guard itself, so that its loss can be reported.
-        self._guards: weakref.WeakKeyDictionary[G, tuple[int, G | None]] = weakref.WeakKeyDictionary()
+        #: Each with the id of its thread or task, oldest first.
+        self._guards: dict[G, int] = {}
         #: The guards of the open ``with`` blocks, oldest first, with their thread or task.
         self._blocks: dict[G, int] = {}
 
@@ -134,19 +142,21 @@ class Acquisitions(Generic[G]):
         # Left by another thread or task than the one that entered, as test fixtures are.
         return self._blocks.popitem()[0]
 
-    def add(self, guard: G, owner: int, keep: bool) -> None:
-        self._unreleased()
-        self._guards[guard] = (owner, guard if keep else None)
+    def add(self, guard: G, owner: int) -> None:
+        lost = [other for other, _ in self._unreleased() if not other._guard.is_active()]
+        for other in lost[:-_MAX_LOST]:
+            self._guards.pop(other, None)
+        self._guards[guard] = owner
 
     def to_release(self, owner: int) -> G:
         """The owner's newest guard, or else the oldest of all: never the lock of a successor."""
         guards = sorted(self._unreleased(), key=lambda entry: entry[0].token)
         if not guards:
-            for reference in self._guards.keyrefs():
-                if inherited := reference():
-                    inherited._guard.is_released()  # Raises ForkedClientError.
+            for inherited in self._guards.copy():
+                inherited._guard.is_released()  # Raises ForkedClientError.
             raise FailedPreconditionError(
-                f'lock "{self._name}" is not held through this object; call acquire(keep=True) before release()'
+                f'lock "{self._name}" is not held through this object; '
+                "call its acquire() or acquire(keep=True) before release()"
             )
         own = [guard for guard, acquirer in guards if acquirer == owner]
         return own[-1] if own else guards[0][0]
@@ -154,14 +164,11 @@ class Acquisitions(Generic[G]):
     def _unreleased(self) -> list[tuple[G, int]]:
         found = []
         # A copy: other threads may add guards meanwhile.
-        for reference in self._guards.keyrefs():
-            guard = reference()
-            if guard is None:
-                continue
+        for guard, owner in self._guards.copy().items():
             # A parent's guard does not count in a forked child.
             with suppress(ForkedClientError):
                 if guard._guard.is_released():
                     self._guards.pop(guard, None)
-                elif entry := self._guards.get(guard):
-                    found.append((guard, entry[0]))
+                else:
+                    found.append((guard, owner))
         return found

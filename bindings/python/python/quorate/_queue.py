@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from quorate import _loop, _quorate
-from quorate._async_handles import AsyncWork, Entering
+from quorate._async_handles import AsyncWork, Entering, check_in_task
+from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import Handle, call_site, hand_over
-from quorate._sync_handles import Work
+from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration, QueueItem, QueueStatus
 
 
@@ -70,8 +71,9 @@ class AsyncClaim(_Claimed, AsyncWork):
 
 
 class _BaseQueue:
-    def __init__(self, core: _quorate.Core, name: str, queue: _quorate.Queue) -> None:
+    def __init__(self, core: _quorate.Core, name: str, queue: _quorate.Queue, limits: HoldLimits | None = None) -> None:
         self._core = core
+        self._limits = limits
         self._queue = queue
         self.name = name
 
@@ -100,7 +102,7 @@ class Queue(_BaseQueue):
         ``timeout``: seconds to wait; 0 tries once.
         ``keep``: hold the claim without a variable, until it ends or the client is closed.
         """
-        claim = Claim(*self._queue.claim(timeout).wait().deliver())
+        claim = Claim(*self._queue.claim(timeout, start_limits(self._limits, check_on_thread)).wait().deliver())
         return hand_over(claim, self._core, call_site(), keep)
 
     def release(self) -> None:
@@ -150,7 +152,7 @@ class AsyncQueue(_BaseQueue):
         site = call_site()
 
         async def make() -> AsyncClaim:
-            pending = await _loop.run(self._queue.claim(timeout))
+            pending = await _loop.run(self._queue.claim(timeout, start_limits(self._limits, check_in_task)))
             claim = AsyncClaim(*pending.deliver(), cancel_on_loss)
             return hand_over(claim, self._core, site, keep)
 

@@ -6,15 +6,17 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import partial
 
-from quorate import _quorate
+from quorate import _closing, _quorate
 from quorate._barrier import Barrier, DoubleBarrier
 from quorate._base import BaseClient, SortBy, decided
 from quorate._config import Config, Updater, Validator
+from quorate._election import Election
 from quorate._handles import registering
+from quorate._limits import HoldLimits, start_limits
 from quorate._once import Once, Run
 from quorate._ownership import call_site, hand_over
 from quorate._queue import Queue
-from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
+from quorate._sync_handles import Lease, Lock, LockGuard, Registration, Stream, check_on_thread
 from quorate._values import (
     Duration,
     HasId,
@@ -41,9 +43,13 @@ class Client(BaseClient):
         self._core.connected().wait()
 
     def close(self) -> None:
-        """Ends everything this client does for the program: instances are deregistered, locks
-        released, iterators end. Afterwards every call raises ``ClosedError``."""
-        self._core.close().wait()
+        """Ends everything this client does for the program: instances are deregistered, and
+        iterators end. Afterwards every call raises ``ClosedError``.
+
+        Every guard signals its loss. Those of the calling thread are released, except in a signal
+        handler. Any other passes on when it is released, when the process ends, or after its TTL.
+        """
+        _closing.close(self._core).wait()
 
     def __enter__(self) -> Client:
         return self
@@ -143,18 +149,26 @@ class Client(BaseClient):
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
         shared: bool = False,
+        limits: HoldLimits | None = None,
     ) -> Lock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
         to wait; 0 tries once. ``shared``: a read lock, held together with other shared holders."""
-        return Lock(self._core, name, partial(self._core.lock, name, ttl, timeout, shared))
+        return Lock(self._core, name, partial(self._core.lock, name, ttl, timeout, shared), limits)
 
     def try_lock(
-        self, name: str, *, ttl: Duration = 10.0, keep: bool = False, shared: bool = False
+        self,
+        name: str,
+        *,
+        ttl: Duration = 10.0,
+        keep: bool = False,
+        shared: bool = False,
+        limits: HoldLimits | None = None,
     ) -> LockGuard:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. ``keep``: hold it without a variable, until ``unlock()`` or
         ``close()``. ``shared``: a read lock, which other shared holders do not block."""
-        guard = LockGuard(self._core.try_lock(name, ttl, shared).wait())
+        started = start_limits(limits, check_on_thread)
+        guard = LockGuard(self._core.try_lock(name, ttl, shared, started).wait())
         return hand_over(guard, self._core, call_site(), keep)
 
     def semaphore(
@@ -164,15 +178,18 @@ class Client(BaseClient):
         *,
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
+        limits: HoldLimits | None = None,
     ) -> Lock:
         """A lock with up to ``limit`` holders, admitted in the order of arrival. Acquiring it raises
         ``ConflictError`` while it is in use with another limit."""
         request = partial(self._core.semaphore, name, limit, ttl, timeout)
-        return Lock(self._core, name, request)
+        return Lock(self._core, name, request, limits)
 
-    def election(self, name: str, *, ttl: Duration = 10.0) -> Election:
+    def election(
+        self, name: str, *, ttl: Duration = 10.0, limits: HoldLimits | None = None
+    ) -> Election:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
-        return Election(self._core, name, ttl)
+        return Election(self._core, name, ttl, limits)
 
     def lease(self, ttl: Duration, *, keep: bool = False) -> Lease:
         """Takes a lease of so many seconds, and renews it. ``keep``: renew it without a variable,
@@ -196,6 +213,7 @@ class Client(BaseClient):
         opens_at_size: int | None = None,
         opens_on_item: str | None = None,
         opens_on_release: bool = False,
+        limits: HoldLimits | None = None,
     ) -> Queue:
         """A work queue. Keep the object and share it: it caches settings and leases.
 
@@ -205,12 +223,12 @@ class Client(BaseClient):
         ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
         has so many items, an item of this name is put, or ``release()`` is called.
 
-        All but ``ttl`` are stored on first use. An option that is left out follows the stored
-        setting, and a different one makes calls raise ``ConflictError``.
+        All but ``ttl`` and ``limits`` are stored on first use. An option that is left out follows
+        the stored setting, and a different one makes calls raise ``ConflictError``.
         """
         conditions = opens_at_size, opens_on_item, opens_on_release
         queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
-        return Queue(self._core, name, queue)
+        return Queue(self._core, name, queue, limits)
 
     def barrier(self, name: str) -> Barrier:
         """A barrier, at which programs wait while it is set or held."""
@@ -230,9 +248,10 @@ class Client(BaseClient):
         *,
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
+        limits: HoldLimits | None = None,
     ) -> Once:
         """One scheduled time of a job that only one replica is to run; see ``run_once``."""
-        return Once(self._core, name, scheduled, ttl, timeout)
+        return Once(self._core, name, scheduled, ttl, timeout, limits)
 
     def run_once(
         self,
@@ -242,6 +261,7 @@ class Client(BaseClient):
         *,
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
+        limits: HoldLimits | None = None,
     ) -> bool:
         """Calls ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
         returns whether it did. While another replica runs the job, it waits, at most ``timeout``
@@ -250,7 +270,7 @@ class Client(BaseClient):
         ``scheduled``: the time in the schedule, not the current time, as a ``datetime`` with a time
         zone or as Unix seconds. Raises ``OutOfRangeError`` if it is older than the records.
         """
-        return self.once(name, scheduled, ttl=ttl, timeout=timeout).run(job)
+        return self.once(name, scheduled, ttl=ttl, timeout=timeout, limits=limits).run(job)
 
     def config(
         self,

@@ -4,24 +4,21 @@ from __future__ import annotations
 
 import inspect
 import threading
-import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
 from typing import Generic, TypeVar
 
 from quorate import _quorate
-from quorate._backoff import pauses
-from quorate._errors import ForkedClientError, LockLostError, QuorateError
+from quorate._errors import ForkedClientError, QuorateError
 from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up, registering
-from quorate._jobs import call_job
-from quorate._logging import logger, notices
+from quorate._limits import HoldLimits, start_limits
+from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
 from quorate._values import (
     Duration,
     HasId,
     InstanceStatus,
-    Leader,
     LeaseInfo,
     PutResult,
     RemovalReason,
@@ -30,6 +27,7 @@ from quorate._values import (
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_Held")
+Guard = TypeVar("Guard", bound="_Fenced")
 
 
 class Stream(Generic[T]):
@@ -42,10 +40,15 @@ class Stream(Generic[T]):
         return self
 
     def __next__(self) -> T:
-        item = self._stream.next().wait()
+        item = self.next()
         if item is None:
             raise StopIteration
         return item
+
+    def next(self, timeout: Duration | None = None) -> T | None:
+        """The next item, or ``None`` at the end. Raises ``QuorateTimeoutError`` after ``timeout``
+        seconds; the stream stays open, and loses no item."""
+        return self._stream.next(timeout).wait()
 
     def close(self) -> None:
         """Ends it, also for a thread that waits for the next item."""
@@ -72,6 +75,7 @@ class LostSignal:
 
     def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
+        self._handle._add_worker()
         return self._handle._losable.wait_lost(timeout).wait()
 
 
@@ -107,6 +111,10 @@ class _Renewed(Renewed, _Held):
 class _Fenced(Fenced, _Renewed):
     """Offers fenced writes."""
 
+    def __enter__(self: Guard) -> Guard:
+        self._add_worker()
+        return self
+
     def put(
         self,
         key: str | bytes,
@@ -117,6 +125,7 @@ class _Fenced(Fenced, _Renewed):
     ) -> PutResult:
         """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
         raises ``LockLostError``."""
+        self._add_worker()
         return self._fence.put(key, value, lease, previous).wait()
 
     def txn(
@@ -127,6 +136,7 @@ class _Fenced(Fenced, _Renewed):
     ) -> TxnResult:
         """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
         branch and raises ``LockLostError``."""
+        self._add_worker()
         return self._fence.txn(list(when), list(then), list(otherwise)).wait()
 
 
@@ -182,21 +192,26 @@ class Lock:
     is never entered without it; if it was lost meanwhile, leaving the block raises ``LockLostError``."""
 
     def __init__(
-        self, core: _quorate.Core, name: str, request: Callable[[], _quorate.Operation[_quorate.Guard]]
+        self,
+        core: _quorate.Core,
+        name: str,
+        request: Callable[[_quorate.Limits], _quorate.Operation[_quorate.Guard]],
+        limits: HoldLimits | None = None,
     ) -> None:
         self._core = core
         self._request = request
+        self._limits = limits
         self._acquisitions: Acquisitions[LockGuard] = Acquisitions(name)
         self.name = name
 
     def acquire(self, *, keep: bool = False) -> LockGuard:
         """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
 
-        ``keep``: hold it without a variable, until ``release()`` or the client is closed.
-        Otherwise it is released when the returned guard is garbage-collected.
+        It is held until ``release()``, as long as the program keeps this object or the guard.
+        ``keep``: hold it without either, until it is released or the client is closed.
         """
-        guard = LockGuard(self._request().wait())
-        self._acquisitions.add(guard, threading.get_ident(), keep)
+        guard = LockGuard(self._request(start_limits(self._limits, check_on_thread)).wait())
+        self._acquisitions.add(guard, threading.get_ident())
         return hand_over(guard, self._core, call_site(), keep)
 
     def release(self) -> None:
@@ -263,78 +278,6 @@ class Leadership(_Fenced):
     _give_up = resign
 
 
-class Election:
-    """One leader at a time, known to all who ask."""
-
-    def __init__(self, core: _quorate.Core, name: str, ttl: Duration) -> None:
-        self._core = core
-        self._ttl = ttl
-        self.name = name
-
-    def campaign(
-        self, value: str | bytes, *, timeout: Duration | None = None, keep: bool = False
-    ) -> Leadership:
-        """Waits to become the leader, in the order of arrival; others then see ``value``.
-
-        ``timeout``: seconds to wait; 0 tries once.
-        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
-        """
-        operation = self._core.campaign(self.name, value, self._ttl, timeout)
-        leadership = Leadership(self._core, operation.wait())
-        return hand_over(leadership, self._core, call_site(), keep)
-
-    def run(self, job: Callable[[Leadership], T], *, value: str | bytes = "") -> T:
-        """Calls ``job(leadership)`` whenever this program becomes the leader, also after outages.
-
-        A thread cannot be interrupted, so ``job`` must return once ``leadership.lost`` is set, or
-        let a fenced write's ``LockLostError`` escape. The next campaign begins only then. If it
-        returns or raises while leading, this resigns and does the same.
-        Raises ``ClosedError`` once the client is closed.
-        """
-        while True:
-            leadership = self._campaign_through_outages(value)
-            is_lost = True
-            try:
-                with leadership:
-                    try:
-                        result: T = call_job(job, leadership)
-                    except LockLostError:
-                        # It may concern another lock. An empty fenced write tells.
-                        with suppress(QuorateError):
-                            leadership.txn()
-                            is_lost = False
-                        raise
-                    except Exception as error:
-                        if not leadership.is_lost:
-                            raise
-                        if not isinstance(error, QuorateError):
-                            notices.exception("the leader of %r failed after its loss", self.name)
-                        continue
-                    if not leadership.is_lost:
-                        return result
-            except LockLostError:
-                if not is_lost:
-                    raise
-
-    def _campaign_through_outages(self, value: str | bytes) -> Leadership:
-        delays = pauses()
-        while True:
-            try:
-                return self.campaign(value)
-            except QuorateError as error:
-                if not error.retryable:
-                    raise
-            time.sleep(next(delays))
-
-    def leader(self) -> Leader | None:
-        """Who leads now."""
-        return self._core.leader(self.name).wait()
-
-    def observe(self) -> Stream[Leader]:
-        """The leader there is, then every new leader and every new value."""
-        return Stream(self._core.observe(self.name))
-
-
 class Lease(Leased, _Renewed):
     """A lease, renewed in the background; keys put with it are deleted when it ends. Losing the
     last reference revokes it, with a ``DroppedHandleWarning``."""
@@ -376,8 +319,7 @@ class Registration(Registered, _Held):
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
         is up. One that is draining stays so. A call that hangs is waited for."""
-        arguments = (Stream(self._registration.checks(interval)), healthy)
-        threading.Thread(target=_answer, args=arguments, name="quorate-check", daemon=True).start()
+        check_on_thread(self._registration.checks(interval), healthy)
 
     def deregister(self) -> None:
         """Removes the instance; does nothing the second time."""
@@ -386,7 +328,12 @@ class Registration(Registered, _Held):
     _give_up = deregister
 
 
-def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], bool]) -> None:
+def check_on_thread(checks: _quorate.Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
+    arguments = (Stream(checks), healthy)
+    threading.Thread(target=_answer, args=arguments, name="quorate-check", daemon=True).start()
+
+
+def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
     # Only the end of the program, or a fork, fails it.
     with suppress(QuorateError):
         for question in questions:

@@ -1,0 +1,40 @@
+//! The limits of one acquisition.
+
+use antidote::Mutex;
+use pyo3::prelude::*;
+use quorate::lock::HoldLimits;
+
+use crate::arguments::{Seconds, duration};
+use crate::registration::Check;
+use crate::stream::Stream;
+
+/// A longest hold, health checks, and a way to stop.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct Limits(Mutex<HoldLimits>);
+
+impl Limits {
+    pub(crate) fn get(&self) -> HoldLimits {
+        self.0.lock().clone()
+    }
+}
+
+#[pymethods]
+impl Limits {
+    #[new]
+    fn new(max_hold: Option<Seconds>) -> PyResult<Self> {
+        Ok(Self(Mutex::new(match max_hold {
+            Some(max_hold) => HoldLimits::new().max_hold(duration(max_hold)?),
+            None => HoldLimits::new(),
+        })))
+    }
+
+    /// The health checks to run. They end with this object and its guard.
+    fn checks(&self, interval: Seconds) -> PyResult<Stream> {
+        Ok(Check::stream(self.0.lock().checks(duration(interval)?)))
+    }
+
+    /// Cancels the wait, or signals the loss to the holder.
+    fn stop(&self) {
+        self.0.lock().stop();
+    }
+}
