@@ -27,12 +27,14 @@ import { fromNative } from './errors.js';
 import { closed, opened } from './exit.js';
 import { LockGuard } from './guards.js';
 import { Lease } from './held.js';
-import type { Keeper } from './held.js';
+import { Keeper } from './keeper.js';
+import { startLimits } from './limits.js';
+import type { Limited } from './limits.js';
 import { call, native, run } from './native.js';
 import type { Timeout, Ttl, Waiting } from './native.js';
 import { Once } from './once.js';
 import type { Run } from './once.js';
-import { count, known, milliseconds } from './options.js';
+import { callable, count, known, milliseconds } from './options.js';
 import type { Duration } from './options.js';
 import { Picks, Service, wishes } from './pick.js';
 import type { Pick, PickOptions } from './pick.js';
@@ -176,11 +178,7 @@ export class Client implements AsyncDisposable {
   readonly #core: native.Core;
   readonly #picks: Picks;
   readonly #pick: (service: string) => number;
-  readonly #held = new Set<object>();
-  readonly #keeper: Keeper = {
-    keep: (handle) => this.#held.add(handle),
-    release: (handle) => this.#held.delete(handle),
-  };
+  readonly #keeper = new Keeper();
 
   /** Does not connect yet: see `connected`. `servers`: `host:port` of each server of one cluster, in
    * any order, as an array or separated by commas; by default `QUORATE_ENDPOINTS`, or else `127.0.0.1:2379`. */
@@ -215,19 +213,23 @@ export class Client implements AsyncDisposable {
     return this.#core.connectionState();
   }
 
-  /** Ends everything this client does for the program: instances are deregistered, locks released,
-   * iterators end. Afterwards every call fails with `ClosedError`. Withdrawn, it goes on in the
-   * background. */
+  /** Ends everything this client does for the program: instances are deregistered, and iterators end.
+   * Afterwards every call fails with `ClosedError`. Withdrawn, it goes on in the background.
+   *
+   * Every guard signals its loss. Those that the calling function has acquired are released. Any other passes
+   * on when it is released, when the process ends, or after its TTL. */
   async close(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
+    this.#keeper.closeFor(Client.prototype.close);
     // An aborted signal cancels only the wait.
     if (signal?.aborted) this.#core.close(undefined).catch(() => {});
     await run((cancel) => this.#core.close(cancel), signal);
-    this.#held.clear();
+    this.#keeper.clear();
     closed(this);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#keeper.closeFor(Client.prototype[Symbol.asyncDispose]);
     await this.close();
   }
 
@@ -330,32 +332,47 @@ export class Client implements AsyncDisposable {
   // Locks, elections, leases
 
   /** Waits for a lock, first come, first served, and takes it. */
-  async lock(name: string, options?: LockMode & Ttl & Timeout): Promise<LockGuard> {
-    const { shared, ttlMs, timeoutMs, signal } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal']);
+  async lock(name: string, options?: LockMode & Ttl & Timeout & Limited): Promise<LockGuard> {
+    const { shared, ttlMs, timeoutMs, limits, signal } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal', 'limits']);
     // `null` also selects the default.
     const lock = { name, shared, ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
-    return new LockGuard(await run((cancel) => this.#core.lock(lock, cancel), signal), this.#keeper);
+    const keeper = this.#keeper.forCallerOf(Client.prototype.lock);
+    return new LockGuard(await run((cancel) => this.#core.lock(lock, startLimits(limits), cancel), signal), keeper);
+  }
+
+  /** Calls `work` under the lock, unlocks when it has ended, and settles like it. A loss or `signal` aborts
+   * `guard.signal`. If `work` returns although the lock was lost, this rejects with `LockLostError`. */
+  async withLock<T>(
+    name: string,
+    work: (guard: LockGuard) => T,
+    options?: LockMode & Ttl & Timeout & Limited,
+  ): Promise<Awaited<T>> {
+    callable('work', work);
+    return (await this.lock(name, options)).unlockAfter(work, options?.signal);
   }
 
   /** Takes the lock if that needs no wait; otherwise rejects with `ConflictError`. */
-  async tryLock(name: string, options?: LockMode & Ttl): Promise<LockGuard> {
-    const { shared, ttlMs, signal } = known(options, ['shared', 'ttlMs', 'signal']);
+  async tryLock(name: string, options?: LockMode & Ttl & Limited): Promise<LockGuard> {
+    const { shared, ttlMs, limits, signal } = known(options, ['shared', 'ttlMs', 'signal', 'limits']);
     const lock = { name, shared, ttlMs: ttlMs ?? undefined };
-    return new LockGuard(await run((cancel) => this.#core.tryLock(lock, cancel), signal), this.#keeper);
+    const keeper = this.#keeper.forCallerOf(Client.prototype.tryLock);
+    return new LockGuard(await run((cancel) => this.#core.tryLock(lock, startLimits(limits), cancel), signal), keeper);
   }
 
   /** Waits for one of `limit` permits, in the order of arrival; `timeoutMs: 0` tries once. Rejects with
    * `ConflictError` while the semaphore is in use with another limit. */
-  async semaphore(name: string, limit: number | string, options?: Ttl & Timeout): Promise<LockGuard> {
-    const { ttlMs, timeoutMs, signal } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
+  async semaphore(name: string, limit: number | string, options?: Ttl & Timeout & Limited): Promise<LockGuard> {
+    const { ttlMs, timeoutMs, limits, signal } = known(options, ['ttlMs', 'timeoutMs', 'signal', 'limits']);
     const permit = { name, limit: count('limit', limit), ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
-    return new LockGuard(await run((cancel) => this.#core.lock(permit, cancel), signal), this.#keeper, 'a permit of');
+    const keeper = this.#keeper.forCallerOf(Client.prototype.semaphore);
+    const guard = await run((cancel) => this.#core.lock(permit, startLimits(limits), cancel), signal);
+    return new LockGuard(guard, keeper, 'a permit of');
   }
 
   /** An election, in which leadership outlives a program that vanishes by `ttlMs`. */
-  election(name: string, options?: { ttlMs?: Duration | undefined }): Election {
-    const { ttlMs } = known(options, ['ttlMs']);
-    return new Election(this.#core, this.#keeper, name, ttlMs);
+  election(name: string, options?: { ttlMs?: Duration | undefined } & Limited): Election {
+    const { ttlMs, limits } = known(options, ['ttlMs', 'limits']);
+    return new Election(this.#core, this.#keeper, name, ttlMs, limits);
   }
 
   /** Takes a lease of so many milliseconds, and renews it. */
@@ -391,9 +408,9 @@ export class Client implements AsyncDisposable {
 
   /** The run of a job for one scheduled time: a `Date`, or milliseconds since 1970. Every replica must
    * pass the same time, so pass that of the schedule, not `Date.now()`. */
-  once(name: string, scheduled: Date | number, options?: Omit<Ttl, 'signal'>): Once {
-    const { ttlMs } = known(options, ['ttlMs']);
-    return new Once(this.#core, this.#keeper, name, scheduled, ttlMs);
+  once(name: string, scheduled: Date | number, options?: Omit<Ttl, 'signal'> & Limited): Once {
+    const { ttlMs, limits } = known(options, ['ttlMs', 'limits']);
+    return new Once(this.#core, this.#keeper, name, scheduled, ttlMs, limits);
   }
 
   /** Calls `job` unless the run for that time is done, and resolves to whether it did. Waits while
@@ -402,10 +419,10 @@ export class Client implements AsyncDisposable {
     name: string,
     scheduled: Date | number,
     job: (run: Run) => unknown,
-    options?: Ttl & Timeout,
+    options?: Ttl & Timeout & Limited,
   ): Promise<boolean> {
-    const { ttlMs, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
-    return this.once(name, scheduled, { ttlMs }).run(job, wait);
+    const { ttlMs, limits, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal', 'limits']);
+    return this.once(name, scheduled, { ttlMs, limits }).run(job, wait);
   }
 
   /** The keys under `prefix`, kept current in memory; with the client's `cacheDir`, also on disk. Values

@@ -1,15 +1,19 @@
 /** Leader election. */
 
 import type { Leader } from '../native/index.js';
-import { causes, QuorateError } from './errors.js';
+import { causes, isOutage, QuorateError } from './errors.js';
 import { Leadership } from './guards.js';
-import type { Keeper } from './held.js';
+import type { Keeper } from './keeper.js';
+import { type HoldLimits, startLimits } from './limits.js';
 import { warn } from './logs.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, known } from './options.js';
 import { retry } from './retry.js';
 import { Stream } from './stream.js';
 import type { Bytes } from './txn.js';
+
+/** The longest pause between campaigns in an outage. Until the next one, the election may have no leader. */
+const MAX_PAUSE_MS = 2_000;
 
 /** The options of `Election.run`. */
 export interface LeadOptions extends Waiting {
@@ -22,36 +26,44 @@ export class Election {
   readonly #core: native.Core;
   readonly #keeper: Keeper;
   readonly #ttlMs: number | undefined;
+  readonly #limits: HoldLimits | undefined;
   readonly name: string;
 
   /** @internal */
-  constructor(core: native.Core, keeper: Keeper, name: string, ttlMs: number | undefined) {
+  constructor(core: native.Core, keeper: Keeper, name: string, ttlMs: number | undefined, limits?: HoldLimits) {
     this.#core = core;
     this.#keeper = keeper;
     this.name = name;
     this.#ttlMs = ttlMs;
+    this.#limits = limits;
   }
 
   /** Waits to become the leader, in the order of arrival; others then see `value`. */
   async campaign(value: Bytes, options?: Timeout): Promise<Leadership> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
+    const keeper = this.#keeper.forCallerOf(Election.prototype.campaign);
     const leadership = await run(
-      (cancel) => this.#core.campaign(this.name, value, this.#ttlMs, timeoutMs, cancel),
+      (cancel) => this.#core.campaign(this.name, value, this.#ttlMs, timeoutMs, startLimits(this.#limits), cancel),
       signal,
     );
-    return new Leadership(leadership, this.#keeper);
+    return new Leadership(leadership, keeper);
   }
 
   /**
    * Runs `work` while this program leads. On a loss it aborts `leadership.signal`, waits for `work` to end, and
-   * campaigns again, also through outages. When `work` returns or throws while still leading, it resigns and settles
-   * likewise. `signal` and closing the client stop `work` too, and then reject with `CancelledError` or `ClosedError`.
+   * campaigns again, also through outages, and when one of them fails a request of `work`. When `work` otherwise
+   * returns or throws while still leading, it resigns and settles likewise.
+   * `signal` and closing the client stop `work` too, and then reject with `CancelledError` or `ClosedError`.
    */
   async run<T>(work: (leadership: Leadership) => T, options?: LeadOptions): Promise<Awaited<T>> {
     const { value = '', signal } = known(options, ['value', 'signal']);
     callable('work', work);
     for (;;) {
-      const leadership = await retry(() => this.campaign(value, { signal }), { signal, ref: true });
+      const leadership = await retry(() => this.campaign(value, { signal }), {
+        signal,
+        ref: true,
+        maxPauseMs: MAX_PAUSE_MS,
+      });
       // This wait also keeps the process alive.
       leadership.waitLost({ signal }).catch((error) => leadership.interrupt(error));
       const isOver = (): boolean => leadership.isLost || signal?.aborted === true;
@@ -60,8 +72,12 @@ export class Election {
         const result = await work(leadership);
         if (!isOver()) return result;
       } catch (error) {
-        if (!isOver()) throw error;
-        if (!causes(error).some((cause) => cause instanceof QuorateError || cause.name === 'AbortError')) {
+        if (!isOver()) {
+          if (!causes(error).some(isOutage) || !leadership.hasMetOutage()) throw error;
+          warn(`the leader of "${this.name}" met an outage, and campaigns again: ${error}`);
+          // Stops the branches of the work that have not failed.
+          leadership.interrupt(error);
+        } else if (!causes(error).some((cause) => cause instanceof QuorateError || cause.name === 'AbortError')) {
           warn(`the leader of "${this.name}" failed while it was being stopped: ${error}`);
         }
       } finally {

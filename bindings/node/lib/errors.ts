@@ -108,6 +108,11 @@ export function causes(error: unknown): Error[] {
   return chain;
 }
 
+/** @internal Whether it is the error of a request that no server has completed. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof QuorateError && (error.code === 'unavailable' || error.code === 'timeout');
+}
+
 /** The error of our classes for one that the native addon threw. */
 export function fromNative(error: unknown, signal?: AbortSignal): unknown {
   if (!isError(error) || error instanceof QuorateError) return error;

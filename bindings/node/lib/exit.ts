@@ -10,14 +10,14 @@ const open = new Set<object>();
 /** Keeps a client, and with it what it holds, until it is closed or the process ends. */
 export function opened(client: object): void {
   open.add(client);
-  native.closeAtFatalSignals();
+  native.closeAtFatalSignals(isMainThread);
   // Jest gives each test file its own copy of this module, and a copy of `process` that emits nothing.
   const host: NodeJS.EventEmitter = runInThisContext('process');
   // A worker's clients are closed when its environment ends, also by `terminate()`.
   if (!isMainThread || host.listeners('exit').includes(native.shutDown)) return;
   host.once('exit', native.shutDown);
   // Node restores a signal's default action when its last listener goes.
-  host.on('removeListener', native.closeAtFatalSignals);
+  host.on('removeListener', () => native.closeAtFatalSignals(true));
 }
 
 /** It was closed. */

@@ -1,8 +1,9 @@
 /** Guards: handles that have a fencing token and offer fenced writes. */
 
 import type { PutResult, TxnResult } from '../native/index.js';
-import { LockLostError } from './errors.js';
-import { Held, type Keeper } from './held.js';
+import { isOutage, LockLostError } from './errors.js';
+import { Held } from './held.js';
+import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
 import { known } from './options.js';
 import { type RegisterOptions, type Registration, register } from './registration.js';
@@ -39,6 +40,16 @@ abstract class Fenced extends Held {
     return run((cancel) => this.#guard.txn(transaction(txn), cancel), signal);
   }
 
+  /** @internal */
+  override releaseAtClose(): void {
+    this.#guard.releaseAtClose();
+  }
+
+  /** @internal Whether a request of the client has failed for an outage since the grant. */
+  hasMetOutage(): boolean {
+    return this.#guard.hasMetOutage();
+  }
+
   protected override lostError(): LockLostError {
     return new LockLostError(`${this.#kind} "${this.#guard.name}" was lost`);
   }
@@ -61,6 +72,25 @@ export class LockGuard extends Fenced implements AsyncDisposable {
    * lost before. */
   async unlock(options?: Waiting): Promise<void> {
     await this.giveUp((cancel) => this.#guard.unlock(cancel), options);
+  }
+
+  /** @internal Calls `work`, and unlocks when it has ended. */
+  async unlockAfter<T>(work: (guard: this) => T, signal: AbortSignal | undefined): Promise<Awaited<T>> {
+    // This wait also keeps the process alive.
+    this.waitLost({ signal }).catch((error) => this.interrupt(error));
+    let result: Awaited<T>;
+    try {
+      result = await work(this);
+    } catch (error) {
+      // A failed unlock must not hide this error; the lease ends all the same.
+      await this.unlock().catch(() => {});
+      throw error;
+    }
+    await this.unlock().catch((error) => {
+      // The work was protected to its end, and the release continues in the background.
+      if (!isOutage(error)) throw error;
+    });
+    return result;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -3,6 +3,7 @@
 import { EventEmitter } from 'node:events';
 import { LockLostError, SessionExpiredError } from './errors.js';
 import type { LeaseInfo } from '../native/index.js';
+import type { Keeper } from './keeper.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { known } from './options.js';
@@ -23,12 +24,6 @@ export interface HeldEvents {
 interface Losable {
   isLost(): boolean;
   waitLost(timeoutMs: number | undefined, background: boolean, cancel?: native.Cancel): Promise<boolean>;
-}
-
-/** What keeps a handle although the program has no variable for it. */
-export interface Keeper {
-  keep(handle: object): void;
-  release(handle: object): void;
 }
 
 /**
@@ -78,6 +73,9 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
     if (signal?.aborted) begin(undefined).catch(() => {});
     await run(begin, signal);
   }
+
+  /** @internal Its owner is about to close the client. Only a guard needs to know. */
+  releaseAtClose(): void {}
 
   /** Tells whom it concerns. */
   protected abstract gone(): void;

@@ -47,6 +47,7 @@ export {
   UnimplementedError,
 } from './errors.js';
 export { Leadership, LockGuard } from './guards.js';
+export type { HoldLimits, Limited } from './limits.js';
 export { Lease } from './held.js';
 export type { HeldEvents, WaitingLost } from './held.js';
 export { setLogger } from './logs.js';

@@ -3,7 +3,8 @@
 import { isDate, isGeneratorObject } from 'node:util/types';
 import { InvalidArgumentError } from './errors.js';
 import { Finishable } from './guards.js';
-import type { Keeper } from './held.js';
+import type { Keeper } from './keeper.js';
+import { type HoldLimits, startLimits } from './limits.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, known } from './options.js';
 
@@ -13,10 +14,18 @@ export class Once {
   readonly #keeper: Keeper;
   readonly #scheduledMs: number;
   readonly #ttlMs: number | undefined;
+  readonly #limits: HoldLimits | undefined;
   readonly name: string;
 
   /** @internal */
-  constructor(core: native.Core, keeper: Keeper, name: string, scheduled: Date | number, ttlMs: number | undefined) {
+  constructor(
+    core: native.Core,
+    keeper: Keeper,
+    name: string,
+    scheduled: Date | number,
+    ttlMs: number | undefined,
+    limits?: HoldLimits,
+  ) {
     if (typeof scheduled !== 'number' && !isDate(scheduled)) {
       throw new InvalidArgumentError(
         `the scheduled time must be a Date or milliseconds since 1970, got ${typeof scheduled}`,
@@ -31,17 +40,20 @@ export class Once {
     this.name = name;
     this.#scheduledMs = Number(scheduled);
     this.#ttlMs = ttlMs;
+    this.#limits = limits;
   }
 
   /** Takes the run; `null` if it is done. Waits while another replica has it. Rejects with `OutOfRangeError`
    * if the time is older than the job's records. */
   async acquire(options?: Timeout): Promise<Run | null> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
+    const keeper = this.#keeper.forCallerOf(Once.prototype.acquire);
     const guard = await run(
-      (cancel) => this.#core.acquireRun(this.name, this.#scheduledMs, this.#ttlMs, timeoutMs, cancel),
+      (cancel) =>
+        this.#core.acquireRun(this.name, this.#scheduledMs, this.#ttlMs, timeoutMs, startLimits(this.#limits), cancel),
       signal,
     );
-    return guard ? new Run(guard, this.#keeper) : null;
+    return guard ? new Run(guard, keeper) : null;
   }
 
   /** Acquires the run and calls `job`, as the client's `runOnce` does. */

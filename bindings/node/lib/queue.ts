@@ -3,14 +3,15 @@
 import type { QueueItem, QueueStatus } from '../native/index.js';
 import { ClosedError } from './errors.js';
 import { Finishable } from './guards.js';
-import type { Keeper } from './held.js';
+import type { Keeper } from './keeper.js';
+import { type HoldLimits, type Limited, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, count, type Duration, known } from './options.js';
 import type { Bytes } from './txn.js';
 
-/** The settings of a queue. All but `ttlMs` are stored with it: a handle that leaves one out follows the stored
- * one, and the calls of a handle that contradicts one reject with `ConflictError`. */
-export interface QueueOptions {
+/** The settings of a queue. All but `ttlMs` and `limits` are stored with it: a handle that leaves one out follows the
+ * stored one, and the calls of a handle that contradicts one reject with `ConflictError`. */
+export interface QueueOptions extends Limited {
   /** A priority queue instead of a FIFO queue. */
   priority?: boolean | undefined;
   /** Milliseconds after which the item of a consumer that died comes back; 10,000 by default. */
@@ -41,11 +42,14 @@ export interface ItemOptions extends Waiting {
 export class Queue {
   readonly #queue: native.Queue;
   readonly #keeper: Keeper;
+  readonly #limits: HoldLimits | undefined;
   readonly name: string;
 
   /** @internal */
   constructor(core: native.Core, keeper: Keeper, name: string, options: QueueOptions | undefined) {
-    this.#queue = call(() => core.queue(name, known(options, SETTINGS)));
+    const { limits, ...settings } = known(options, [...SETTINGS, 'limits']);
+    this.#queue = call(() => core.queue(name, settings));
+    this.#limits = limits;
     this.#keeper = keeper;
     this.name = name;
   }
@@ -60,7 +64,9 @@ export class Queue {
   /** Waits for the next item and claims it. Rejects with `TimeoutError` after `timeoutMs`; 0 tries once. */
   async claim(options?: Timeout): Promise<Claim> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    return new Claim(await run((cancel) => this.#queue.claim(timeoutMs, cancel), signal), this.#keeper);
+    const keeper = this.#keeper.forCallerOf(Queue.prototype.claim);
+    const claimed = await run((cancel) => this.#queue.claim(timeoutMs, startLimits(this.#limits), cancel), signal);
+    return new Claim(claimed, keeper);
   }
 
   /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;

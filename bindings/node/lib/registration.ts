@@ -2,7 +2,7 @@
 
 import type { InstanceDescription, InstanceStatus, RemovalReason } from '../native/index.js';
 import { Kept } from './held.js';
-import type { Keeper } from './held.js';
+import type { Keeper } from './keeper.js';
 import { warn } from './logs.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
@@ -45,6 +45,16 @@ export async function passes(healthy: () => boolean | Promise<boolean>, timeoutM
   } catch {
     return false;
   }
+}
+
+/** @internal */
+export const CHECK_INTERVAL_MS = 3_000;
+
+/** @internal Calls `healthy` for each of the core's checks, in the background. */
+export function answer(checks: () => native.Stream, healthy: () => boolean | Promise<boolean>): void {
+  new Stream<native.Check>(call(checks), undefined).on('data', async (question) => {
+    question.report(await passes(healthy, question.patienceMs()));
+  });
 }
 
 /** What of a registered instance changes. */
@@ -105,12 +115,9 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
    * 2 s) make one down that is up; so does a blocked event loop. One that is draining stays so.
    */
   check(healthy: () => boolean | Promise<boolean>, options?: CheckOptions): void {
-    const { intervalMs = 3_000 } = known(options, ['intervalMs']);
+    const { intervalMs = CHECK_INTERVAL_MS } = known(options, ['intervalMs']);
     callable('health check', healthy);
-    const questions = call(() => this.#native.checks(intervalMs));
-    new Stream<native.Check>(questions, undefined).on('data', async (question) => {
-      question.report(await passes(healthy, question.patienceMs()));
-    });
+    answer(() => this.#native.checks(intervalMs), healthy);
   }
 
   /** Removes the instance; does nothing the second time. */

@@ -10,9 +10,9 @@ const MAX_PAUSE_MS = 10_000;
  * the pauses keep the process alive. */
 export async function retry<T>(
   attempt: () => Promise<T>,
-  options: { signal: AbortSignal | undefined; ref: boolean },
+  options: { signal: AbortSignal | undefined; ref: boolean; maxPauseMs?: number },
 ): Promise<T> {
-  for (let pause = MIN_PAUSE_MS; ; pause = Math.min(2 * pause, MAX_PAUSE_MS)) {
+  for (let pause = MIN_PAUSE_MS; ; pause = Math.min(2 * pause, options.maxPauseMs ?? MAX_PAUSE_MS)) {
     try {
       return await attempt();
     } catch (error) {

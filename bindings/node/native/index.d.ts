@@ -110,11 +110,11 @@ export declare class Core {
   /** The services of a namespace. */
   listServices(namespace?: string | undefined, cancel?: Cancel | undefined | null): Promise<Array<ServiceSummary>>
   /** Takes a lock or a permit, first come, first served. */
-  lock(lock: LockDescription, cancel?: Cancel | undefined | null): Promise<Guard>
+  lock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Takes a lock or a permit if that needs no wait. */
-  tryLock(lock: LockDescription, cancel?: Cancel | undefined | null): Promise<Guard>
+  tryLock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Waits to become the leader. */
-  campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Leadership>
+  campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Leadership>
   /** Who leads now. */
   leader(name: string, cancel?: Cancel | undefined | null): Promise<Leader | undefined | null>
   /** The leader there is, then every new leader and every new value. */
@@ -166,7 +166,7 @@ export declare class Core {
   /** Enters a double barrier. */
   enterBarrier(name: string, participants: number, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Acquires the run for a time in Unix milliseconds; gives nothing if that run is done. */
-  acquireRun(name: string, scheduledMs: number, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard | undefined | null>
+  acquireRun(name: string, scheduledMs: number, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard | undefined | null>
   /** Does not connect yet. */
   constructor(options: CoreOptions)
   /** Waits until a server answers. */
@@ -189,6 +189,10 @@ export declare class Guard {
   get key(): Buffer
   /** The fencing token. */
   get token(): number
+  /** Has the client's `close` release it. */
+  releaseAtClose(): void
+  /** Whether a request of the client has failed for an outage since the grant. */
+  hasMetOutage(): boolean
   /** Writes a key if this is still held. */
   put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
   /** Runs a transaction if this is still held. */
@@ -211,6 +215,10 @@ export declare class Leadership {
   get key(): Buffer
   /** The fencing token. */
   get token(): number
+  /** Has the client's `close` release it. */
+  releaseAtClose(): void
+  /** Whether a request of the client has failed for an outage since the grant. */
+  hasMetOutage(): boolean
   /** Writes a key if this is still held. */
   put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
   /** Runs a transaction if this is still held. */
@@ -241,6 +249,14 @@ export declare class Lease {
   get ttlMs(): number
 }
 
+/** A longest hold and health checks, for one call. */
+export declare class Limits {
+  /** Without health checks. */
+  constructor(maxHoldMs?: number | undefined | null)
+  /** The health checks to run. */
+  checks(intervalMs: number): Stream
+}
+
 /** The picks of one client: they are reported, and their instances read, here. */
 export declare class Picker {
   /** The instance at this place. */
@@ -266,7 +282,7 @@ export declare class Queue {
   /** Adds an item; gives `false` if its idempotency key was used before. */
   put(value: string | Uint8Array, item: ItemDescription, cancel?: Cancel | undefined | null): Promise<boolean>
   /** Waits for the next item and claims it. */
-  claim(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Claimed>
+  claim(timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Claimed>
   /** Opens a conditional queue. */
   release(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Counts the items and the waiting consumers. */
@@ -382,7 +398,7 @@ export interface Claimed {
  * Has each termination signal that nothing handles close all clients before it ends the process.
  * A later listener takes the signal over.
  */
-export declare function closeAtFatalSignals(): void
+export declare function closeAtFatalSignals(isMainThread: boolean): void
 
 /** One of the stable codes. */
 export interface CodeInfo {
@@ -1007,9 +1023,8 @@ export interface ServiceView {
 export declare function setLogger(logger: (records: LogRecord[]) => void, level: LogLevel): void
 
 /**
- * Ends everything, for the exit of the process: closes all clients, together within a second, so
- * that instances are deregistered and locks released at once, then ends the threads. Afterwards
- * no client can be used.
+ * Closes all clients within a second, for the `exit` event. Later listeners and worker threads may still work, so
+ * guards are released only in `exit(3)`, or when their environment ends.
  */
 export declare function shutDown(): void
 

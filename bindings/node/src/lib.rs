@@ -28,6 +28,7 @@ mod delivery;
 mod errors;
 mod held;
 mod json_rpc;
+mod limits;
 mod locks;
 mod logs;
 mod options;

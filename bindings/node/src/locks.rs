@@ -7,7 +7,7 @@ use napi::bindgen_prelude::{BigInt, BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::lock::{Fence, LockGuard};
-use quorate::{Error, ErrorCode, election, lease};
+use quorate::{Error, ErrorCode, Worker, election, lease};
 use quorate_bridge::Holding;
 
 use crate::arguments::{Bytes, Text, milliseconds};
@@ -35,12 +35,14 @@ macro_rules! fenced {
 
         impl $handle {
             pub(crate) fn new(env: &Env, held: $held) -> Result<Self> {
-                let lost = held.lost();
+                let (lost, fence) = (held.lost(), held.fence());
+                fence.set_worker(Some(Worker::current()));
+                fence.set_collectable();
                 Ok(Self {
                     name: held.name().to_owned(),
                     key: held.key().to_vec(),
                     token: held.token(),
-                    fence: held.fence(),
+                    fence,
                     holding: Holding::new(held, lost),
                     deliveries: Deliveries::of(env)?,
                 })
@@ -71,6 +73,18 @@ macro_rules! fenced {
             #[napi(getter)]
             pub fn token(&self) -> i64 {
                 self.token
+            }
+
+            /// Has the client's `close` release it.
+            #[napi]
+            pub fn release_at_close(&self) {
+                self.fence.release_at_close();
+            }
+
+            /// Whether a request of the client has failed for an outage since the grant.
+            #[napi]
+            pub fn has_met_outage(&self) -> bool {
+                self.fence.has_met_outage()
             }
 
             /// Writes a key if this is still held.

@@ -10,6 +10,7 @@ use quorate::{Error, queue};
 use crate::arguments::{Bytes, Text, count, milliseconds, sixteen_bits};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::Result;
+use crate::limits::{self, Limits};
 use crate::locks::Guard;
 use crate::values::{buffer, number};
 
@@ -207,12 +208,18 @@ impl Queue {
         &self,
         env: &'env Env,
         timeout_ms: Option<f64>,
+        limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Claimed<'env>>> {
+        let limits = limits::take(limits);
         let timeout = timeout_ms.map(milliseconds).transpose()?;
         self.run(env, cancel, |queue| async move {
             // An abort can still drop the result, which must not count as a delivery.
-            queue.claim(timeout).await.map(queue::Claim::undelivered)
+            queue
+                .limits(limits)
+                .claim(timeout)
+                .await
+                .map(queue::Claim::undelivered)
         })
     }
 

@@ -1,7 +1,9 @@
 //! The client's threads in this process, and their end.
 
 use napi_derive::napi;
+use quorate::Closing;
 use quorate_bridge::Runtimes;
+use quorate_bridge::polling::on_capable_thread;
 use tokio::runtime::Handle;
 
 use crate::errors::{Result, raise};
@@ -14,11 +16,14 @@ pub(crate) fn handle() -> Result<Handle> {
     RUNTIMES.handle().map_err(|error| raise(&error))
 }
 
-/// Ends everything, for the exit of the process: closes all clients, together within a second, so
-/// that instances are deregistered and locks released at once, then ends the threads. Afterwards
-/// no client can be used.
+/// Closes all clients within a second, for the `exit` event. Later listeners and worker threads may still work, so
+/// guards are released only in `exit(3)`, or when their environment ends.
 #[napi]
 pub fn shut_down() {
-    RUNTIMES.close_all();
-    RUNTIMES.shut_down();
+    extern "C" fn finish() {
+        on_capable_thread(|| RUNTIMES.finish_exit(&Closing::Ended));
+    }
+    // SAFETY: Node never unloads an addon of its main thread. If this fails, guards expire.
+    unsafe { libc::atexit(finish) };
+    RUNTIMES.begin_exit();
 }

@@ -2,7 +2,8 @@
 //!
 //! A JavaScript listener cannot do this: a busy event loop would become immune to Ctrl-C, and
 //! libraries such as signal-exit would take it for the program's own. The handler here blocks the
-//! thread that it interrupts, normally the main one, so that does not run on without its locks.
+//! thread that it interrupts, normally the main one, so that its guards can be released. Those of
+//! other threads, which run on meanwhile, expire.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -13,6 +14,7 @@ use std::{mem, process, ptr, thread};
 
 use libc::c_int;
 use napi_derive::napi;
+use quorate::{Closing, Worker};
 
 use crate::runtime::RUNTIMES;
 
@@ -30,10 +32,21 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// The process that has the closing thread, and the socket to that thread.
 static CLOSER: OnceLock<io::Result<(u32, UnixStream)>> = OnceLock::new();
 
+/// The main thread, as a signal handler and as guards identify it.
+static MAIN: OnceLock<(libc::pthread_t, Worker)> = OnceLock::new();
+
+fn current_thread() -> libc::pthread_t {
+    // SAFETY: it has no preconditions, and is async-signal-safe.
+    unsafe { libc::pthread_self() }
+}
+
 /// Has each termination signal that nothing handles close all clients before it ends the process.
 /// A later listener takes the signal over.
 #[napi]
-pub fn close_at_fatal_signals() {
+pub fn close_at_fatal_signals(is_main_thread: bool) {
+    if is_main_thread {
+        MAIN.get_or_init(|| (current_thread(), Worker::current()));
+    }
     // The kernel does not let these signals end process 1.
     if process::id() == 1 || CLOSER.get_or_init(start_closer).is_err() {
         return;
@@ -60,7 +73,13 @@ fn start_closer() -> io::Result<(u32, UnixStream)> {
     handler.set_read_timeout(Some(TIMEOUT))?;
     let thread = thread::Builder::new().name("quorate-signals".into());
     // Dropping its socket wakes the handler.
-    thread.spawn(move || closer.read_exact(&mut [0]).map(|()| RUNTIMES.close_all()))?;
+    thread.spawn(move || {
+        let mut is_main = [0];
+        if closer.read_exact(&mut is_main).is_ok() {
+            let blocked = MAIN.get().filter(|_| is_main == [1]);
+            RUNTIMES.close_all(&Closing::By(blocked.map(|(_, worker)| worker.clone())));
+        }
+    })?;
     Ok((process::id(), handler))
 }
 
@@ -75,8 +94,9 @@ extern "C" fn handle(signal: c_int) {
         && *owner == process::id()
     {
         let mut socket: &UnixStream = socket;
+        let is_main = MAIN.get().is_some_and(|main| main.0 == current_thread());
         let _ = socket
-            .write_all(&[0])
+            .write_all(&[u8::from(is_main)])
             .and_then(|()| socket.read_exact(&mut [0]));
     }
     let entry = SIGNALS.iter().find(|(number, _)| *number == signal);

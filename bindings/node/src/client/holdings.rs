@@ -10,6 +10,7 @@ use super::Core;
 use crate::arguments::{Bytes, Text, count, lease_id, milliseconds};
 use crate::delivery::Cancel;
 use crate::errors::Result;
+use crate::limits::{self, Limits};
 use crate::locks::{Guard, Leadership, Lease};
 use crate::stream::Stream;
 use crate::values::{Leader, LeaseInfo};
@@ -57,9 +58,10 @@ impl Core {
         &self,
         env: &'env Env,
         lock: LockDescription,
+        limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
-        let request = lock.request(&self.client)?;
+        let request = lock.request(&self.client)?.limits(limits::take(limits));
         self.run(env, cancel, |_| request.acquire())
     }
 
@@ -69,14 +71,16 @@ impl Core {
         &self,
         env: &'env Env,
         lock: LockDescription,
+        limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
-        let request = lock.request(&self.client)?;
+        let request = lock.request(&self.client)?.limits(limits::take(limits));
         self.run(env, cancel, |_| request.try_acquire())
     }
 
     /// Waits to become the leader.
     #[napi]
+    #[allow(clippy::too_many_arguments)]
     pub fn campaign<'env>(
         &self,
         env: &'env Env,
@@ -84,9 +88,10 @@ impl Core {
         #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
         ttl_ms: Option<f64>,
         timeout_ms: Option<f64>,
+        limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Leadership>> {
-        let mut election = self.client.election(name.0);
+        let mut election = self.client.election(name.0).limits(limits::take(limits));
         if let Some(ttl) = ttl_ms {
             election = election.ttl(milliseconds(ttl)?);
         }

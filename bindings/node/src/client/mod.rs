@@ -15,7 +15,7 @@ use std::rc::Rc;
 use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
-use quorate::{Client, Error};
+use quorate::{Client, Closing, Error};
 use quorate_bridge::ClientId;
 
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending};
@@ -94,7 +94,7 @@ impl Core {
         let (id, client) = (self.id, self.client.clone());
         // A task of its own, so that cancelling the call does not stop it.
         let closing = crate::runtime::handle()?.spawn(async move {
-            client.close().await;
+            client.close_as(Closing::By(None)).await;
             RUNTIMES.forget(id);
         });
         self.run(env, cancel, move |_| async move {

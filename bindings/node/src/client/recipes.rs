@@ -14,6 +14,7 @@ use crate::arguments::{Text, count, milliseconds};
 use crate::config::Config;
 use crate::delivery::Cancel;
 use crate::errors::{Result, invalid, raise};
+use crate::limits::{self, Limits};
 use crate::locks::Guard;
 use crate::queue::{Queue, QueueSettings};
 
@@ -132,6 +133,7 @@ impl Core {
 
     /// Acquires the run for a time in Unix milliseconds; gives nothing if that run is done.
     #[napi]
+    #[allow(clippy::too_many_arguments)]
     pub fn acquire_run<'env>(
         &self,
         env: &'env Env,
@@ -139,6 +141,7 @@ impl Core {
         scheduled_ms: f64,
         ttl_ms: Option<f64>,
         timeout_ms: Option<f64>,
+        limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Option<Guard>>> {
         let scheduled = milliseconds(scheduled_ms).ok();
@@ -148,7 +151,10 @@ impl Core {
                 "the scheduled time must be a valid Date or milliseconds since 1970, got {scheduled_ms}"
             ))
         })?;
-        let mut once = self.client.once(name.0, scheduled);
+        let mut once = self
+            .client
+            .once(name.0, scheduled)
+            .limits(limits::take(limits));
         if let Some(ttl) = ttl_ms {
             once = once.ttl(milliseconds(ttl)?);
         }
