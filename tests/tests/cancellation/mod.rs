@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate::kv::RangeOptions;
+use quorate::lock::HoldLimits;
 use quorate::{Client, Error, ErrorCode};
 use quorate_proto::etcdserverpb::LeaseLeasesRequest;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
@@ -317,8 +318,12 @@ async fn a_client_closed_at_any_answer_leaves_nothing() -> Result<()> {
             scene.proxy.release();
             closing.await?;
             let place = || format!("{name}, closed after answer {pieces}");
+            if let Some(held) = held {
+                // Another task has closed the client, so this one may still be working.
+                ensure!(scene.counts().await? == (1, 1), "{}", place());
+                drop(held);
+            }
             scene.until_in_line(0).await.with_context(place)?;
-            drop(held);
             if done {
                 break;
             }
@@ -326,4 +331,24 @@ async fn a_client_closed_at_any_answer_leaves_nothing() -> Result<()> {
         ensure!(done, "{name} is never done");
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_health_check_ends_a_wait_but_only_signals_a_holder() -> Result<()> {
+    let mut scene = Scene::new().await?;
+    let (health, is_healthy) = tokio::sync::watch::channel(true);
+    let check = move || std::future::ready(*is_healthy.borrow());
+    let limits = HoldLimits::new().check(Duration::from_millis(10), check);
+    let request = scene.client.lock("l").ttl(TTL).limits(limits);
+    let guard = request.clone().acquire().await?;
+    let waiting = tokio::spawn(request.acquire());
+    scene.until_in_line(2).await?;
+    health.send(false)?;
+    timeout(PATIENCE, guard.lost()).await?;
+    scene.until_in_line(1).await?;
+    ensure!(scene.other.get(guard.key()).await?.is_some());
+    ensure!(guard.unlock().await.map_err(|error| error.code()) == Err(ErrorCode::LockLost));
+    scene.until_in_line(0).await?;
+    health.send(true)?;
+    Ok(timeout(PATIENCE, waiting).await???.unlock().await?)
 }

@@ -39,3 +39,7 @@ export async function configuration(client: Client): Promise<void> {
   const rejection: ConfigRejection | null = typed.rejection;
   console.log(bytes, freshness.error?.code, rejection?.key);
 }
+
+export function limited(client: Client): Promise<number> {
+  return client.withLock('ledger', async (guard) => guard.token, { limits: { maxHoldMs: '1m', healthy: () => true } });
+}
