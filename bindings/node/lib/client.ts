@@ -340,15 +340,15 @@ export class Client implements AsyncDisposable {
     return new LockGuard(await run((cancel) => this.#core.lock(lock, startLimits(limits), cancel), signal), keeper);
   }
 
-  /** Calls `work` under the lock, unlocks when it has ended, and settles like it. A loss or `signal` aborts
-   * `guard.signal`. If `work` returns although the lock was lost, this rejects with `LockLostError`. */
+  /** Calls `work` under the lock, unlocks when it has ended, and settles like it. A loss aborts `guard.signal`, and
+   * this rejects with `LockLostError` even if `work` returns. `timeoutMs` and `signal` apply only to the wait. */
   async withLock<T>(
     name: string,
     work: (guard: LockGuard) => T,
     options?: LockMode & Ttl & Timeout & Limited,
   ): Promise<Awaited<T>> {
     callable('work', work);
-    return (await this.lock(name, options)).unlockAfter(work, options?.signal);
+    return (await this.lock(name, options)).unlockAfter(work);
   }
 
   /** Takes the lock if that needs no wait; otherwise rejects with `ConflictError`. */

@@ -1,7 +1,7 @@
 /** Guards: handles that have a fencing token and offer fenced writes. */
 
 import type { PutResult, TxnResult } from '../native/index.js';
-import { isOutage, LockLostError } from './errors.js';
+import { causes, isOutage, LockLostError } from './errors.js';
 import { Held } from './held.js';
 import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
@@ -75,16 +75,17 @@ export class LockGuard extends Fenced implements AsyncDisposable {
   }
 
   /** @internal Calls `work`, and unlocks when it has ended. */
-  async unlockAfter<T>(work: (guard: this) => T, signal: AbortSignal | undefined): Promise<Awaited<T>> {
-    // This wait also keeps the process alive.
-    this.waitLost({ signal }).catch((error) => this.interrupt(error));
+  async unlockAfter<T>(work: (guard: this) => T): Promise<Awaited<T>> {
+    // This wait keeps the process alive.
+    this.waitLost().catch(() => {});
     let result: Awaited<T>;
     try {
       result = await work(this);
     } catch (error) {
       // A failed unlock must not hide this error; the lease ends all the same.
       await this.unlock().catch(() => {});
-      throw error;
+      // A call that `signal` has aborted reports the loss only as its cause.
+      throw this.isLost && causes(error).includes(this.signal.reason) ? this.signal.reason : error;
     }
     await this.unlock().catch((error) => {
       // The work was protected to its end, and the release continues in the background.

@@ -54,7 +54,7 @@ test('a later exit listener still has the lock, which the exit then releases', a
 });
 
 test('withLock settles like its function, and reports a loss', async () => {
-  const [lock, controller] = [name(), new AbortController()];
+  const lock = name();
   assert.equal(await client.withLock(lock, () => isHeld(lock)), true);
   await assert.rejects(
     client.withLock(lock, () => Promise.reject(new Error('intended'))),
@@ -62,8 +62,8 @@ test('withLock settles like its function, and reports a loss', async () => {
   );
   const lose = (guard) => Promise.all([once(guard.signal, 'abort'), client.delete(guard.key)]);
   await assert.rejects(client.withLock(lock, lose), { code: 'lock_lost' });
-  const stop = (guard) => Promise.all([once(guard.signal, 'abort'), controller.abort()]).then(() => isHeld(lock));
-  assert.equal(await client.withLock(lock, stop, { signal: controller.signal }), true);
+  const write = (guard) => lose(guard).then(() => guard.put(lock, '', { signal: guard.signal }));
+  await assert.rejects(client.withLock(lock, write), { code: 'lock_lost' });
   assert.equal(await isHeld(lock), false);
 });
 

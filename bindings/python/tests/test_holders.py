@@ -117,6 +117,12 @@ def test_the_longest_hold_signals_the_loss_before_anything_is_released(client, n
     until("it is released", lambda: not client.get(guard.key))
 
 
+def test_a_job_that_returns_on_its_loss_is_not_done(client, name):
+    with pytest.raises(LockLostError):
+        client.run_once(name, 1.8e9, lambda run: run.lost.wait(30), limits=quorate.HoldLimits(max_hold="10ms"))
+    assert client.run_once(name, 1.8e9, lambda _: None)
+
+
 def test_a_blocked_event_loop_is_replaced(server, client, name):
     async def main():
         limits = quorate.HoldLimits(healthy=lambda: True, interval=0.01)
@@ -160,6 +166,8 @@ def test_cancel_stops_the_leader_and_the_candidate(client, name):
         for running in [pool.submit(election.run, job) for _ in range(2)]:
             assert isinstance(running.exception(), quorate.CancelledError)
     assert seen == [(True, True)]
+    with pytest.raises(quorate.CancelledError):
+        election.campaign("")
     until_free(client, name)
 
 
@@ -200,7 +208,7 @@ def test_a_cancelled_block_leaves_the_lock_to_its_thread(server, client, name):
     began, finish = threading.Event(), threading.Event()
 
     async def block():
-        async with AsyncClient(server.client).lock(name, ttl=600):
+        async with AsyncClient(server.client) as holder, holder.lock(name, ttl=600):
             await asyncio.to_thread(lambda: (began.set(), finish.wait(30)))
 
     async def main():

@@ -243,6 +243,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
         if late and (has_failed or not self._completes):
             is_lost = is_lost or (error is None and self.is_lost)
             self._late_calls = tuple(late)
+            self._workers.disown()
             self._fence.abandon()
             # A cancelled release takes effect in the background, and needs no event loop.
             after(late, lambda: self._release().cancel())

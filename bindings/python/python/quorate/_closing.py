@@ -59,6 +59,10 @@ class Workers:
     def belong_to(self, core: _quorate.Core) -> None:
         _clients[self] = core
 
+    def disown(self) -> None:
+        """Work has outlived its block, so no caller of ``close`` owns the guard."""
+        _clients.pop(self, None)
+
     def are_only(self, closer: object) -> bool:
         # A task often ends by passing its guard on, as in ``wait_for(lock.acquire(), 5)``.
         if self._began_in_task and closer not in self._all:
@@ -85,7 +89,7 @@ def _is_in_signal_handler() -> bool:
 def close(core: _quorate.Core) -> _quorate.Operation[None]:
     """The operation of both clients' ``close``."""
     if core.has_guards():
-        guards = [workers for ref in _clients.keyrefs() if (workers := ref()) and _clients[workers] is core]
+        guards = [workers for ref in _clients.keyrefs() if (workers := ref()) and _clients.get(workers) is core]
         own = [workers for workers in guards if workers.are_only(_current())]
         if own and _is_in_signal_handler():
             own = []

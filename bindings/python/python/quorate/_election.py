@@ -43,14 +43,14 @@ class _BaseElection:
         self._ttl = ttl
         self._limits = limits
         self._is_cancelled = False
-        #: Those of each call of ``run`` in progress.
+        #: Those of each call of ``run`` or ``campaign`` in progress.
         self._running: set[_quorate.Limits] = set()
         self.name = name
 
     def cancel(self) -> None:
-        """Stops every ``run`` of this object, also later ones, and leaves the client open. A job that leads sees a
-        loss, but keeps the leadership until it ends. ``run`` then raises ``quorate.CancelledError``. This never
-        waits, so any thread and a signal handler can call it."""
+        """Makes every ``run`` and ``campaign`` of this object raise ``quorate.CancelledError``, also later ones, and
+        leaves the client open. The job of a ``run`` first sees a loss, and no other leader starts until it has ended.
+        This never waits, so any thread and a signal handler can call it."""
         self._is_cancelled = True
         for limits in self._running.copy():
             limits.stop()
@@ -86,7 +86,8 @@ class Election(_BaseElection):
         ``timeout``: seconds to wait; 0 tries once.
         ``keep``: lead without a variable, until ``resign()`` or the client is closed.
         """
-        return self._campaign(value, start_limits(self._limits, check_on_thread), timeout, keep)
+        with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
+            return self._campaign(value, limits, timeout, keep)
 
     def _campaign(
         self, value: str | bytes, limits: _quorate.Limits, timeout: Duration | None = None, keep: bool = False
@@ -162,8 +163,8 @@ class AsyncElection(_BaseElection):
         site = call_site()
 
         async def make() -> AsyncLeadership:
-            limits = start_limits(self._limits, check_in_task)
-            return hand_over(await self._campaign(value, limits, timeout, cancel_on_loss), self._core, site, keep)
+            with self._cancellable(start_limits(self._limits, check_in_task)) as limits:
+                return hand_over(await self._campaign(value, limits, timeout, cancel_on_loss), self._core, site, keep)
 
         return Entering(make)
 
