@@ -34,8 +34,10 @@
  * - Fork. In a child process everything made before the fork answers QUORATE_FORKED and may be
  *   freed, which does nothing to the parent's; open a new client there.
  * - Exit. exit(), and return from main, closes the clients that are still open, within about one
- *   second, so that instances and locks go at once. _exit(), abort() and signals that are not handled
- *   do not: then they go by their time to live. The library stays loaded after dlclose().
+ *   second: instances go at once, and locks are lost. Locks stay renewed until the program's exit
+ *   handlers and C++ destructors have run, and are then treated as if the exiting thread had called
+ *   quorate_client_close(). After _exit(), abort() or a signal that is not handled, everything goes by
+ *   its time to live. The library stays loaded after dlclose().
  */
 
 #ifndef QUORATE_H
@@ -276,7 +278,7 @@ enum quorate_event_kind_t
    */
   QUORATE_EVENT_END = 7,
   /**
-   * A registered instance is to be checked: answer with quorate_registration_report().
+   * A health check is due: respond with quorate_registration_report() or quorate_hold_check_report().
    */
   QUORATE_EVENT_CHECK = 8,
   /**
@@ -815,6 +817,11 @@ typedef struct quorate_client_t quorate_client_t;
 typedef struct quorate_config_t quorate_config_t;
 
 /**
+ * A health check for any number of locks, permits, leaderships, claims and runs.
+ */
+typedef struct quorate_hold_check_t quorate_hold_check_t;
+
+/**
  * Leadership that is held, renewed in the background until it is resigned or freed.
  */
 typedef struct quorate_leadership_t quorate_leadership_t;
@@ -998,6 +1005,7 @@ typedef struct quorate_verdict_t {
 
 /**
  * How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
+ * Barriers and double barriers use only `ttl_ms`.
  */
 typedef struct quorate_hold_options_t {
   /**
@@ -1009,6 +1017,15 @@ typedef struct quorate_hold_options_t {
    * may raise it. Default: 10000.
    */
   int64_t ttl_ms;
+  /**
+   * The longest hold: the lock is lost this long after it was granted, and passes on when it is
+   * unlocked or freed, or a TTL later. Default: 0, no limit.
+   */
+  int64_t max_hold_ms;
+  /**
+   * A health check whose failure has the same effect. Default: NULL.
+   */
+  const struct quorate_hold_check_t *check;
 } quorate_hold_options_t;
 
 /**
@@ -2272,9 +2289,9 @@ typedef struct quorate_watch_options_t {
 } quorate_watch_options_t;
 
 /**
- * A work queue's settings. All but `ttl_ms` are stored with the queue: a handle that leaves one
- * unset follows the stored value, and one with another value gets QUORATE_CONFLICT. A queue with
- * conditions hands out items once any of them has been met.
+ * A work queue's settings. All but `ttl_ms`, `max_hold_ms` and `check` are stored with the queue: a
+ * handle that leaves one unset follows the stored value, and one with another value gets
+ * QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
  * Initialise it with quorate_work_queue_options_init().
  */
 typedef struct quorate_work_queue_options_t {
@@ -2307,6 +2324,15 @@ typedef struct quorate_work_queue_options_t {
    * Not 0 for a priority queue. A new queue is FIFO otherwise.
    */
   int32_t priority;
+  /**
+   * The longest hold: a claim is lost this long after it was granted, and passes on when it is
+   * unlocked or freed, or a TTL later. Default: 0, no limit.
+   */
+  int64_t max_hold_ms;
+  /**
+   * A health check whose failure has the same effect. Default: NULL.
+   */
+  const struct quorate_hold_check_t *check;
 } quorate_work_queue_options_t;
 
 /**
@@ -2717,10 +2743,14 @@ int32_t quorate_client_connection_state(const struct quorate_client_t *client);
 
 /**
  * Ends everything this client does for the program, at most within `timeout_ms` and the request
- * timeout: instances are deregistered, locks and leaderships given up, leases revoked, watches
- * ended. Afterwards every call on it and on what was made with it answers QUORATE_CLOSED. The
- * handles still have to be freed, in any order. If the time is up or the call is cancelled the
- * client goes on closing in the background.
+ * timeout: instances are deregistered, leases revoked, watches ended. Afterwards calls on it and on
+ * its handles return QUORATE_CLOSED. The handles still have to be freed, in any order. If the time is
+ * up or the call is cancelled the client goes on closing in the background.
+ *
+ * Every lock and leadership is lost. It is also released if a blocking call acquired it, and all other
+ * threads that acquired it, checked or awaited its loss, or wrote through it have ended. Otherwise work
+ * may still run under it: it passes on when it is unlocked (with QUORATE_LOCK_LOST) or freed, or after
+ * its TTL.
  *
  * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_FORKED.
  */
@@ -3206,6 +3236,36 @@ quorate_code_t quorate_leadership_register(const struct quorate_leadership_t *le
                                            struct quorate_error_t **error);
 
 /**
+ * Makes a health check for the option `check`. An acquisition with that option puts a
+ * QUORATE_EVENT_CHECK with `user_data` into the queue before it waits, and `interval_ms` (10 ms to
+ * 1 h) after each quorate_hold_check_report(), until its lock ends. For a blocking acquisition, another
+ * thread must read the queue: see quorate_queue_dispatch(). Free the check with
+ * quorate_hold_check_free().
+ *
+ * No report within the interval (at least 2 s) counts as unhealthy. An unhealthy holder loses its lock,
+ * a waiter leaves the wait queue until it is healthy, and a call that does not wait fails with
+ * QUORATE_FAILED_PRECONDITION.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED. An interval out of range fails the acquisition.
+ */
+quorate_code_t quorate_hold_check_open(int64_t interval_ms,
+                                       struct quorate_queue_t *queue,
+                                       void *user_data,
+                                       struct quorate_hold_check_t **check,
+                                       struct quorate_error_t **error);
+
+/**
+ * Responds to the check's outstanding QUORATE_EVENT_CHECK events, if there are any. Never waits.
+ */
+void quorate_hold_check_report(struct quorate_hold_check_t *check, bool healthy);
+
+/**
+ * Frees a check and sets the program's pointer to NULL. Locks that still use it become unhealthy, as
+ * they do when its queue is closed. Does nothing with NULL.
+ */
+void quorate_hold_check_free(struct quorate_hold_check_t **check);
+
+/**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
  */
 void quorate_put_options_init(struct quorate_put_options_t *options, size_t struct_size);
@@ -3503,8 +3563,9 @@ const char *quorate_lock_key(const struct quorate_lock_t *lock, size_t *size);
 int64_t quorate_lock_token(const struct quorate_lock_t *lock);
 
 /**
- * Whether the lock is lost: it could not be renewed in time, or somebody else ended it. `false` is
- * a snapshot, not a promise: see quorate_lock_token(). `true` for no lock and in a forked child.
+ * Whether the lock is lost: it could not be renewed in time, somebody else ended it, it exceeded a
+ * limit, or its client was closed. `false` is a snapshot, not a promise: see quorate_lock_token().
+ * `true` for no lock and in a forked child.
  */
 bool quorate_lock_is_lost(const struct quorate_lock_t *lock);
 
@@ -3666,6 +3727,29 @@ int32_t quorate_http_outcome(int32_t status,
  * As quorate_http_outcome(), for a gRPC status code and the trailer `grpc-retry-pushback-ms`.
  */
 int32_t quorate_grpc_outcome(int32_t code, const char *pushback, int64_t *retry_after_ms);
+
+/**
+ * Declares that the lock's work will have ended when its client is closed or the process has run its
+ * exit handlers. Both then release it, whichever threads or operations have used it. Does nothing with
+ * NULL.
+ */
+void quorate_lock_release_at_close(const struct quorate_lock_t *lock);
+
+/**
+ * As quorate_lock_release_at_close(), for leadership.
+ */
+void quorate_leadership_release_at_close(const struct quorate_leadership_t *leadership);
+
+/**
+ * As quorate_lock_free(), for a caller that cannot know whether the work has ended, such as a garbage
+ * collector. A lock that was not unlocked is lost, and passes on after its TTL.
+ */
+void quorate_lock_abandon(struct quorate_lock_t **lock);
+
+/**
+ * As quorate_lock_abandon(), for leadership.
+ */
+void quorate_leadership_abandon(struct quorate_leadership_t **leadership);
 
 /**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.

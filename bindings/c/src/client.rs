@@ -5,7 +5,7 @@ use std::ptr;
 use std::sync::Arc;
 
 use bumpalo::Bump;
-use quorate::{Client, Error, ServerStatus};
+use quorate::{Client, Closing, Error, ServerStatus, Worker};
 use quorate_bridge::Inherited;
 use quorate_bridge::polling::on_capable_thread;
 
@@ -59,7 +59,7 @@ pub unsafe extern "C" fn quorate_client_open(
                 let _inside = runtime.enter();
                 builder.build()
             })?);
-            runtime::close_at_exit(&made);
+            runtime::close_at_exit(&made)?;
             place.put(give(Inherited::new(made)));
             Ok(())
         })
@@ -117,10 +117,14 @@ pub unsafe extern "C" fn quorate_client_connection_state(client: *const quorate_
 }
 
 /// Ends everything this client does for the program, at most within `timeout_ms` and the request
-/// timeout: instances are deregistered, locks and leaderships given up, leases revoked, watches
-/// ended. Afterwards every call on it and on what was made with it answers QUORATE_CLOSED. The
-/// handles still have to be freed, in any order. If the time is up or the call is cancelled the
-/// client goes on closing in the background.
+/// timeout: instances are deregistered, leases revoked, watches ended. Afterwards calls on it and on
+/// its handles return QUORATE_CLOSED. The handles still have to be freed, in any order. If the time is
+/// up or the call is cancelled the client goes on closing in the background.
+///
+/// Every lock and leadership is lost. It is also released if a blocking call acquired it, and all other
+/// threads that acquired it, checked or awaited its loss, or wrote through it have ended. Otherwise work
+/// may still run under it: it passes on when it is unlocked (with QUORATE_LOCK_LOST) or freed, or after
+/// its TTL.
 ///
 /// Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_FORKED.
 #[unsafe(no_mangle)]
@@ -135,8 +139,9 @@ pub unsafe extern "C" fn quorate_client_close(
         entry(error, || {
             let client = Arc::clone(self::client(client)?);
             let close = || {
+                let how = Closing::By(Some(Worker::current()));
                 // A task of its own, so that a timeout or a cancellation ends only the wait.
-                let closing = runtime::handle()?.spawn(async move { client.close().await });
+                let closing = runtime::handle()?.spawn(async move { client.close_as(how).await });
                 Ok(async move {
                     let _ = closing.await;
                     Ok(())

@@ -6,9 +6,8 @@ use std::ptr;
 use bumpalo::Bump;
 use futures::FutureExt;
 use quorate::election::{Leader, Leadership};
-use quorate::lock::Fence;
 use quorate::{Error, ErrorCode};
-use quorate_bridge::{Holding, Inherited};
+use quorate_bridge::Holding;
 
 use crate::arguments::{bytes, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
@@ -18,6 +17,7 @@ use crate::handle::{borrow, give, opaque, take};
 use crate::lock::{self, quorate_hold_options_t};
 use crate::memory;
 use crate::operation::{begin_and_complete, complete};
+use crate::ownership::{TrackedFence, acquirer};
 use crate::queue::quorate_queue_t;
 use crate::registration::c_text;
 use crate::watch::quorate_watch_t;
@@ -29,8 +29,8 @@ pub struct quorate_leadership_t {
 opaque!(quorate_leadership_t, State, "leadership", b"QUleader");
 
 pub(crate) struct State {
-    holding: Holding<Leadership>,
-    pub(crate) fence: Inherited<Fence>,
+    pub(crate) holding: Holding<Leadership>,
+    pub(crate) fence: TrackedFence,
     name: CString,
     key: Vec<u8>,
     token: i64,
@@ -60,17 +60,21 @@ pub unsafe extern "C" fn quorate_campaign(
             let client = self::client(client)?;
             let name = text(election, "election")?;
             let value = bytes(value, value_size, "value")?.to_vec();
-            let mut election = client.election(name).ttl(lock::ttl(options)?);
+            let mut election = client
+                .election(name)
+                .ttl(lock::ttl(options)?)
+                .limits(lock::limits(options)?);
             if let Some(timeout) = timeout(timeout_ms) {
                 election = election.timeout(timeout);
             }
             // The election keeps the time, as it also withdraws.
             let work = async move { election.campaign(value).await };
             let name = c_text(name);
+            let worker = acquirer(cancel);
             complete(work, -1, cancel, |leads| {
                 let lost = leads.lost();
                 place.put(give(State {
-                    fence: Inherited::new(leads.fence()),
+                    fence: TrackedFence::new(leads.fence(), worker),
                     name,
                     key: [leads.key(), b"\0"].concat(),
                     token: leads.token(),
@@ -123,7 +127,7 @@ pub unsafe extern "C" fn quorate_leadership_is_lost(
         // SAFETY: as the crate's page asks of every caller.
         let state = unsafe { borrow(leadership) };
         state
-            .and_then(|state| state.holding.is_lost())
+            .and_then(|state| state.fence.enter().and(state.holding.is_lost()))
             .unwrap_or(true)
     })
 }
@@ -143,7 +147,9 @@ pub unsafe extern "C" fn quorate_leadership_wait_lost(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            lock::wait_lost(&borrow(leadership)?.holding, timeout_ms, cancel, lost)
+            let state = borrow(leadership)?;
+            state.fence.enter()?;
+            lock::wait_lost(&state.holding, timeout_ms, cancel, lost)
         })
     }
 }
@@ -186,6 +192,7 @@ pub unsafe extern "C" fn quorate_leadership_proclaim(
         entry(error, || {
             let state = borrow(leadership)?;
             let value = bytes(value, value_size, "value")?.to_vec();
+            state.fence.enter()?;
             let name = state.name.clone();
             let proclaim = state.holding.using(
                 |leads| leads.proclaim(value).boxed(),

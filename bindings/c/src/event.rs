@@ -53,7 +53,7 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_LOG = 6,
     /// Nothing more comes from this watch: see `error`. NULL if its client was closed.
     QUORATE_EVENT_END = 7,
-    /// A registered instance is to be checked: answer with quorate_registration_report().
+    /// A health check is due: respond with quorate_registration_report() or quorate_hold_check_report().
     QUORATE_EVENT_CHECK = 8,
     /// A configuration that is watched: see `config`.
     QUORATE_EVENT_CONFIG = 9,

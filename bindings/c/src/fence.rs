@@ -93,7 +93,7 @@ pub unsafe extern "C" fn quorate_lock_put(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence.get());
+            let fence = borrow(lock).and_then(|state| state.fence.enter());
             put(
                 fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
             )
@@ -117,7 +117,7 @@ pub unsafe extern "C" fn quorate_lock_txn(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence.get());
+            let fence = borrow(lock).and_then(|state| state.fence.enter());
             commit(fence, txn, timeout_ms, cancel, result)
         })
     }
@@ -140,7 +140,7 @@ pub unsafe extern "C" fn quorate_leadership_put(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence.get());
+            let fence = borrow(leadership).and_then(|state| state.fence.enter());
             put(
                 fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
             )
@@ -161,7 +161,7 @@ pub unsafe extern "C" fn quorate_leadership_txn(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence.get());
+            let fence = borrow(leadership).and_then(|state| state.fence.enter());
             commit(fence, txn, timeout_ms, cancel, result)
         })
     }
@@ -187,7 +187,7 @@ pub unsafe extern "C" fn quorate_leadership_register(
     unsafe {
         entry(error, || {
             let place = place(registration, "registration")?;
-            let fence = borrow(leadership)?.fence.get()?.clone();
+            let fence = borrow(leadership)?.fence.enter()?.clone();
             let wanted = registration::wanted(service, address, options)?;
             let work = async move { fence.register(wanted).await };
             complete(work, timeout_ms, cancel, |registered| {

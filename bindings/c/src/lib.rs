@@ -10,6 +10,7 @@
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
+//! - [`ownership`]: the threads that work under a guard; [`hold_check`]: the limits that end a guard;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
 //! - [`attempts`], [`provider`]: the core's attempt loop, reading of a request and rejection, for adapters;
@@ -45,6 +46,7 @@ pub mod error;
 pub mod event;
 pub mod fence;
 mod handle;
+pub mod hold_check;
 pub mod kv;
 pub mod lease;
 pub mod lock;
@@ -54,6 +56,7 @@ pub mod once;
 pub mod operation;
 pub mod options;
 pub mod outcome;
+pub mod ownership;
 pub mod pick;
 pub mod policy;
 pub mod provider;

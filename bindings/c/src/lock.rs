@@ -5,9 +5,9 @@ use std::ptr;
 use std::time::Duration;
 
 use futures::FutureExt;
-use quorate::lock::{self, Fence, LockGuard, LockRequest};
-use quorate::{Client, Error};
-use quorate_bridge::{Holding, Inherited};
+use quorate::lock::{self, HoldLimits, LockGuard, LockRequest};
+use quorate::{Client, Error, Worker};
+use quorate_bridge::Holding;
 
 use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
@@ -15,7 +15,9 @@ use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
+use crate::hold_check::{self, quorate_hold_check_t};
 use crate::operation::{begin_and_complete, complete};
+use crate::ownership::{TrackedFence, acquirer};
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
 use crate::runtime;
@@ -39,8 +41,8 @@ pub(crate) enum Kind {
 }
 
 pub(crate) struct State {
-    holding: Holding<LockGuard>,
-    pub(crate) fence: Inherited<Fence>,
+    pub(crate) holding: Holding<LockGuard>,
+    pub(crate) fence: TrackedFence,
     kind: Kind,
     name: CString,
     key: Vec<u8>,
@@ -48,10 +50,14 @@ pub(crate) struct State {
 }
 
 /// A new handle that owns a guard.
-pub(crate) fn handle(guard: LockGuard, kind: Kind) -> *mut quorate_lock_t {
+pub(crate) fn handle(
+    guard: LockGuard,
+    kind: Kind,
+    acquirer: Option<Worker>,
+) -> *mut quorate_lock_t {
     let lost = guard.lost();
     give(State {
-        fence: Inherited::new(guard.fence()),
+        fence: TrackedFence::new(guard.fence(), acquirer),
         kind,
         name: c_text(guard.name()),
         key: [guard.key(), b"\0"].concat(),
@@ -105,6 +111,7 @@ pub(crate) unsafe fn record_done(
 }
 
 /// How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
+/// Barriers and double barriers use only `ttl_ms`.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct quorate_hold_options_t {
@@ -113,9 +120,14 @@ pub struct quorate_hold_options_t {
     /// How long it outlives a program that vanishes; rounded up to whole seconds, and the server
     /// may raise it. Default: 10000.
     pub ttl_ms: i64,
+    /// The longest hold: the lock is lost this long after it was granted, and passes on when it is
+    /// unlocked or freed, or a TTL later. Default: 0, no limit.
+    pub max_hold_ms: i64,
+    /// A health check whose failure has the same effect. Default: NULL.
+    pub check: *const quorate_hold_check_t,
 }
 
-// SAFETY: numbers, any bytes are a value; it starts with its size.
+// SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_hold_options_t {
     const NAME: &'static str = "quorate_hold_options_t";
 
@@ -123,6 +135,8 @@ unsafe impl Options for quorate_hold_options_t {
         Self {
             struct_size: size_of::<Self>(),
             ttl_ms: lock::DEFAULT_TTL.as_millis() as i64,
+            max_hold_ms: 0,
+            check: ptr::null(),
         }
     }
 }
@@ -144,6 +158,18 @@ pub unsafe extern "C" fn quorate_hold_options_init(
 pub(crate) unsafe fn ttl(options: *const quorate_hold_options_t) -> Result<Duration, Error> {
     // SAFETY: as the caller promises.
     milliseconds(unsafe { arguments::options(options) }?.ttl_ms, "ttl_ms")
+}
+
+/// The limits in options that may be NULL.
+///
+/// # Safety
+/// As [`arguments::options`], with a check as [`borrow`] wants it.
+pub(crate) unsafe fn limits(options: *const quorate_hold_options_t) -> Result<HoldLimits, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let options = arguments::options(options)?;
+        hold_check::limits(options.max_hold_ms, options.check)
+    }
 }
 
 /// The response to a lock that is not free.
@@ -173,7 +199,9 @@ unsafe fn acquire(
         entry(error, || {
             let place = place(lock, "lock")?;
             let client = self::client(client)?;
-            let request = request(client, text(name, "name")?).ttl(ttl(options)?);
+            let request = request(client, text(name, "name")?)
+                .ttl(ttl(options)?)
+                .limits(limits(options)?);
             let (work, timeout_ms) = match (busy, timeout(timeout_ms)) {
                 // The request keeps the time, as it also leaves the wait queue.
                 (Busy::Wait, Some(limit)) => (request.timeout(limit).acquire().boxed(), -1),
@@ -181,8 +209,9 @@ unsafe fn acquire(
                 (Busy::Fail, Some(Duration::ZERO)) => (request.try_acquire().boxed(), -1),
                 (Busy::Fail, _) => (request.try_acquire().boxed(), timeout_ms),
             };
+            let worker = acquirer(cancel);
             complete(work, timeout_ms, cancel, |guard| {
-                place.put(handle(guard, Kind::Lock));
+                place.put(handle(guard, Kind::Lock, worker));
             })
         })
     }
@@ -412,15 +441,16 @@ pub unsafe extern "C" fn quorate_lock_token(lock: *const quorate_lock_t) -> i64 
     state.map_or(0, |state| state.token)
 }
 
-/// Whether the lock is lost: it could not be renewed in time, or somebody else ended it. `false` is
-/// a snapshot, not a promise: see quorate_lock_token(). `true` for no lock and in a forked child.
+/// Whether the lock is lost: it could not be renewed in time, somebody else ended it, it exceeded a
+/// limit, or its client was closed. `false` is a snapshot, not a promise: see quorate_lock_token().
+/// `true` for no lock and in a forked child.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_lock_is_lost(lock: *const quorate_lock_t) -> bool {
     plain(true, || {
         // SAFETY: as the crate's page asks of every caller.
         let state = unsafe { borrow(lock) };
         state
-            .and_then(|state| state.holding.is_lost())
+            .and_then(|state| state.fence.enter().and(state.holding.is_lost()))
             .unwrap_or(true)
     })
 }
@@ -439,7 +469,9 @@ pub unsafe extern "C" fn quorate_lock_wait_lost(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            wait_lost(&borrow(lock)?.holding, timeout_ms, cancel, lost)
+            let state = borrow(lock)?;
+            state.fence.enter()?;
+            wait_lost(&state.holding, timeout_ms, cancel, lost)
         })
     }
 }

@@ -15,6 +15,7 @@ use crate::lock::{
     self, Kind, quorate_hold_options_t, quorate_lock_free, quorate_lock_t, quorate_lock_unlock,
 };
 use crate::operation::complete;
+use crate::ownership::acquirer;
 
 /// The job of quorate_run_once(); returns whether it succeeded. It may use `run` for fenced writes
 /// and to detect a loss, but not after it returns. It must not throw or jump out.
@@ -37,7 +38,7 @@ unsafe fn request(
     // SAFETY: as the caller promises.
     unsafe {
         let once = self::client(client)?.once(text(name, "name")?, scheduled);
-        let mut once = once.ttl(lock::ttl(options)?);
+        let mut once = once.ttl(lock::ttl(options)?).limits(lock::limits(options)?);
         if let Some(timeout) = timeout(timeout_ms) {
             once = once.timeout(timeout);
         }
@@ -68,9 +69,10 @@ pub unsafe extern "C" fn quorate_once_acquire(
         entry(error, || {
             let place = place(run, "run")?;
             let once = request(client, name, scheduled_ms, options, timeout_ms)?;
+            let worker = acquirer(cancel);
             complete(async move { once.acquire().await }, -1, cancel, |run| {
                 if let Some(run) = run {
-                    place.put(lock::handle(run.into_guard(), Kind::Run));
+                    place.put(lock::handle(run.into_guard(), Kind::Run, worker));
                 }
             })
         })
@@ -123,7 +125,7 @@ pub unsafe extern "C" fn quorate_run_once(
             let Some(run) = block(once.acquire(), -1, cancel)? else {
                 return Ok(());
             };
-            let mut run = lock::handle(run.into_guard(), Kind::Run);
+            let mut run = lock::handle(run.into_guard(), Kind::Run, acquirer(cancel));
             write_optional(ran, true);
             let result = if job(run, user_data) {
                 lock::record_done(run, Kind::Run, -1, ptr::null_mut()).map(drop)

@@ -102,10 +102,7 @@ impl Operation {
                 Ok(Progress::Done)
             }
             Err(TryRecvError::Empty) => Ok(Progress::Pending),
-            Err(TryRecvError::Closed) => Err(Error::new(
-                ErrorCode::Closed,
-                "the process is exiting; clients can no longer be used",
-            )),
+            Err(TryRecvError::Closed) => Err(runtime::exiting()),
         };
         *pending = Some(Pending {
             _source: source,

@@ -16,9 +16,11 @@ use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
+use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
 use crate::memory::{self, list, one};
 use crate::operation::complete;
+use crate::ownership::acquirer;
 use crate::registration::c_text;
 
 /// A queue of work items in the cluster. Keep one handle per queue for all threads.
@@ -41,9 +43,9 @@ unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, Error> {
     unsafe { borrow(queue) }?.queue.get().cloned()
 }
 
-/// A work queue's settings. All but `ttl_ms` are stored with the queue: a handle that leaves one
-/// unset follows the stored value, and one with another value gets QUORATE_CONFLICT. A queue with
-/// conditions hands out items once any of them has been met.
+/// A work queue's settings. All but `ttl_ms`, `max_hold_ms` and `check` are stored with the queue: a
+/// handle that leaves one unset follows the stored value, and one with another value gets
+/// QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
 /// Initialise it with quorate_work_queue_options_init().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -63,6 +65,11 @@ pub struct quorate_work_queue_options_t {
     pub opens_on_release: i32,
     /// Not 0 for a priority queue. A new queue is FIFO otherwise.
     pub priority: i32,
+    /// The longest hold: a claim is lost this long after it was granted, and passes on when it is
+    /// unlocked or freed, or a TTL later. Default: 0, no limit.
+    pub max_hold_ms: i64,
+    /// A health check whose failure has the same effect. Default: NULL.
+    pub check: *const quorate_hold_check_t,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -78,6 +85,8 @@ unsafe impl Options for quorate_work_queue_options_t {
             opens_on_item: ptr::null(),
             opens_on_release: 0,
             priority: 0,
+            max_hold_ms: 0,
+            check: ptr::null(),
         }
     }
 }
@@ -113,7 +122,8 @@ pub unsafe extern "C" fn quorate_work_queue_open(
             let given = arguments::options(options)?;
             let mut queue = client
                 .queue(name)
-                .ttl(milliseconds(given.ttl_ms, "ttl_ms")?);
+                .ttl(milliseconds(given.ttl_ms, "ttl_ms")?)
+                .limits(hold_check::limits(given.max_hold_ms, given.check)?);
             if let Some(deliveries) = optional_number(given.max_deliveries, "max_deliveries")? {
                 queue = queue.max_deliveries(deliveries);
             }
@@ -289,9 +299,10 @@ pub unsafe extern "C" fn quorate_work_queue_claim(
             let (claim, item) = (claim?, item?);
             let queue = self::queue(queue)?;
             let work = async move { Ok(queue.claim(timeout(timeout_ms)).await?.undelivered()) };
+            let worker = acquirer(cancel);
             complete(work, -1, cancel, |claimed| {
                 let (guard, claimed) = claimed.into_parts();
-                claim.put(lock::handle(guard, Kind::Claim));
+                claim.put(lock::handle(guard, Kind::Claim, worker));
                 item.put(memory::own(|memory| work_item(memory, &claimed)));
             })
         })
