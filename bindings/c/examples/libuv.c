@@ -7,7 +7,9 @@
 #include <stdlib.h>
 #include <uv.h>
 
-static void check(quorate_code_t code, quorate_error_t *error) {
+static quorate_error_t *error;
+
+static void check(quorate_code_t code) {
   if (code == QUORATE_OK) return;
   fprintf(stderr, "%s: %s; %s\n", error->name, error->message, error->next_step);
   exit(1); /* Closes what is open. */
@@ -40,7 +42,6 @@ static void close_handle(uv_handle_t *handle, void *unused) {
 
 int main(int argc, char **argv) {
   const char *server = argc > 1 ? argv[1] : "127.0.0.1:2379";
-  quorate_error_t *error = NULL;
   quorate_client_options_t options;
   quorate_client_options_init(&options, sizeof options);
   options.endpoints = &server;
@@ -48,10 +49,10 @@ int main(int argc, char **argv) {
   quorate_client_t *client = NULL;
   quorate_queue_t *queue = NULL;
   quorate_watch_t *service = NULL, *election = NULL;
-  check(quorate_client_open(&options, &client, &error), error);
-  check(quorate_queue_open(&queue, &error), error);
-  check(quorate_watch_service(client, "shop", queue, NULL, &service, &error), error);
-  check(quorate_observe(client, "reports", queue, NULL, &election, &error), error);
+  check(quorate_client_open(&options, &client, &error));
+  check(quorate_queue_open(&queue, &error));
+  check(quorate_watch_service(client, "shop", queue, NULL, &service, &error));
+  check(quorate_observe(client, "reports", queue, NULL, &election, &error));
 
   uv_loop_t *loop = uv_default_loop();
   uv_poll_t poll;
@@ -72,7 +73,7 @@ int main(int argc, char **argv) {
   quorate_watch_free(&election);
   quorate_watch_free(&service);
   quorate_queue_free(&queue);
-  check(quorate_client_close(client, 1000, NULL, &error), error);
+  check(quorate_client_close(client, 1000, NULL, &error));
   quorate_client_free(&client);
   return 0;
 }

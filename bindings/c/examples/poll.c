@@ -16,7 +16,9 @@ static void stop(int number) {
   stopping = 1;
 }
 
-static void check(quorate_code_t code, quorate_error_t *error) {
+static quorate_error_t *error;
+
+static void check(quorate_code_t code) {
   if (code == QUORATE_OK) return;
   fprintf(stderr, "%s: %s; %s\n", error->name, error->message, error->next_step);
   exit(1); /* Closes what is open. */
@@ -37,7 +39,6 @@ static void show(const quorate_event_t *event) {
 int main(int argc, char **argv) {
   const char *server = argc > 1 ? argv[1] : "127.0.0.1:2379";
   const char *address = argc > 2 ? argv[2] : "127.0.0.1:8080";
-  quorate_error_t *error = NULL;
 
   /* The signals come only while ppoll() waits, so none is missed. */
   sigset_t handled, before;
@@ -54,18 +55,17 @@ int main(int argc, char **argv) {
   options.endpoints = &server;
   options.endpoint_count = 1;
   quorate_client_t *client = NULL;
-  check(quorate_client_open(&options, &client, &error), error);
+  check(quorate_client_open(&options, &client, &error));
 
   quorate_registration_t *registration = NULL;
   check(quorate_register(client, "shop", address, NULL, QUORATE_NO_LIMIT, NULL, &registration,
-                         &error),
-        error);
+                         &error));
 
   quorate_queue_t *queue = NULL;
   quorate_watch_t *watch = NULL, *evicted = NULL;
-  check(quorate_queue_open(&queue, &error), error);
-  check(quorate_watch_service(client, "shop", queue, NULL, &watch, &error), error);
-  check(quorate_registration_notify(registration, queue, NULL, &evicted, &error), error);
+  check(quorate_queue_open(&queue, &error));
+  check(quorate_watch_service(client, "shop", queue, NULL, &watch, &error));
+  check(quorate_registration_notify(registration, queue, NULL, &evicted, &error));
 
   struct pollfd descriptors[] = {{.fd = quorate_queue_fd(queue), .events = POLLIN}};
   while (!stopping) {
@@ -80,12 +80,12 @@ int main(int argc, char **argv) {
     }
   }
 
-  check(quorate_registration_deregister(registration, 1000, NULL, &error), error);
+  check(quorate_registration_deregister(registration, 1000, NULL, &error));
   quorate_watch_free(&evicted);
   quorate_watch_free(&watch);
   quorate_queue_free(&queue);
   quorate_registration_free(&registration);
-  check(quorate_client_close(client, 1000, NULL, &error), error);
+  check(quorate_client_close(client, 1000, NULL, &error));
   quorate_client_free(&client);
   return 0;
 }
