@@ -17,6 +17,8 @@ type Client struct {
 	events *eventLoop
 	// The services that were picked from recently, by name.
 	services sync.Map
+	// Each *holding of a held guard, with the function that has a close release it.
+	guards sync.Map
 
 	closing  sync.Once
 	closed   chan struct{}
@@ -83,15 +85,23 @@ func (c *Client) ConnectionState() ConnectionState {
 	return nameOf(connectionStates, C.quorate_client_connection_state(c.handle.ptr))
 }
 
-// Close deregisters the client's instances, releases everything that it holds and ends its streams.
+// Close deregisters the client's instances, revokes its leases and ends its streams.
 // It waits for the servers for at most the request timeout. Waiting and later calls fail with
 // [ErrClosed]. Closing again does nothing.
+//
+// Every lock, leadership, claim and run is lost. It is also released if only the calling goroutine
+// has acquired and used it, and the cancel function of each of its contexts has been called.
+// Otherwise work may still run under it: it passes on when the program releases it, which fails with
+// [ErrLockLost], or after its TTL.
 func (c *Client) Close() error { return c.Shutdown(context.Background()) }
 
 // Shutdown is [Client.Close], but stops waiting when the context ends. The client then continues
 // to close in the background.
 func (c *Client) Shutdown(ctx context.Context) error {
-	c.closing.Do(func() { go c.close() })
+	c.closing.Do(func() {
+		c.markOwnGuards()
+		go c.close()
+	})
 	select {
 	case <-c.closed:
 		return c.closeErr

@@ -102,8 +102,9 @@ type Leadership struct {
 }
 
 var leadershipType = holdingType[*C.quorate_leadership_t]{
-	free:   func(p *C.quorate_leadership_t) { C.quorate_leadership_free(&p) },
-	isLost: func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
+	free:           func(p *C.quorate_leadership_t) { C.quorate_leadership_abandon(&p) },
+	releaseAtClose: func(p *C.quorate_leadership_t) { C.quorate_leadership_release_at_close(p) },
+	isLost:         func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
 	notify: func(k *call, p *C.quorate_leadership_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
 		return C.quorate_leadership_notify(p, queue, userData, watch, k.err)
 	},
@@ -112,6 +113,7 @@ var leadershipType = holdingType[*C.quorate_leadership_t]{
 // Proclaim changes the value that observers see. It fails with [ErrLockLost] after leadership has
 // ended.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
+	l.recordUse()
 	return l.client.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_leadership_proclaim(l.handle.in(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
 	})

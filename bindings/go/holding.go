@@ -30,6 +30,7 @@ func (o HoldOptions) native(k *call) *C.quorate_hold_options_t {
 // holding tracks a lock, leadership or lease until it is lost or released. Until then, the client's
 // event loop keeps it reachable, and so keeps the garbage collector from freeing its handle.
 type holding struct {
+	ownership
 	client      *Client
 	lost        chan struct{}
 	markLost    func()
@@ -41,9 +42,12 @@ type holding struct {
 
 // holdingType has the C functions of a kind of handle, which cgo cannot pass as values.
 type holdingType[P any] struct {
+	// free is called by the garbage collector, possibly while the work of a lost guard still runs.
 	free   func(P)
 	isLost func(P) C.bool
 	notify func(k *call, held P, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t
+	// releaseAtClose is nil for a lease, which every close revokes.
+	releaseAtClose func(P)
 }
 
 // hold takes ownership of a handle, and starts to track it. loss is the cause that a loss gives to contexts.
@@ -55,7 +59,15 @@ func (t holdingType[P]) hold(c *Client, held P, loss *Error) (*holding, *handle[
 		defer runtime.KeepAlive(owned)
 		return bool(t.isLost(owned.ptr))
 	}
+	if t.releaseAtClose != nil {
+		h.acquirer = currentGoroutine()
+		c.guards.Store(h, func() {
+			defer runtime.KeepAlive(owned)
+			t.releaseAtClose(owned.ptr)
+		})
+	}
 	h.markLost = sync.OnceFunc(func() {
+		c.guards.Delete(h)
 		h.end(loss)
 		close(h.lost)
 	})
@@ -70,6 +82,7 @@ func (t holdingType[P]) hold(c *Client, held P, loss *Error) (*holding, *handle[
 // IsLost reports whether it was lost: it could not be renewed in time, another client ended it, or
 // its own client was closed. False is only a snapshot, so protect writes with a fencing token.
 func (h *holding) IsLost() bool {
+	h.recordUse()
 	if h.checkLost() {
 		h.markLost()
 	}
@@ -82,7 +95,10 @@ func (h *holding) IsLost() bool {
 }
 
 // Lost returns a channel that is closed on a loss. A release does not close it.
-func (h *holding) Lost() <-chan struct{} { return h.lost }
+func (h *holding) Lost() <-chan struct{} {
+	h.recordUse()
+	return h.lost
+}
 
 // Context derives a context for the protected work, which also ends on a loss or a release. After a
 // loss, [context.Cause] is [ErrLockLost], or [ErrSessionExpired] for a lease. Call cancel when the
@@ -94,17 +110,30 @@ func (h *holding) Context(parent context.Context) (ctx context.Context, cancel c
 		propagate()
 	}
 	stop := context.AfterFunc(h.ended, propagate)
-	return ctx, func() {
+	h.contexts.Add(1)
+	return ctx, sync.OnceFunc(func() {
+		h.contexts.Add(-1)
 		stop()
 		cancelWith(nil)
-	}
+	})
 }
 
 // release awaits a call that ends the hold, whatever its result.
 func (h *holding) release(ctx context.Context, f func(k *call) C.quorate_code_t) error {
 	h.unsubscribe()
+	h.client.guards.Delete(h)
 	h.IsLost() // Records a loss whose event was still in the queue.
 	// Only afterwards, because ctx may derive from Context.
 	defer h.end(nil)
-	return h.client.awaitRelease(ctx, f)
+	started := false
+	err := h.client.awaitRelease(ctx, func(k *call) C.quorate_code_t {
+		started = true
+		return f(k)
+	})
+	if started || h.acquirer == "" {
+		return err
+	}
+	// The client is closed and has no event loop, but the guard may be waiting for the end of its work.
+	// The library bounds this blocking call.
+	return invoke(f)
 }

@@ -89,3 +89,31 @@ func TestAJobThatFailsOrPanicsIsRunAgain(t *testing.T) {
 		t.Error("the job did not run exactly once more")
 	}
 }
+
+func TestCloseReleasesOnlyTheClosersGuards(t *testing.T) {
+	client, rival, ctx := open(t), open(t), t.Context()
+	lock := func(name string) *quorate.Lock {
+		return kit.Must(client.Lock(ctx, t.Name()+name, &quorate.LockOptions{TTL: time.Hour}))
+	}
+	own, shared, derived := lock("/own"), lock("/busy/shared"), lock("/busy/derived")
+	<-inBackground(func() error {
+		shared.IsLost()
+		lock("/busy/unreachable")
+		return nil
+	})
+	work, cancel := derived.Context(ctx)
+	defer cancel()
+
+	check(t, client.Close())
+	<-work.Done()
+	if countKeys(t, rival, t.Name()+"/own/") != 0 {
+		t.Error("the closer's lock was not released")
+	}
+	matches(t, own.Unlock(ctx), quorate.ErrClosed)
+	collectGarbage()
+	matches(t, shared.Unlock(ctx), quorate.ErrLockLost)
+	check(t, kit.Must(rival.Lock(ctx, shared.Name(), nil)).Unlock(ctx))
+	if count := countKeys(t, rival, t.Name()+"/busy/"); count != 2 {
+		t.Errorf("%d of 2 locks remain", count)
+	}
+}
