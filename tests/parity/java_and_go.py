@@ -32,8 +32,10 @@ def timed(row: str, java: str, go_options: str = "HoldOptions") -> Names:
 
 
 CAMPAIGN_AGAIN = Lacks("Campaign in a loop, and stop the work when the leadership is lost.")
+NO_LIMITS = Lacks("Not offered. A watchdog that closes the client signals the loss, and the guard then expires.")
 
 CLIENT: Names = {
+    "next_event": ("EventStream.next EventStream.next(timeout)", "Stream.Next"),
     "open": ("QuorateClient.open QuorateClient.builder ClientBuilder.build", "Open"),
     "open.servers": ("ClientBuilder.endpoints", "Options.Endpoints"),
     "open.selectors": ("ClientBuilder.selector", "Options.Selectors"),
@@ -120,6 +122,8 @@ LOCKS: Names = {
     "unlock": ("LockGuard.unlock", "Lock.Unlock"),
     **members("{}", "Election.{}", "Election.{}", "campaign leader observe"),
     "run_as_leader": (CAMPAIGN_AGAIN, CAMPAIGN_AGAIN),
+    "run_as_leader.cancel": (CAMPAIGN_AGAIN, CAMPAIGN_AGAIN),
+    **dict.fromkeys(("limits", "limits.max_hold", "limits.check"), (NO_LIMITS, NO_LIMITS)),
     **timed("campaign", "Election"),
     **guard("leadership", "Leadership", "Leadership"),
     "leadership.register": ("Leadership.register", "Leadership.Register"),

@@ -65,6 +65,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
 GUARDS = ("Claim", "Participant", "Run")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
+C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t"
 IS_DICT = lacks("A snapshot is a read-only `dict`.")
 NO_HANDLE = lacks("There is no handle: each operation takes the name.")
 REFUSED_IN_ERROR = lacks("It is `refused` of the error.")
@@ -100,6 +101,7 @@ GROUPS: dict[str, list[Row]] = {
         row("connection_state", "Client::connection_state", "Client.connection_state", "Client.connectionState", "quorate_client_connection_state"),
         row("server_status", "Client::server_status", "Client.server_status", "Client.serverStatus", "quorate_server_status"),
         row("cancel", lacks("Drop the future to cancel the call."), lacks("Ctrl-C cancels the call."), each("Client.connected Client.register Client.discover Client.lock Client.put Election.campaign Stream.next", "(signal)"), "quorate_cancel_open quorate_cancel_fire quorate_cancel_is_fired quorate_cancel_reset", asyncio=lacks("Cancel the task to cancel the call.")),
+        row("next_event", lacks("A watch is a `futures::Stream`; limit a read with `tokio::time::timeout`."), "Stream.next Stream.next(timeout)", "Stream.next Stream.next(signal)", "quorate_queue_next quorate_queue_next(timeout_ms)"),
         row("logs", lacks("Logs are `tracing` events."), lacks('Logs go to `logging.getLogger("quorate")`.'), "setLogger", "quorate_log"),
         row("close_on_sigterm", lacks("Handle the signal in your async runtime and call `Client::close`."), "close_on_sigterm", lacks("It is automatic, unless the program handles the signal with `process.on('SIGTERM')`."), lacks("The library installs no signal handlers; the program handles signals.")),
     ],
@@ -193,8 +195,12 @@ GROUPS: dict[str, list[Row]] = {
         row("guard.lost", "LockGuard::lost", "LockGuard.lost LostSignal.is_set LostSignal.wait LostSignal.wait(timeout)", "LockGuard:lost LockGuard.signal LockGuard.waitLost LockGuard.waitLost(timeoutMs)", "quorate_lock_wait_lost quorate_lock_notify"),
         *fenced("guard", "LockGuard", "quorate_lock"),
         row("unlock", "LockGuard::unlock", "LockGuard.unlock", "LockGuard.unlock", "quorate_lock_unlock"),
+        row("limits", "HoldLimits::new " + each("LockRequest Election Queue Once", "::limits"), each("Client.lock Client.try_lock Client.semaphore Client.election Client.queue Client.once Client.run_once", "(limits)"), each("Client.lock Client.tryLock Client.withLock Client.semaphore Client.election Client.queue Client.once Client.runOnce", "(limits)"), "quorate_lock(options) quorate_work_queue_open(options)"),
+        row("limits.max_hold", "HoldLimits::max_hold", lacks("It is the field `max_hold` of `HoldLimits`."), lacks("It is the property `maxHoldMs` of `limits`."), each(C_LIMITS, ".max_hold_ms")),
+        row("limits.check", "HoldLimits::check", lacks("It is the fields `healthy` and `interval` of `HoldLimits`."), lacks("It is the properties `healthy` and `intervalMs` of `limits`."), "quorate_hold_check_open quorate_hold_check_report " + each(C_LIMITS, ".check")),
         row("election", "Client::election", "Client.election", "Client.election", lacks("There is no election handle: each operation takes the election's name.")),
         row("run_as_leader", java_and_go.CAMPAIGN_AGAIN, *["Election.run Election.run(value)"] * 2, java_and_go.CAMPAIGN_AGAIN),
+        row("run_as_leader.cancel", java_and_go.CAMPAIGN_AGAIN, "Election.cancel", "Election.run(signal)", java_and_go.CAMPAIGN_AGAIN),
         row("campaign", "Election::campaign", "Election.campaign", "Election.campaign", "quorate_campaign"),
         row("campaign.ttl", "Election::ttl", "Client.election(ttl)", "Client.election(ttlMs)", "quorate_hold_options_t.ttl_ms"),
         row("campaign.timeout", "Election::timeout", "Election.campaign(timeout)", "Election.campaign(timeoutMs)", "quorate_campaign(timeout_ms)"),
@@ -391,7 +397,7 @@ BESIDE: dict[str, dict[str, str]] = {
     "Node.js": {
         "*(signal)": "An `AbortSignal` cancels any call that waits.",
         "Lease.toJSON": "For `JSON.stringify`, which rejects a `bigint`.",
-        "Stream.next": "Part of JavaScript's async iterator protocol.",
+        "Client.withLock*": "Runs a function under a lock, like Python's context manager.",
         "Stream.return": "Part of JavaScript's async iterator protocol.",
         "Stream:*": "Events, as an alternative to iteration.",
         "Queue.process*": "Acknowledges when its callback returns and releases when it throws, like Python's context manager.",
@@ -409,6 +415,8 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_metrics_t.*": "A struct that the caller provides, with the same counters as in the other SDKs.",
         "quorate_queue_*": "An event queue, in place of iterators and callbacks.",
         "quorate_operation_*": "Makes a call non-blocking, in place of futures and promises.",
+        "*_release_at_close": "Lets a close release a guard whose workers the library cannot know.",
+        "*_abandon": "Frees a guard and leaves it to expire, for bindings with a garbage collector.",
         "quorate_ticket_*": "Picks as numbers, for bindings to other languages.",
         "quorate_attempts_*": "The attempts of one request, for the adapters of bindings to other languages.",
         "quorate_provider_*": "Reads a request and writes a rejection, for middleware, which the other SDKs include.",
