@@ -89,8 +89,8 @@ def silent_loss(turn, turns, scenario):
     if steps and scenario.limit == 1:
         successors = [other[0] for other in turns if turn[0].time < other[0].time < steps[-1].time][:1]
     succeeded = [line for line in select(turn, "end", "quit") if line.detail == "ok"]
-    if succeeded and scenario.first.recipe in COMPLETING:
-        # The server accepts a completion if the lease has survived the client's doubt. Nobody may follow it.
+    if succeeded and not lost and scenario.first.recipe in COMPLETING:
+        # Nobody may repeat work that was completed.
         return [line for other in turns if other[0].time > turn[0].time for line in (succeeded[0], other[0])]
     if succeeded and (lost or successors):
         return lost + successors + succeeded[:1]

@@ -59,7 +59,7 @@ def test_a_loss_must_be_reported():
 
 
 def test_nobody_follows_a_completion():
-    lines = "4 first 1 lost", "5 first 1 done", "5 first 1 end ok"
+    lines = "5 first 1 done", "5 first 1 end ok"
     assert not broken(*lines, recipe="once", rival=30)
     assert broken(*lines, recipe="once", rival=6) == {"a loss is silent"}
 
