@@ -201,6 +201,10 @@ async fn complete(
     occurrence: Occurrence,
     timeout: Option<Duration>,
 ) -> Result<(), Error> {
+    // A job that has seen the loss may have stopped halfway, although the server still has the lease.
+    if holding.is_lost() {
+        return holding.release().await;
+    }
     let (inner, token, lost) = (
         holding.inner().clone(),
         holding.token(),

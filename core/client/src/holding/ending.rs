@@ -21,6 +21,7 @@ use super::{Hold, Worker, Workers, watch_over};
 use crate::client::Inner;
 use crate::driver::leases::{renew, revoke_quietly};
 use crate::fence::Fence;
+use crate::notice::notice;
 
 const CLIENT_CLOSED: &str = "its client was closed";
 
@@ -162,8 +163,8 @@ async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision, ttl: Dur
             () = ending.abandoned.cancelled() => {}
             // A claim that is being acknowledged has no more work, and its lease may serve the next one.
             Some(cause) = hold.released.run_until_cancelled(supervision.exceeded(hold)) => {
-                tracing::warn!(name = hold.name, cause, "a held lock was lost");
                 hold.abandon(cause);
+                notice!("{} {:?} was lost: {cause}", hold.kind, hold.name);
             }
             () = hold_on => {}
         }

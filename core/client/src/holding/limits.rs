@@ -16,6 +16,7 @@ use crate::client::Inner;
 use crate::driver::call::closed;
 use crate::error::Operation;
 use crate::health::{Check, answer, ask, check_interval};
+use crate::notice::notice;
 
 /// Returns the channel for one guard's health checks.
 type Checker = Arc<dyn Fn() -> mpsc::Sender<Check> + Send + Sync>;
@@ -144,7 +145,7 @@ impl Supervision {
         let passes = async {
             let _ = health.wait_for(Option::is_some).await;
             if waits && *health.borrow() != Some(true) {
-                tracing::warn!("{operation}: waiting until the health check passes");
+                notice!("{operation}: the health check failed; waiting until it passes");
                 return health.wait_for(|it| *it == Some(true)).await.is_ok();
             }
             *health.borrow() == Some(true)
