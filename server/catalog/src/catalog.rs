@@ -11,6 +11,7 @@ use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1;
 use quorate_proto::v1::decision::What;
 use quorate_store::Catalog;
+use quorate_store::kinds::KINDS;
 use quorate_types::{Error, ErrorCode};
 
 pub use self::audit::{
@@ -107,6 +108,13 @@ pub fn mirror(
 /// Whether there is an override, a persistent instance or a policy.
 pub fn has_registry_data(catalog: &Catalog) -> bool {
     catalog.usage(OVERRIDES).0 + catalog.usage(INSTANCES).0 > 0 || super::policies::has_any(catalog)
+}
+
+/// Whether a mirror would delete a document. What deleted policies leave behind does not count.
+pub fn has_mirrored_data(catalog: &Catalog) -> bool {
+    let mut kinds =
+        (KINDS.iter()).filter(|kind| kind.is_mirrored() && !kind.prefix.starts_with("policy-"));
+    kinds.any(|kind| catalog.under(kind.prefix).next().is_some())
 }
 
 fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use super::{DataDir, io_failure, sync};
 
 pub(super) const PEERS: &str = "PEERS";
 pub(super) const REJECTED: &str = "REJECTED";
+const EMPTIED: &str = "it was empty, so this server bootstrapped a new cluster";
 
 /// A position in the life of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +24,16 @@ pub struct Mark {
 
 /// The highest mark of each peer, by member id.
 pub type Marks = BTreeMap<u64, Mark>;
+
+/// The reason to [reject](DataDir::mark_rejected) a new cluster at the address of another's member, with the next step.
+pub fn emptied_reason(cluster: u64, member: u64) -> String {
+    format!(
+        "{EMPTIED}, but cluster {cluster:016x} still calls its member {member:016x} at this address; check \
+         --data-dir and its volume. If the data is lost, run 'quorate member remove {member:016x}', then start with \
+         an empty directory and --join. If you want a new cluster, stop the old members and start once with \
+         --force-new-cluster"
+    )
+}
 
 impl DataDir {
     /// The saved marks of the other members. None if they cannot be read: they only add to what can be detected.
@@ -85,6 +96,9 @@ impl DataDir {
     }
 
     fn rejection(&self, why: &str) -> Failure {
+        if why.starts_with(EMPTIED) {
+            return self.rejected(why);
+        }
         self.rejected(format!(
             "{why}. If you still have the member's current directory, put it back. Otherwise run \
              'quorate member remove {}', then start with an empty directory and --join. If the other \

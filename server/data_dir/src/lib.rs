@@ -5,7 +5,7 @@
 //!            a lost cluster is given up for a new one, or the cluster version rises
 //! NEW        there until the first start has created the log and the store
 //! REMOVED    there if the member was removed from its cluster: it never runs again, but a new member may replace it
-//! REJECTED   there if the member's history went backwards or differs from the majority's: it holds the reason
+//! REJECTED   there if the member's history was lost, went backwards or differs from the majority's: it holds the reason
 //! PEERS      how far the other members' logs were, to recognize an older copy of their directories
 //! SECURE     there if the member runs with --secure; its credentials are in tls/ and root.pem (authority/files.rs)
 //! IMPORTED   there if the store was imported from etcd's files in member/, which stay as they are
@@ -36,7 +36,7 @@ use std::{fmt, io};
 pub use identity::{Identity, Origin, random_id};
 use quorate_server_base::failure::{Exit, Failure};
 
-pub use self::history::{Mark, Marks};
+pub use self::history::{Mark, Marks, emptied_reason};
 pub use self::initial_cluster::{InitialCluster, derive_member_id};
 use self::lock::Lock;
 

@@ -9,7 +9,7 @@ use quorate_raft::MemberStatus;
 use quorate_server_base::peer_client;
 use quorate_server_data_dir::DataDir;
 use quorate_server_node::member::Member;
-use quorate_server_node::peers::Admission;
+use quorate_server_node::peers::{Admission, Bootstrapped};
 
 /// Pause between two rounds of comparisons, while some member differs.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,7 +38,14 @@ fn verdict(compatible: usize, differing: usize, voters: usize) -> Verdict {
 
 /// Compares at startup, and again whenever a peer differs. A member that does not respond within an election timeout
 /// counts for neither side, so it cannot stop a restart.
-pub(super) async fn admit(member: Member, admission: Arc<Admission>) {
+pub(super) async fn admit(
+    member: Member,
+    admission: Arc<Admission>,
+    bootstrapped: Option<Bootstrapped>,
+) {
+    if let Some(bootstrapped) = bootstrapped {
+        bootstrapped.await_callers(&member).await;
+    }
     let own = member.options().member_id;
     let mut last_logged = String::new();
     loop {

@@ -21,7 +21,7 @@ use quorate_server_node::auth::Auth;
 use quorate_server_node::member::Member;
 use quorate_server_node::member::traffic::Traffic;
 use quorate_server_node::peers;
-use quorate_server_node::peers::{Admission, Party, PeerLinks};
+use quorate_server_node::peers::{Admission, Bootstrapped, Party, PeerLinks};
 use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, auto_defrag, cluster_version, compaction,
     config_releases, corruption_check, credentials, disk_watch, installation, lease_expiry,
@@ -127,7 +127,13 @@ impl Server {
         .map_err(|why| Failure::new(Exit::Usage, why))?;
         member.report_issuers_of(&auth);
         let mut keepers = Tasks::default();
-        keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
+        let bootstrapped = (identity.began_new_cluster() && !config.force_new_cluster)
+            .then(|| Bootstrapped::new(!data_dir.used_before()));
+        keepers.spawn(history_check::admit(
+            member.clone(),
+            Arc::clone(&admission),
+            bootstrapped,
+        ));
         keepers.spawn(auth_copy::await_copy(
             member.clone(),
             Arc::clone(&admission),
@@ -307,6 +313,7 @@ impl Server {
             Arc::clone(&admission),
             links,
             Arc::new(edges),
+            bootstrapped,
         );
         let peer_routes =
             monitoring::peer_port::with_http(peer_routes, &member, &config.host_whitelist);

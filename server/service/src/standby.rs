@@ -10,7 +10,6 @@ use quorate_server_base::version;
 use quorate_server_catalog::{catalog, handover, installation, policies, staging};
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks;
-use quorate_store::kinds::KINDS;
 use quorate_store::{Catalog, EtcdError, MIRRORED_DOCUMENTS_VERSION};
 
 use super::{Caller, Service, certificates};
@@ -66,8 +65,8 @@ impl Service {
         let catalog = member.catalog();
         // The store checks the keys and leases.
         let copies_all = member.options().cluster_version.get() >= MIRRORED_DOCUMENTS_VERSION;
-        let would_lose_data =
-            catalog::has_registry_data(&catalog) || (copies_all && has_mirrored_data(&catalog));
+        let would_lose_data = catalog::has_registry_data(&catalog)
+            || (copies_all && catalog::has_mirrored_data(&catalog));
         if !catalog.is_standby() && would_lose_data {
             return Err(refused(EtcdError::NotStandby));
         }
@@ -250,11 +249,4 @@ fn full_status(member: &Member) -> v1::StandbyStatusResponse {
         }),
         ..member.standby_status()
     }
-}
-
-/// Whether a mirror would delete a document. What deleted policies leave behind does not count.
-fn has_mirrored_data(catalog: &Catalog) -> bool {
-    let mut kinds =
-        (KINDS.iter()).filter(|kind| kind.is_mirrored() && !kind.prefix.starts_with("policy-"));
-    kinds.any(|kind| catalog.under(kind.prefix).next().is_some())
 }

@@ -165,6 +165,12 @@ impl Admission {
         })
     }
 
+    /// Whether the caller has had messages from the member that it calls, and from another data directory than this one.
+    pub(super) fn expects_other_directory(&self, theirs: &History) -> bool {
+        let own = self.local().1.lock().directory();
+        theirs.recipient.is_some_and(|mark| mark.directory != own)
+    }
+
     fn describe(&self, peer: u64) -> History {
         let (log, ledger) = self.local();
         let known = ledger.lock().describe(peer);

@@ -49,6 +49,10 @@ impl Ledger {
         }
     }
 
+    pub(super) fn directory(&self) -> u64 {
+        self.directory
+    }
+
     pub(super) fn received(&self) -> &Marks {
         &self.received
     }

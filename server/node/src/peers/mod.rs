@@ -7,11 +7,13 @@
 //! - `outbox`: what waits to be sent, on either side;
 //! - `parts`: answers that are too large for one message;
 //! - `envelope`: who speaks to whom, checked on every message;
+//! - `emptied`: whether this server has taken the place of a member that lost its data;
 //! - `admission`, `ledger`: whether two members have the same history, checked on every connection.
 //!
 //! The other side is [`server`].
 
 mod admission;
+mod emptied;
 mod envelope;
 mod ledger;
 pub mod link;
@@ -33,6 +35,7 @@ use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::admission::Admission;
+pub use self::emptied::Bootstrapped;
 pub use self::envelope::{Party, Refused};
 use self::link::Link;
 pub use self::link_metrics::{LinkMetrics, RequestKind};

@@ -20,6 +20,7 @@ use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
 use quorate_server_base::group;
 use quorate_server_base::peer_client::LARGEST_MESSAGE;
+use quorate_server_data_dir::emptied_reason;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
@@ -27,7 +28,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::edge::EdgeRelay;
 use crate::member::Member;
-use crate::peers::{Admission, LinkMetrics, Outbox, Party, PeerLinks, Refused, split};
+use crate::peers::{
+    Admission, Bootstrapped, LinkMetrics, Outbox, Party, PeerLinks, Refused, split,
+};
 
 /// Requests of one member that are answered at a time; more wait in the connection.
 const IN_FLIGHT: usize = 4096;
@@ -45,6 +48,7 @@ struct PeerDoor {
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
     edges: Arc<dyn EdgeRelay>,
+    bootstrapped: Option<Bootstrapped>,
     /// Whose refusal was logged: by cluster and member.
     strangers: Arc<Mutex<HashSet<(u64, u64)>>>,
     /// One snapshot is received at a time.
@@ -59,6 +63,7 @@ pub fn routes(
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
     edges: Arc<dyn EdgeRelay>,
+    bootstrapped: Option<Bootstrapped>,
 ) -> Routes {
     let party = Party::of(member.options());
     let door = PeerDoor {
@@ -68,6 +73,7 @@ pub fn routes(
         admission,
         links,
         edges,
+        bootstrapped,
         strangers: Arc::default(),
         receiving: Arc::default(),
     };
@@ -124,6 +130,17 @@ impl Peer for PeerDoor {
         request: Request<History>,
     ) -> Result<Response<History>, Status> {
         let theirs = request.into_inner();
+        if let (Some(own), Some(envelope)) = (self.bootstrapped, theirs.envelope)
+            && self.admission.expects_other_directory(&theirs)
+            && own.must_stop(&self.member, &self.registry)
+        {
+            self.admission
+                .reject(emptied_reason(envelope.cluster_id, envelope.to));
+            // After a refusal the caller would pause for longer than this server waits at its next empty start.
+            return Err(Status::unavailable(
+                "the member has lost its data directory and is stopping; replace it",
+            ));
+        }
         let from = self.sender(theirs.envelope.as_ref())?;
         self.admission.respond(from, &theirs).map(Response::new)
     }
