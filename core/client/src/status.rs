@@ -10,6 +10,7 @@ use quorate_types::Error;
 use crate::Client;
 use crate::driver::call::{closed, timed};
 use crate::driver::channel::Channel;
+use crate::driver::installation::FOREIGN;
 use crate::engine::promotion::Site;
 use crate::error::{Failure, Operation};
 
@@ -74,7 +75,14 @@ impl Client {
             for (server, channel) in servers.given() {
                 let address = servers.address(server);
                 requests.push(async move {
-                    let result = self.status_of(&address, channel);
+                    let result = async {
+                        match self.status_of(&address, channel).await {
+                            Err(error) if error.message().contains(FOREIGN) => {
+                                self.status_of(&address, servers.unchecked(server)).await
+                            }
+                            result => result,
+                        }
+                    };
                     let decided = self.inner.closing.run_until_cancelled(sites.decided());
                     let (result, _) = tokio::join!(result, decided);
                     ServerStatus {

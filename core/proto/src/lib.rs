@@ -55,6 +55,7 @@ pub mod calls;
 pub mod codec;
 pub mod convert;
 mod session_response;
+pub mod succession;
 
 /// For messages that have secrets, and that are part of others.
 macro_rules! debug_without_fields {

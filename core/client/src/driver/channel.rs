@@ -22,6 +22,7 @@ use tonic::codegen::Service;
 use super::dialer::{Certificate, Dialer};
 use super::login::{Login, Token};
 use super::now;
+use super::transport::Transport;
 use crate::error::{Failure, denial};
 
 /// The most logins for one request. A token's expiry is in whole seconds, so even a new one can be rejected.
@@ -51,7 +52,7 @@ pub struct Channel {
 
 #[derive(Debug)]
 struct Link {
-    transport: tonic::transport::Channel,
+    transport: Transport,
     address: String,
     dialer: Dialer,
     /// The client's certificate when the connection was opened.
@@ -122,7 +123,7 @@ impl StreamLogin {
 }
 
 impl Channel {
-    pub(super) fn new(transport: tonic::transport::Channel, address: &str, dialer: Dialer) -> Self {
+    pub(super) fn new(transport: Transport, address: &str, dialer: Dialer) -> Self {
         Self {
             link: Arc::new(Link {
                 transport,
@@ -262,7 +263,7 @@ impl Channel {
             && (token.is_some() || self.link.dialer.uses_tls())
             // Its first message may take longer than any request.
             && !request.uri().path().ends_with("/Snapshot");
-        let mut transport = self.link.transport.clone();
+        let mut transport = self.link.transport.connection().await?;
         let sent = async {
             poll_fn(|context| transport.poll_ready(context)).await?;
             transport.call(request).await

@@ -23,7 +23,7 @@ use crate::error::TlsFailure;
 /// A failed handshake is not repeated for this long, so that a loop of failing calls costs the server little.
 const HANDSHAKE_PAUSE: Duration = Duration::from_millis(250);
 
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Both ends of a connection to a server.
 #[derive(Clone, Copy, Debug)]
@@ -105,6 +105,11 @@ impl Connector {
                 failed: Arc::default(),
             }),
         }
+    }
+
+    /// Keeps this clone's connections from setting the client's route.
+    pub(super) fn ignore_route(&mut self) {
+        self.route = Arc::default();
     }
 }
 

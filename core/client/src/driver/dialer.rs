@@ -14,6 +14,7 @@ use tonic::transport::Endpoint;
 use super::channel::{Channel, Identity};
 use super::connector::{Connector, Route};
 use super::login::{self, Login};
+use super::transport::Transport;
 use crate::builder::Options;
 use crate::error::{denial, root_cause};
 use crate::security::Authentication;
@@ -84,10 +85,18 @@ impl Dialer {
         Self {
             tls: self.backup_tls.clone().or_else(|| self.tls.clone()),
             backup_tls: None,
+            ..self.with_own_login()
+        }
+    }
+
+    /// A dialer that shares neither tokens nor rejections with this one.
+    pub(super) fn with_own_login(&self) -> Self {
+        Self {
             identity: match &self.identity {
                 Identity::Login(login) => Identity::Login(Arc::new(login.for_another_cluster())),
                 other => other.clone(),
             },
+            ..self.clone()
         }
     }
 
@@ -128,7 +137,11 @@ impl Dialer {
             denial(&status)
                 .unwrap_or_else(|| Error::new(ErrorCode::Unavailable, root_cause(&status)))
         })?;
-        Ok(Channel::new(transport, authority, self.clone()))
+        Ok(Channel::new(
+            Transport::Unchecked(transport),
+            authority,
+            self.clone(),
+        ))
     }
 
     pub(super) fn connector(

@@ -66,6 +66,12 @@ impl Reachability {
         self.0.borrow().state
     }
 
+    /// The time for which all requests have failed.
+    pub(super) fn outage(&self) -> Duration {
+        let since = self.0.borrow().failing_since;
+        since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
     pub(super) fn succeeded(&self) {
         let connected = Status {
             state: ConnectionState::Connected,

@@ -21,10 +21,13 @@ use tonic::{Code, Status};
 use super::channel::{Channel, StreamLogin};
 use super::cluster::Cluster;
 use super::connection::Connection;
-use super::connector::{Connector, Route};
+use super::connector::Route;
 use super::dialer::{self, Dialer};
+use super::installation::Installation;
 use super::now;
 use super::reachability::Reachability;
+use super::socket::Target;
+use super::transport::Transport;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
 use crate::engine::servers::ServerSet;
@@ -58,15 +61,14 @@ struct Shared {
     options: Dialling,
     /// Wakes those who wait out a pause when somebody got an answer.
     recovered: Notify,
-    reachability: Reachability,
+    reachability: Arc<Reachability>,
     counters: Arc<Counters>,
 }
 
 #[derive(Debug)]
 struct Server {
-    address: String,
-    endpoint: Endpoint,
-    connector: Connector,
+    target: Arc<Target>,
+    installation: Arc<Installation>,
     dialer: Dialer,
     cluster: Arc<Cluster>,
     current: Mutex<Option<Current>>,
@@ -84,6 +86,7 @@ struct Current {
 #[derive(Debug)]
 struct Dialling {
     dialer: Dialer,
+    installation: Arc<Installation>,
     client_name: String,
     connect_timeout: Duration,
     cluster: Arc<Cluster>,
@@ -102,7 +105,15 @@ impl Servers {
         rng: fastrand::Rng,
         counters: Arc<Counters>,
     ) -> Result<Self, Error> {
+        let reachability = Arc::<Reachability>::default();
+        let installation = Installation::new(
+            endpoints.len(),
+            options,
+            dialer.clone(),
+            reachability.clone(),
+        );
         let dialling = Dialling {
+            installation: Arc::new(installation),
             dialer,
             client_name: options.client_name.clone(),
             connect_timeout: options.connect_timeout,
@@ -113,6 +124,8 @@ impl Servers {
             .iter()
             .map(|address| Server::new(address, &dialling))
             .collect::<Result<Vec<_>, _>>()?;
+        let targets = servers.iter().map(|server| server.target.clone());
+        dialling.installation.set_targets(targets.collect());
         Ok(Self {
             shared: Arc::new(Shared {
                 set: Mutex::new(ServerSet::new(servers.len(), rng)),
@@ -120,7 +133,7 @@ impl Servers {
                 servers: RwLock::new(servers),
                 options: dialling,
                 recovered: Notify::new(),
-                reachability: Reachability::default(),
+                reachability,
                 counters,
             }),
         })
@@ -337,7 +350,7 @@ impl Servers {
         let way = said
             .here
             .iter()
-            .position(|address| *address == servers[from.index].address);
+            .position(|address| *address == servers[from.index].target.address);
         let Some(way) = way.filter(|_| !said.nodes.is_empty()) else {
             return;
         };
@@ -368,6 +381,11 @@ impl Servers {
                 }
             }
         }
+        let targets = loads.keys().map(|index| servers[*index].target.clone());
+        self.shared
+            .options
+            .installation
+            .set_targets(targets.collect());
         self.shared.set.lock().arrange(&loads);
     }
 
@@ -383,7 +401,10 @@ impl Servers {
 
     /// Its `host:port`.
     pub(crate) fn address(&self, server: ServerId) -> String {
-        self.shared.servers.read()[server.index].address.clone()
+        self.shared.servers.read()[server.index]
+            .target
+            .address
+            .clone()
     }
 
     /// How many there are; at least one.
@@ -399,6 +420,16 @@ impl Servers {
             .collect()
     }
 
+    /// A new channel to a server of any installation, with a login of its own.
+    pub(crate) fn unchecked(&self, server: ServerId) -> Channel {
+        let target = Target::clone(&self.shared.servers.read()[server.index].target);
+        let channel = target
+            .endpoint
+            .connect_with_connector_lazy(target.connector);
+        let dialer = self.dialer().with_own_login();
+        Channel::new(Transport::Unchecked(channel), &target.address, dialer)
+    }
+
     fn id(&self, index: usize) -> ServerId {
         self.shared.set.lock().id(index)
     }
@@ -411,7 +442,7 @@ impl Servers {
 fn find(servers: &[Server], addresses: &[String]) -> Option<usize> {
     servers
         .iter()
-        .position(|server| addresses.contains(&server.address))
+        .position(|server| addresses.contains(&server.target.address))
 }
 
 impl Server {
@@ -442,13 +473,17 @@ impl Server {
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(false);
-        Ok(Self {
+        let target = Target {
             address: authority.to_owned(),
             endpoint,
             // Not the endpoint's connect timeout: tonic does not report that one as a failure to connect.
             connector: options
                 .dialer
                 .connector(options.connect_timeout, options.route.clone()),
+        };
+        Ok(Self {
+            target: Arc::new(target),
+            installation: options.installation.clone(),
             dialer: options.dialer.clone(),
             cluster: options.cluster.clone(),
             current: Mutex::default(),
@@ -467,9 +502,12 @@ impl Server {
     }
 
     fn connect(&self, server: ServerId) -> Current {
-        let connector = self.connector.clone();
-        let channel = self.endpoint.connect_with_connector_lazy(connector);
-        let channel = Channel::new(channel, &self.address, self.dialer.clone());
+        let transport = Transport::Checked {
+            target: self.target.clone(),
+            installation: self.installation.clone(),
+            current: Mutex::default(),
+        };
+        let channel = Channel::new(transport, &self.target.address, self.dialer.clone());
         Current {
             connection: Arc::new(Connection::new(channel, self.cluster.clone())),
             opened_for: server,

@@ -6,7 +6,7 @@ use quorate_types::{Error, ErrorCode};
 use tonic::Status;
 
 use super::login::FILE_GRACE;
-use crate::error::{Failure, Rejection};
+use crate::error::{Failure, NO_LEADER, Rejection};
 
 /// Failures that are further apart than this belong to different outages.
 const MAX_GAP: Duration = Duration::from_secs(60);
@@ -20,6 +20,10 @@ impl TlsOutage {
     /// some servers are down instead.
     pub(super) fn failed(&mut self, status: &Status, now: Instant) -> Option<Failure> {
         let failure = Failure::from_status(status);
+        // This server accepts the certificate, so one that does not is at fault itself, or belongs to another cluster.
+        if failure.cause == NO_LEADER {
+            self.end();
+        }
         (failure.rejection == Some(Rejection::Tls) && self.is_final(now)).then_some(Failure {
             rejection: Some(Rejection::Final),
             ..failure

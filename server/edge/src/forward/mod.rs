@@ -24,6 +24,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri, Version};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
+use quorate_proto::succession::with_edge_identity;
 use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::request_body::RequestBody;
@@ -39,13 +40,14 @@ use self::body::Relayed;
 use self::pool::{Lease, Pool};
 use self::protocol::Protocol;
 use self::sharing::Hubs;
-use crate::node::EdgeNode;
 use crate::node::connection::Connection;
 use crate::node::link::Link;
+use crate::node::{Directory, EdgeNode};
 
 /// How long requests in flight may go on after the start of a drain.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 const CALLS: &str = "/quorate.v1.Calls/Exchange";
+const DESCRIBE: &str = "/quorate.v1.Edges/DescribeCluster";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const PRESENT: HeaderValue = HeaderValue::from_static("1");
@@ -53,6 +55,7 @@ const PRESENT: HeaderValue = HeaderValue::from_static("1");
 pub(crate) struct Forwarder {
     id: u64,
     link: Arc<Link>,
+    directory: Arc<Directory>,
     auth: Auth,
     browsers: Arc<BrowserPolicy>,
     /// `None` for the client port.
@@ -75,6 +78,7 @@ impl Forwarder {
         Arc::new(Self {
             id: node.id,
             link: Arc::clone(&node.link),
+            directory: Arc::clone(&node.directory),
             auth: node.auth.clone(),
             browsers,
             port,
@@ -92,7 +96,14 @@ impl Forwarder {
         let (mut head, body) = request.into_parts();
         let protocol = Protocol::of(&head, self.port);
         let forwarding = async {
-            self.admit(&head)?;
+            match self.admit(&head) {
+                // An edge node without a member must not keep SDKs with an installation that may be gone.
+                Err(error) if head.uri.path() == DESCRIBE && self.link.connection().is_some() => {
+                    let cluster = self.directory.learned().cluster;
+                    return Ok(with_edge_identity(error.into(), cluster).into_http());
+                }
+                admitted => admitted?,
+            }
             let member = self.member().await?;
             self.describe_client(&mut head);
             if self.may_share(&head).await {
@@ -117,10 +128,7 @@ impl Forwarder {
     }
 
     fn admit(&self, head: &Parts) -> Result<(), ServiceError> {
-        if matches!(
-            head.uri.path(),
-            "/quorate.v1.Edges/Attach" | "/quorate.v1.Edges/DescribeCluster"
-        ) {
+        if matches!(head.uri.path(), "/quorate.v1.Edges/Attach" | DESCRIBE) {
             let why = "this is an edge node; give --join the address of a member";
             return Err(from_code(ErrorCode::FailedPrecondition, why));
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_proto::succession::{Relation, identity};
 use quorate_proto::v1::{EdgeHello, EdgeNode, UpstreamStatus};
 use quorate_server_node::agent::Agent;
 use tonic::Status;
@@ -17,7 +18,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::connection::{self, Login, Opened};
 use super::directory::{Directory, distinct};
 use super::link::Link;
-use super::succession::{Relation, identity};
 
 /// An address that has not responded after this long is tried beside the next.
 const HEAD_START: Duration = Duration::from_millis(250);

@@ -4,12 +4,11 @@
 use std::collections::HashSet;
 
 use parking_lot::Mutex;
+use quorate_proto::succession::{Relation, identity};
 use quorate_proto::v1::{ClusterIdentity, UpstreamStatus};
 use quorate_server_base::address;
 use quorate_server_catalog::installation::usable_addresses;
 use tokio::sync::watch;
-
-use super::succession::{Relation, identity};
 
 const MAX_MEMBER_URLS: usize = 32;
 const MAX_STANDBYS: usize = 16;

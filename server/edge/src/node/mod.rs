@@ -2,7 +2,7 @@
 //!
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
 //! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it;
-//! - `directory`: its cluster's identity and addresses; `scout` and `succession`: which cluster replaces that;
+//! - `directory`: its cluster's identity and addresses; `scout`: which cluster replaces that;
 //! - `governance`: its clients' reports, and the decisions for them.
 
 pub(crate) mod certificates;
@@ -14,7 +14,6 @@ mod governance;
 pub(crate) mod link;
 mod replica;
 pub mod scout;
-mod succession;
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -46,7 +45,6 @@ pub use self::directory::{Directory, Learned, Seeds};
 use self::governance::{Governance, Reports};
 use self::link::Link;
 use self::replica::Replica;
-pub use self::succession::Relation;
 
 /// How long the start waits for the preferred member, when another has responded.
 const PREFERRED_TIMEOUT: Duration = Duration::from_millis(400);
@@ -76,6 +74,7 @@ pub struct EdgeNode {
     pub auth: Auth,
     /// Its own user, if it has one.
     pub user: Option<String>,
+    pub(crate) directory: Arc<Directory>,
     pub(crate) link: Arc<Link>,
     pub(crate) certificates: certificates::ClientCertificates,
     pub(crate) is_read_only: bool,
@@ -100,7 +99,7 @@ impl EdgeNode {
         });
         let dialer = Dialer {
             link: Arc::clone(&link),
-            directory: options.directory,
+            directory: Arc::clone(&options.directory),
             login: options.login,
             secret,
             node: v1::EdgeNode { id, ..options.node },
@@ -163,6 +162,7 @@ impl EdgeNode {
             user,
             link,
             is_read_only,
+            directory: options.directory,
             tasks,
         };
         let mut catalog = node.edge.catalog.clone();

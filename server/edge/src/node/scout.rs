@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_http::Backoff;
+use quorate_proto::succession::Relation;
 use quorate_proto::v1::edges_client::EdgesClient;
 use quorate_proto::v1::{ClusterIdentity, DescribeClusterRequest, UpstreamStatus};
 use quorate_server_base::address;
@@ -17,7 +18,6 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use super::directory::{Directory, Findings, distinct};
-use super::succession::Relation;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Between rounds while the edge node has no primary with a leader.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_proto::succession::Relation;
 use quorate_proto::v1::{EnrollRequest, EnrollResponse};
 use quorate_server_base::address;
 use quorate_server_base::authority::certificate::{self, Fields};
@@ -15,7 +16,7 @@ use quorate_server_base::dial::{Outgoing, Policy};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
-use quorate_server_edge::node::{Directory, EdgeNode, Relation, Seeds, scout};
+use quorate_server_edge::node::{Directory, EdgeNode, Seeds, scout};
 use quorate_tls::Connector;
 use quorate_types::Error;
 use tokio::sync::watch;
