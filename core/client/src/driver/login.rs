@@ -215,7 +215,8 @@ impl Login {
         let is_throttled = failure.code == ErrorCode::ResourceExhausted;
         // etcd has no code for a user who has no password.
         let is_rejected = failure.code == ErrorCode::Unauthenticated
-            || failure.cause.contains("authentication failed");
+            || (failure.reach == Reach::Answered
+                && failure.cause.contains("authentication failed"));
         if is_rejected || is_throttled && state.rejected.is_some() {
             let previous = state.rejected.take();
             if previous.is_none() {
