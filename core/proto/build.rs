@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/certificates.proto",
             "quorate/config.proto",
             "quorate/edge.proto",
+            "quorate/holder.proto",
             "quorate/installation.proto",
             "quorate/link.proto",
             "quorate/peer.proto",
@@ -52,6 +53,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.v1.TrafficFrame.traffic")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
+        .boxed(".quorate.v1.LeaseTimeLeftAnswer.holder")
         .boxed(".quorate.v1.PeerRequest.body.traffic_query")
         .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
         .boxed(".quorate.log.v1.Command.op.v2")

@@ -1,10 +1,13 @@
-//! What both ends of a call agree on beside its messages: the bounds of `quorate.v1.Calls`, and how a failure says
+//! What both ends of a call agree on beside its messages: the bounds of `Calls` and `Holders`, and how a failure says
 //! that nothing was done.
 
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
 use crate::v1::CallFailure;
+
+/// The maximum number of holders in one request of `quorate.v1.Holders`.
+pub const MAX_ANNOUNCED_HOLDERS: usize = 256;
 
 /// Most calls of a stream that have no answer yet.
 pub const MOST_UNANSWERED: usize = 1024;

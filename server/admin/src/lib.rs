@@ -181,6 +181,9 @@ unary! {
         list_links(v1::ListLinksRequest) -> v1::LinkList;
         change_links(v1::ChangeLinksRequest) -> v1::ChangeLinksResponse;
     }
+    v1::holders_client::HoldersClient {
+        get_holder(v1::GetHolderRequest) -> v1::GetHolderResponse;
+    }
     v1::quotas_client::QuotasClient {
         list_quotas(v1::ListQuotasRequest) -> v1::ListQuotasResponse;
         set_quota(v1::SetQuotaRequest) -> v1::SetQuotaResponse;

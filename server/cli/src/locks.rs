@@ -8,6 +8,8 @@ use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::kv::{KeyValue, RangeOptions};
+use quorate_proto::v1::{GetHolderRequest, LockHolder};
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable::lease_id;
 use quorate_store::LockMode;
@@ -15,6 +17,7 @@ use quorate_types::input;
 use serde_json::Value;
 
 use super::output::bytes;
+use super::reach::first;
 use super::scan::Scan;
 use super::{Context, Ending};
 
@@ -29,6 +32,9 @@ Examples:
 The holder of an election is its leader. Locks and elections of etcdctl and of etcd's concurrency package are \
 listed too. BLOCKED BY names the key that a lock's waiters wait for when the lock has no holder: any older key under \
 NAME/ blocks an exclusive lock. MODE is exclusive, shared, or permit for a semaphore with its LIMIT. To take a lock from its holder, pass its lease ID to 'quorate lease revoke'.
+
+HOST, PID and PROGRAM name a holder's process as it describes itself, and HELD is the time since it got the lock. \
+They are unknown for etcd's clients, and for about 5 seconds after the cluster's leader changes.
 
 Locks are ordinary keys, so the command reads the name of every key that could belong to one: without NAME, all keys.";
 
@@ -61,6 +67,12 @@ impl Key {
     /// The name and mode of the lock that this key contends for, if it does.
     fn lock(&self) -> Option<(&[u8], LockMode)> {
         quorate_store::contender_of(&self.key, self.lease)
+    }
+
+    fn holder_request(&self) -> GetHolderRequest {
+        GetHolderRequest {
+            key: self.key.to_vec(),
+        }
     }
 }
 
@@ -105,7 +117,9 @@ pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending 
     if arguments.limit > 0 {
         contenders.truncate(arguments.limit);
     }
-    let rows = stream::iter(&contenders).map(|contender| row(context, contender, revision));
+    let server = holders_server(context, &contenders).await;
+    let rows = stream::iter(&contenders)
+        .map(|contender| row(context, server.as_ref(), contender, revision));
     let rows = rows.buffered(CONCURRENCY).try_collect().await?;
     context.printer.rows(&COLUMNS, rows)?;
     if contenders.len() < total {
@@ -167,7 +181,27 @@ fn contenders(keys: &[Key], is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Contender<
     contenders
 }
 
-const COLUMNS: [&str; 9] = [
+/// A server that can name the holders' processes. Without one, as with etcd, the locks are still listed.
+async fn holders_server(context: &Context, contenders: &[Contender<'_>]) -> Option<Admin> {
+    let key = contenders.iter().find(|one| one.is_holder)?.key;
+    let probe = |server: Admin| async move {
+        server
+            .get_holder(key.holder_request())
+            .await
+            .map(|_| server)
+    };
+    first(&context.connection, context.timeout, probe)
+        .await
+        .ok()
+}
+
+async fn holder(context: &Context, server: Option<&Admin>, key: &Key) -> Option<LockHolder> {
+    let call = server?.get_holder(key.holder_request());
+    let response = tokio::time::timeout(context.timeout, call).await;
+    response.ok()?.ok()?.holder
+}
+
+const COLUMNS: [&str; 13] = [
     "name",
     "state",
     "token",
@@ -177,10 +211,15 @@ const COLUMNS: [&str; 9] = [
     "blocked_by",
     "mode",
     "limit",
+    "host",
+    "pid",
+    "program",
+    "held_seconds",
 ];
 
 async fn row(
     context: &Context,
+    server: Option<&Admin>,
     contender: &Contender<'_>,
     revision: i64,
 ) -> Result<Vec<Value>, Failure> {
@@ -196,6 +235,8 @@ async fn row(
         context.call(context.client.range(own)),
         context.call(context.client.lease_time_to_live(key.lease)),
     )?;
+    let holder = holder(context, server.filter(|_| is_holder), key).await;
+    let holder = holder.as_ref();
     let value = own.kvs.first().filter(|kv| !kv.value.is_empty());
     Ok(vec![
         bytes(name),
@@ -207,5 +248,9 @@ async fn row(
         blocked_by.map(|key| bytes(&key.key)).into(),
         mode.name().into(),
         mode.limit().into(),
+        holder.map(|holder| holder.host.as_str()).into(),
+        holder.map(|holder| holder.pid).into(),
+        holder.map(|holder| holder.program.as_str()).into(),
+        holder.map(|holder| holder.held_ms / 1_000).into(),
     ])
 }

@@ -44,6 +44,7 @@ mod diagnosis;
 mod edges;
 mod election;
 
+mod holders;
 mod identify;
 mod inventory;
 mod key_events;

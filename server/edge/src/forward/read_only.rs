@@ -43,6 +43,7 @@ const RPCS: &[(&str, &str)] = &[
         "quorate.v1.Alerts",
         "ListAlerts ListAlertHistory ListSilences",
     ),
+    ("quorate.v1.Holders", "GetHolder"),
     ("quorate.v1.Quotas", "ListQuotas"),
     ("quorate.v1.Standby", "StandbyStatus"),
     ("quorate.v1.Edges", "List"),

@@ -47,6 +47,8 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Alerts/SetSilence",
         "quorate.v1.Alerts/ClearSilence",
         "quorate.v1.Alerts/ListSilences",
+        "quorate.v1.Holders/AnnounceHolders",
+        "quorate.v1.Holders/GetHolder",
         "quorate.v1.Quotas/ListQuotas",
         "quorate.v1.Quotas/SetQuota",
         "quorate.v1.Quotas/DeleteQuota",

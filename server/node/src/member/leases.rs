@@ -1,4 +1,4 @@
-//! How long leases have left. Only the leader keeps their time, so other members ask it.
+//! The time left of leases, and their announced holders. Only the leader keeps these, so other members ask it.
 //!
 //! A leader that was replaced without noticing must not promise anything: it answers once a majority has confirmed,
 //! after the question was asked, that it still leads. A new leader gives every lease its whole time again, and more;
@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::v1::{
-    LeaseRenewAnswer, LeaseRenewRequest, LeaseTimeLeftAnswer, LeaseTimeLeftRequest, Refusal,
-    RefusalReason,
+    LeaseRenewAnswer, LeaseRenewRequest, LeaseTimeLeftAnswer, LeaseTimeLeftRequest, LockHolder,
+    Refusal, RefusalReason,
 };
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::service_error;
@@ -38,6 +39,7 @@ impl Member {
                 PeerRequest::LeaseRenew(LeaseRenewRequest {
                     ids: ids.to_vec(),
                     vote: self.node().newest_vote(),
+                    holders: Vec::new(),
                 })
             },
             |answer| match answer {
@@ -56,16 +58,7 @@ impl Member {
         id: i64,
         with_keys: bool,
     ) -> Result<Option<LeaseInfo>, ServiceError> {
-        let left = self
-            .ask_leader(
-                || self.time_left_here(id),
-                || PeerRequest::LeaseTimeLeft(LeaseTimeLeftRequest { id }),
-                |answer| match answer {
-                    PeerAnswer::LeaseTimeLeft(answer) => Some(answer),
-                    _ => None,
-                },
-            )
-            .await?;
+        let left = self.time_left_at_leader(id).await?;
         if !left.exists {
             return Ok(None);
         }
@@ -80,6 +73,45 @@ impl Member {
         }))
     }
 
+    async fn time_left_at_leader(&self, id: i64) -> Result<LeaseTimeLeftAnswer, ServiceError> {
+        self.ask_leader(
+            || self.time_left_here(id),
+            || PeerRequest::LeaseTimeLeft(LeaseTimeLeftRequest { id }),
+            |answer| match answer {
+                PeerAnswer::LeaseTimeLeft(answer) => Some(answer),
+                _ => None,
+            },
+        )
+        .await
+    }
+
+    /// Has the leader record holders. They travel in a renewal of no leases, which an older leader accepts too.
+    pub async fn announce_holders(&self, holders: &[LockHolder]) -> Result<(), ServiceError> {
+        self.ask_leader(
+            || async {
+                self.node().leads_in().ok_or(NotNow::Again)?;
+                self.store().leases().set_holders(holders);
+                Ok(())
+            },
+            || {
+                PeerRequest::LeaseRenew(LeaseRenewRequest {
+                    holders: holders.to_vec(),
+                    ..LeaseRenewRequest::default()
+                })
+            },
+            |answer| matches!(answer, PeerAnswer::LeaseRenew(_)).then_some(()),
+        )
+        .await
+    }
+
+    /// The process that has announced that it holds a lock with this key. Its lease may have other keys.
+    pub async fn holder_of(&self, kv: &KeyValue) -> Result<Option<LockHolder>, ServiceError> {
+        let holder = self.time_left_at_leader(kv.lease).await?.holder;
+        Ok(holder
+            .filter(|holder| holder.token == kv.create_revision)
+            .map(|holder| *holder))
+    }
+
     /// As the leader: answers another member.
     pub(crate) async fn answer_lease_renew(
         &self,
@@ -88,7 +120,10 @@ impl Member {
     ) -> PeerAnswer {
         let is_confirmed = || self.node().is_confirmed_by(from, request.vote.as_ref());
         match self.renew_here(&request.ids, is_confirmed).await {
-            Ok(ttl_seconds) => PeerAnswer::LeaseRenew(LeaseRenewAnswer { ttl_seconds }),
+            Ok(ttl_seconds) => {
+                self.store().leases().set_holders(&request.holders);
+                PeerAnswer::LeaseRenew(LeaseRenewAnswer { ttl_seconds })
+            }
             Err(error) => PeerAnswer::Refused(error.into_refusal()),
         }
     }
@@ -178,6 +213,7 @@ impl Member {
                 exists: true,
                 granted_seconds: lease.granted,
                 remaining_seconds: lease.remaining,
+                holder: self.store().leases().holder(id).map(Box::new),
             }),
         )
     }

@@ -15,8 +15,8 @@ use utoipa::ToSchema;
 use super::{Reading, key_count, reason, require_quorum};
 use crate::{Caller, Service};
 
-/// How long a response waits for the leader to report the time left of its leases.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a response waits for the leader to report the time left or the holder of a lease.
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most keys that the description of a lease names.
 const MAX_KEYS: usize = 20;
 

@@ -1,15 +1,16 @@
 //! Lists locks and elections with their holders, and the waiters of one.
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use quorate_auth::{Access, Rights};
 use quorate_server_base::bytes_json::{AnyBytes, to_hex};
 use quorate_server_base::role_json::prefix_range;
 use quorate_server_base::service_error::ServiceError;
 use quorate_store::{Store, VisibleKeys};
 use serde::Serialize;
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
-use super::leases::LeaseTime;
+use super::leases::{LEADER_TIMEOUT, LeaseTime};
 use super::{Reading, may_read_some};
 use crate::{Caller, Service};
 
@@ -78,6 +79,22 @@ struct LockContender {
     /// The user who has granted its lease; null without authentication.
     #[schema(required)]
     user: Option<String>,
+    /// Null for a waiter, for a holder that has not announced itself, such as an etcd client, and without a leader.
+    #[schema(required)]
+    process: Option<HolderProcess>,
+}
+
+/// The process that holds a lock, as it describes itself.
+#[derive(Serialize, ToSchema)]
+struct HolderProcess {
+    /// Its host name, cut to 64 characters.
+    host: String,
+    /// Its process ID on that host, or in its container.
+    pid: u32,
+    /// The file name of its executable, cut to 64 characters.
+    program: String,
+    /// The time since it got the lock, rounded down.
+    held_seconds: u64,
 }
 
 impl Service {
@@ -141,6 +158,11 @@ impl Reading<'_> {
     }
 
     async fn contender(&self, contender: quorate_store::Contender) -> LockContender {
+        let (lease, process) = join(
+            self.lease_time(contender.kv.lease),
+            self.process(&contender),
+        )
+        .await;
         let kv = contender.kv;
         LockContender {
             is_holder: contender.is_holder,
@@ -151,8 +173,22 @@ impl Reading<'_> {
             value: start_of(&kv.value).into(),
             size: kv.value.len(),
             user: self.member.store().leases().user(kv.lease),
-            lease: self.lease_time(kv.lease).await,
+            lease,
+            process,
         }
+    }
+
+    async fn process(&self, contender: &quorate_store::Contender) -> Option<HolderProcess> {
+        if self.stale || !contender.is_holder {
+            return None;
+        }
+        let found = timeout(LEADER_TIMEOUT, self.member.holder_of(&contender.kv)).await;
+        found.ok()?.ok()?.map(|holder| HolderProcess {
+            host: holder.host,
+            pid: holder.pid,
+            program: holder.program,
+            held_seconds: holder.held_ms / 1_000,
+        })
     }
 }
 

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_proto::v1::LockHolder;
+
 /// How long a proposed revoke may take before it is proposed again.
 const REVOKE_RETRY: Duration = Duration::from_secs(3);
 /// Deadlines that are looked at in one go. After a change of leaders all of them come together.
@@ -25,6 +27,8 @@ struct Timer {
     /// It was renewed since: what is written next is that it has all of its time.
     renewed: bool,
     next_checkpoint: Option<Duration>,
+    /// The last announcement of the process that holds a lock with this lease, and its time of arrival.
+    holder: Option<Box<(LockHolder, Duration)>>,
 }
 
 impl Timer {
@@ -136,6 +140,7 @@ impl LeaseClock {
                 checkpointed,
                 renewed: false,
                 next_checkpoint,
+                holder: None,
             },
         );
     }
@@ -192,6 +197,20 @@ impl LeaseClock {
             return Some(timer.ttl);
         }
         (!timer.expired && timer.deadline > now).then(|| timer.deadline - now)
+    }
+
+    pub(crate) fn set_holder(&mut self, holder: LockHolder, now: Duration) {
+        if let Some(timer) = self.timers.get_mut(&holder.lease) {
+            timer.holder = Some(Box::new((holder, now)));
+        }
+    }
+
+    /// A lease's holder, with its time held as of `now`. A stall of this process counts as held.
+    pub(crate) fn holder(&self, id: i64, now: Duration) -> Option<LockHolder> {
+        let (mut holder, arrived) = self.timers.get(&id)?.holder.as_deref()?.clone();
+        let held = Duration::from_millis(holder.held_ms) + now.saturating_sub(arrived);
+        holder.held_ms = u64::try_from(held.as_millis()).unwrap_or(u64::MAX);
+        Some(holder)
     }
 
     /// Time until the first deadline, or less; zero if one has passed.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_auth::{Access, Rights};
 use quorate_proto::log::{LeaseCheckpoint, LeaseRemaining};
+use quorate_proto::v1::LockHolder;
 
 use crate::error::EtcdError;
 use crate::lease_table::Lease;
@@ -132,6 +133,20 @@ impl Leases<'_> {
     #[must_use]
     pub fn user(&self, id: i64) -> Option<String> {
         Some(self.shared.leases.read().row(id)?.holder?.to_string())
+    }
+
+    /// As the leader: records each holder until its lease ends or this member steps down.
+    pub fn set_holders(&self, holders: &[LockHolder]) {
+        for holder in holders {
+            let mut clock = self.shared.lease_clock.lock();
+            clock.set_holder(holder.clone(), self.now());
+        }
+    }
+
+    /// As the leader: the holder that is recorded for a lease.
+    #[must_use]
+    pub fn holder(&self, id: i64) -> Option<LockHolder> {
+        self.shared.lease_clock.lock().holder(id, self.now())
     }
 
     /// Whether the rights allow writing every key of a lease; `None` if it does not exist here.

@@ -149,6 +149,8 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(User, "quorate.v1.Configs", "ListConfigs");
     rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");
     rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
+    rule!(User, "quorate.v1.Holders", "AnnounceHolders");
+    rule!(Right, "quorate.v1.Holders", "GetHolder", v1::GetHolderRequest { key: "t" });
     rule!(User, "quorate.v1.Quotas", "ListQuotas");
     rule!(Root, "quorate.v1.Quotas", "SetQuota DeleteQuota");
     rule!(User, "quorate.v1.Standby", "StandbyStatus");

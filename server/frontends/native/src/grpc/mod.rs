@@ -5,7 +5,7 @@ mod admin;
 pub(super) mod calls;
 mod certificates;
 mod configs;
-
+mod holders;
 mod links;
 mod policies;
 mod quotas;
@@ -27,6 +27,7 @@ pub(crate) fn add(service: &Service, routes: Routes) -> Routes {
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
         .add_service(configs::server(service.clone()))
+        .add_service(holders::server(service.clone()))
         .add_service(links::server(service.clone()))
         .add_service(policies::server(service.clone()))
         .add_service(quotas::server(service.clone()))
