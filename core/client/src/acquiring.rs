@@ -76,7 +76,9 @@ impl Wanted {
             }
         };
         let (grant, (key, token)) = self.wait.with_lease(inner, attempt).await?;
-        Holding::new(inner, self.held_kind, name, grant, key, token)
+        let holding = Holding::new(inner, self.held_kind, name, grant, key, token)?;
+        inner.announcer.granted(holding.fence());
+        Ok(holding)
     }
 
     /// Checks the request. `None` is exclusive.

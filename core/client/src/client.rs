@@ -21,6 +21,7 @@ use crate::builder::{Builder, Options};
 use crate::driver::call::{Calls, Repeat, timed};
 use crate::driver::connection::Connection;
 use crate::driver::dialer::Dialer;
+use crate::driver::holders::Announcer;
 use crate::driver::leases::LeaseKeeper;
 use crate::driver::promotion::Poller;
 use crate::driver::reachability::{self, ConnectionState};
@@ -66,6 +67,7 @@ pub(crate) struct Inner {
     pub(crate) leases: LeaseKeeper,
     pub(crate) holds: Holds,
     pub(crate) watches: WatchHub,
+    pub(crate) announcer: Announcer,
     pub(crate) markers: Markers,
     pub(crate) barrier_waiters: Waiters,
     /// Seeded so that a forked process, which starts with a copy of everything, draws otherwise.
@@ -126,6 +128,8 @@ impl Client {
         revocation.spawn(revoke);
         let (watches, watching) = WatchHub::new(&calls);
         tasks.spawn(watching);
+        let (announcer, announcing) = Announcer::new(calls.sites().clone());
+        tasks.spawn(closing.clone().run_until_cancelled_owned(announcing));
 
         let (session, task) = SessionDriver::start(&options, &sites, rng.fork(), closing.clone())?;
         tasks.spawn(task.run());
@@ -148,6 +152,7 @@ impl Client {
                 watches,
                 markers: Markers::default(),
                 barrier_waiters: Waiters::default(),
+                announcer,
                 next_lease_id: AtomicI64::new(rng.i64(1..1 << 62)),
                 rng: Mutex::new(rng),
                 closing,

@@ -1,4 +1,4 @@
-//! The program's name and zone, as traffic policies and the call graph see them.
+//! The program's name, zone and host, as traffic policies, the call graph and operators see them.
 
 use std::sync::Arc;
 
@@ -59,6 +59,16 @@ impl Identity {
             zone: self.zone.as_deref().unwrap_or_default().to_owned(),
         }
     }
+}
+
+pub(crate) fn host_name() -> String {
+    #[cfg(unix)]
+    return rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    #[cfg(not(unix))]
+    return std::env::var("COMPUTERNAME").unwrap_or_default();
 }
 
 fn non_empty(text: &str) -> Option<Arc<str>> {

@@ -21,6 +21,7 @@ use crate::driver::duplex::{Duplex, Event, Inbound, Outbound, inbound};
 use crate::driver::now;
 use crate::engine::config::ConfigValue;
 use crate::error::{NO_QUORUM, Reach};
+use crate::identity::host_name;
 
 /// A server sends an event at least every 5 s.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(12);
@@ -387,16 +388,6 @@ fn process_id() -> String {
     let new = RandomState::new().hash_one(SystemTime::now()) | 1;
     let known = RANDOM.compare_exchange(0, new, Ordering::Relaxed, Ordering::Relaxed);
     format!("{:016x}-{}", known.err().unwrap_or(new), std::process::id())
-}
-
-fn host_name() -> String {
-    #[cfg(unix)]
-    return rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
-    #[cfg(not(unix))]
-    return std::env::var("COMPUTERNAME").unwrap_or_default();
 }
 
 fn open(channel: Channel, outbound: Outbound<ReadConfigRequest>) -> Inbound<ConfigEvent> {

@@ -10,6 +10,7 @@ pub(crate) mod connector;
 pub(crate) mod dialer;
 pub(crate) mod disk;
 pub(crate) mod duplex;
+pub(crate) mod holders;
 pub(crate) mod installation;
 pub(crate) mod leader_check;
 pub(crate) mod leases;
