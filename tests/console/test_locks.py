@@ -1,6 +1,8 @@
 """The Locks page: holders, waiters, and taking a lock from its holder."""
 
+import os
 import re
+import socket
 
 from console_support import HOSTILE, add_user, check_accessibility, screenshot
 from key_support import at, audited, contend, put, stored
@@ -19,6 +21,8 @@ def test_a_holder_is_released_with_its_effect_stated(cluster, visit, connect, na
     page = visit(cluster[1], at("/locks", prefix=name))
     expect(page.get_by_role("row", name="nightly")).to_contain_text("of 10 min")
     expect(page.get_by_role("row", name="nightly")).to_contain_text(re.compile("lease [0-9a-f]{16}"))
+    expect(page.get_by_role("row", name="nightly")).to_contain_text(socket.gethostname())
+    expect(page.get_by_role("row", name="gnp.exe")).to_contain_text("unknown")
     expect(page.get_by_role("row", name="stuck")).to_contain_text("Blocked")
     expect(page.get_by_role("row", name="gnp.exe")).to_contain_text("Held")
     check_accessibility(page)
@@ -26,6 +30,7 @@ def test_a_holder_is_released_with_its_effect_stated(cluster, visit, connect, na
 
     page.get_by_role("link", name="nightly").click()
     expect(page.get_by_role("row", name="Holder")).to_contain_text(str(guard.token))
+    expect(page.get_by_role("row", name="Holder")).to_contain_text(re.compile(rf"for .*\d s.*PID {os.getpid()}"))
     screenshot(page, "lock")
     page.get_by_role("button", name="Release").click()
     dialog = page.get_by_role("dialog")

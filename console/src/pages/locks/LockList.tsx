@@ -7,7 +7,7 @@ import { useCursor, useParam } from '../../lib/url';
 import { Badge, Card, type Column, Empty, Link, Loaded, Page, Pager, SearchField, Table, Toolbar } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { lockHref } from '../keys/paths';
-import { Holder, held, holderOf, LockName } from './cells';
+import { Holder, held, holderOf, LockName, Process, TimeHeld } from './cells';
 
 const PAGE = 50;
 
@@ -22,10 +22,15 @@ const COLUMNS: Column<Schema<'Lock'>>[] = [
   },
   {
     header: 'State',
-    cell: (lock) =>
-      lock.blocked_by === null ? <Badge tone="ok">{held(lock)}</Badge> : <Badge tone="warn">Blocked</Badge>,
+    cell: (lock) => (
+      <>
+        {lock.blocked_by === null ? <Badge tone="ok">{held(lock)}</Badge> : <Badge tone="warn">Blocked</Badge>}
+        <TimeHeld of={holderOf(lock)} />
+      </>
+    ),
   },
   { header: 'Holder', wide: true, cell: (lock) => <Holder of={holderOf(lock)} /> },
+  { header: 'Process', wide: true, cell: (lock) => <Process of={holderOf(lock)} /> },
   { header: 'Token', align: 'right', wide: true, cell: (lock) => holderOf(lock)?.token ?? '–' },
   { header: 'Waiters', align: 'right', cell: (lock) => count(lock.contender_count - lock.holder_count) },
   {

@@ -8,7 +8,7 @@ import { useCursor } from '../../lib/url';
 import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, Pager, Table } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { keyHref, Name } from '../keys/paths';
-import { held, LockName, Value } from './cells';
+import { held, LockName, Process, TimeHeld, Value } from './cells';
 import { Revoke } from './Revoke';
 
 const PAGE = 50;
@@ -57,15 +57,21 @@ export function LockPage({ name }: { name: AnyBytes }) {
               columns={[
                 {
                   header: 'State',
-                  cell: (one) => (one.is_holder ? <Badge tone="ok">Holder</Badge> : <Badge>Waiter</Badge>),
+                  cell: (one) => (
+                    <>
+                      {one.is_holder ? <Badge tone="ok">Holder</Badge> : <Badge>Waiter</Badge>}
+                      <TimeHeld of={one} />
+                    </>
+                  ),
                 },
                 {
                   header: 'Mode',
                   wide: true,
                   cell: ({ mode, limit }) => (limit === null ? mode : `1 of ${plural(limit, 'permit')}`),
                 },
-                { header: 'Token', align: 'right', cell: (one) => one.token },
+                { header: 'Token', align: 'right', wide: true, cell: (one) => one.token },
                 { header: 'Value', cell: (one) => <Value of={one} /> },
+                { header: 'Process', cell: (one) => <Process of={one} /> },
                 {
                   header: 'Lease',
                   wide: true,

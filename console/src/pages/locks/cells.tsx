@@ -2,7 +2,7 @@
 
 import type { Schema } from '../../api';
 import type { AnyBytes } from '../../lib/anyBytes';
-import { count } from '../../lib/format';
+import { count, duration } from '../../lib/format';
 import { Name } from '../keys/paths';
 
 export const holderOf = (lock: Schema<'Lock'>) => lock.contenders.find((one) => one.is_holder);
@@ -19,6 +19,26 @@ export function LockName({ name, mono }: { name: AnyBytes; mono?: boolean }) {
 
 export function Value({ of }: { of: Schema<'LockContender'> | undefined }) {
   return of?.size ? <Name mono value={of.value} /> : <span className="muted">–</span>;
+}
+
+/** A holder's host, program and process ID. */
+export function Process({ of }: { of: Schema<'LockContender'> | undefined }) {
+  if (!of?.process) return <span className="muted">{of?.is_holder ? 'unknown' : '–'}</span>;
+  const { host, program, pid } = of.process;
+  return (
+    <>
+      <Name value={host} />
+      <div className="small muted">
+        <Name value={program} />, <span className="nowrap">PID {pid}</span>
+      </div>
+    </>
+  );
+}
+
+export function TimeHeld({ of }: { of: Schema<'LockContender'> | undefined }) {
+  if (!of?.process) return null;
+  const seconds = of.process.held_seconds;
+  return <div className="small muted nowrap">for {seconds === 0 ? 'under 1 s' : duration(seconds * 1000)}</div>;
 }
 
 /** The holder's value, such as a leader's address, its user and its lease. */
