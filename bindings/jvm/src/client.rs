@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::future::Future;
 
-use quorate::{Algorithm, Builder, Client, Error, ServerStatus};
+use quorate::{Algorithm, Builder, Client, Closing, Error, ServerStatus};
 
 use crate::RUNTIMES;
 use crate::arguments::Optional;
@@ -95,6 +95,18 @@ pub(crate) struct RawClient {
 }
 
 impl RawClient {
+    /// The close goes on if the operation is cancelled.
+    fn close_as(&self, how: Closing) -> Result<i64> {
+        let client = self.client.clone();
+        let closing = RUNTIMES
+            .handle()?
+            .spawn(async move { client.close_as(how).await });
+        operation(async move {
+            let _ = closing.await;
+            Ok(())
+        })
+    }
+
     /// An operation on a clone of the client.
     pub(crate) fn run<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<i64>
     where
@@ -130,16 +142,14 @@ impl RawClient {
         self.client.connection_state().name().to_owned()
     }
 
-    /// Closes the client. That goes on if the operation is cancelled.
+    /// Closes the client. Java tracks the workers itself, because a virtual thread has no native thread of its own.
     fn shutdown(&self) -> Result<i64> {
-        let client = self.client.clone();
-        let closing = RUNTIMES
-            .handle()?
-            .spawn(async move { client.close().await });
-        operation(async move {
-            let _ = closing.await;
-            Ok(())
-        })
+        self.close_as(Closing::By(None))
+    }
+
+    /// Closes the client, but renews its guards until they are released.
+    fn begin_exit(&self) -> Result<i64> {
+        self.close_as(Closing::Stopping)
     }
 
     fn metrics(&self) -> HashMap<String, i64> {

@@ -18,7 +18,8 @@ use crate::queue::RawItem;
 use crate::registration::registration;
 use crate::value::Value;
 
-/// Released when Java collects it. One object serves all kinds, because each object generates much Kotlin.
+/// Java keeps it reachable until it is released or lost. One object serves all kinds, because each object
+/// generates much Kotlin.
 #[derive(uniffi::Object)]
 pub(crate) struct RawGuard(Held);
 
@@ -77,6 +78,13 @@ impl RawGuard {
         }
     }
 
+    /// Has the client's `shutdown` release the guard.
+    fn release_at_close(&self) {
+        if let Ok(fence) = self.fence() {
+            fence.release_at_close();
+        }
+    }
+
     /// Acknowledges a claim, records a run as done, or leaves a double barrier.
     fn finish(&self, timeout: Option<i64>) -> Result<i64> {
         let Held::Lock(holding, _) = &self.0 else {
@@ -107,6 +115,7 @@ impl RawGuard {
 
 pub(crate) fn guard_value(guard: LockGuard, item: Option<RawItem>) -> Value {
     let (lost, fence) = (guard.lost(), guard.fence());
+    fence.set_collectable();
     Value::Guard {
         name: guard.name().to_owned(),
         key: guard.key().to_vec(),
@@ -125,6 +134,7 @@ impl From<LockGuard> for Value {
 impl From<Leadership> for Value {
     fn from(leadership: Leadership) -> Self {
         let (lost, fence) = (leadership.lost(), leadership.fence());
+        fence.set_collectable();
         Self::Guard {
             name: leadership.name().to_owned(),
             key: leadership.key().to_vec(),

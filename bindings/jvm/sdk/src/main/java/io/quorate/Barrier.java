@@ -78,7 +78,9 @@ public final class Barrier {
   }
 
   Pending<LockGuard> holdOp(@Nullable Duration ttl) {
-    return Pending.of(() -> client.holdBarrier(name, Native.nanosOrNull(ttl)), LockGuard::new);
+    return Pending.of(
+        () -> client.holdBarrier(name, Native.nanosOrNull(ttl)),
+        granted -> new LockGuard(client, granted));
   }
 
   /**

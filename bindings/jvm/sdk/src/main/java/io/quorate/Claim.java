@@ -1,5 +1,6 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.util.Objects;
 import java.util.Optional;
@@ -12,8 +13,8 @@ import java.util.concurrent.CompletableFuture;
 public final class Claim extends Guard {
   private final QueueItem item;
 
-  Claim(Value value) {
-    super(value);
+  Claim(RawClient client, Value value) {
+    super(client, value);
     item = QueueItem.from(Objects.requireNonNull(((Value.Guard) value).getItem()));
   }
 

@@ -55,6 +55,6 @@ public final class DoubleBarrier {
   Pending<Participant> enterOp() {
     return Pending.of(
         () -> client.enter(name, count, Native.nanosOrNull(ttl), Native.nanosOrNull(timeout)),
-        Participant::new);
+        granted -> new Participant(client, granted));
   }
 }

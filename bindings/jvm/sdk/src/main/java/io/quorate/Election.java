@@ -69,7 +69,7 @@ public final class Election {
                 Bytes.array(value.get(), "value"),
                 Native.nanosOrNull(ttl),
                 Native.nanosOrNull(timeout)),
-        Leadership::new);
+        granted -> new Leadership(client, granted));
   }
 
   /** The current leader, if there is one. */

@@ -1,5 +1,6 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
@@ -13,15 +14,17 @@ import org.jspecify.annotations.Nullable;
 public abstract sealed class Guard extends Holding
     permits LockGuard, Leadership, Claim, Participant, Run {
   final String name;
+  final Workers workers;
   private final Bytes key;
   private final long token;
 
-  Guard(Value value) {
-    this((Value.Guard) value);
+  Guard(RawClient client, Value value) {
+    this(client, (Value.Guard) value);
   }
 
-  private Guard(Value.Guard granted) {
+  private Guard(RawClient client, Value.Guard granted) {
     super(granted.getGuard());
+    workers = Workers.track(client, raw);
     name = granted.getName();
     key = new Bytes(granted.getKey());
     token = granted.getToken();
@@ -78,11 +81,18 @@ public abstract sealed class Guard extends Holding
   }
 
   Pending<PutResult> putOp(String key, String value) {
+    recordUse();
     return Op.execute(raw::execute, () -> Op.put(key, value));
   }
 
   <R extends OpResult> Pending<R> executeOp(Op<R> op) {
+    recordUse();
     return Op.execute(raw::execute, () -> op);
+  }
+
+  @Override
+  void recordUse() {
+    workers.addCaller();
   }
 
   /** Acknowledges a claim, records a run as done, or leaves a double barrier. */

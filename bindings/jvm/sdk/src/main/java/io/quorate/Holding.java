@@ -23,6 +23,7 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
    * time it is read, so protect writes with a {@linkplain Guard#token() fencing token}.
    */
   public boolean isLost() {
+    recordUse();
     return raw.isLost();
   }
 
@@ -47,6 +48,7 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
   }
 
   Pending<Boolean> waitLostOp(@Nullable Duration timeout) {
+    recordUse();
     return Pending.flag(() -> raw.waitLost(Native.nanosOrNull(timeout)));
   }
 
@@ -59,8 +61,16 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
    */
   @Override
   public void close() {
+    boolean wasUnprotected = Workers.wasReleasedByOther(raw);
     releaseOp().awaitClose();
+    if (wasUnprotected) {
+      throw QuorateException.of(
+          ErrorCode.LOCK_LOST, this + " was already lost: its client was closed");
+    }
   }
+
+  /** Records that the calling thread works under a guard. */
+  void recordUse() {}
 
   Pending<Void> releaseOp() {
     return endOp(raw::release);
@@ -71,6 +81,7 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
         () -> {
           long operation = end.call();
           Held.forget(raw);
+          Workers.forget(raw);
           return operation;
         });
   }

@@ -1,13 +1,14 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
 /** The leadership of an {@link Election}. Closing it resigns. */
 public final class Leadership extends Guard {
-  Leadership(Value value) {
-    super(value);
+  Leadership(RawClient client, Value value) {
+    super(client, value);
   }
 
   /** The election's name. */
@@ -40,6 +41,7 @@ public final class Leadership extends Guard {
   }
 
   Pending<Void> proclaimOp(Supplier<Bytes> value) {
+    recordUse();
     return Pending.of(() -> raw.proclaim(Bytes.array(value.get(), "value")));
   }
 
@@ -79,6 +81,7 @@ public final class Leadership extends Guard {
   }
 
   Pending<Registration> registerOp(String service, String address, RegisterOptions options) {
+    recordUse();
     return Pending.of(
         () -> raw.register(service, options.instance(address).raw()), Registration::new);
   }

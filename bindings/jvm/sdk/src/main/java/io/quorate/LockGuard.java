@@ -1,12 +1,13 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.util.concurrent.CompletableFuture;
 
 /** A held lock, semaphore permit or barrier. It belongs to no thread: any thread may unlock it. */
 public final class LockGuard extends Guard {
-  LockGuard(Value value) {
-    super(value);
+  LockGuard(RawClient client, Value value) {
+    super(client, value);
   }
 
   /** The name of the lock, semaphore or barrier. */

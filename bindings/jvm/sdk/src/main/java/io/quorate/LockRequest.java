@@ -92,7 +92,7 @@ public final class LockRequest {
             limit == null
                 ? client.lock(name, shared, ttl, timeout)
                 : client.semaphore(name, limit, ttl, timeout),
-        LockGuard::new);
+        granted -> new LockGuard(client, granted));
   }
 
   Pending<LockGuard> tryAcquireOp() {
@@ -102,6 +102,6 @@ public final class LockRequest {
             limit == null
                 ? client.tryLock(name, shared, ttl)
                 : client.trySemaphore(name, limit, ttl),
-        LockGuard::new);
+        granted -> new LockGuard(client, granted));
   }
 }

@@ -76,7 +76,7 @@ public final class Once {
                 scheduled.getNano(),
                 Native.nanosOrNull(ttl),
                 Native.nanosOrNull(timeout)),
-        Run::new);
+        granted -> new Run(client, granted));
   }
 
   /**

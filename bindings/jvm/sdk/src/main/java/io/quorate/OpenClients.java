@@ -1,15 +1,19 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
+import io.quorate.internal.RawGuard;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.stream.Stream;
 
 /**
  * Keeps clients reachable until they are closed, and closes them when the JVM shuts down, so that
- * their instances and locks do not wait for the TTL.
+ * their instances and unused guards do not wait for the TTL.
  */
 final class OpenClients {
   private static final Map<QuorateClient, Boolean> CLOSE_ON_EXIT = new ConcurrentHashMap<>();
@@ -32,18 +36,33 @@ final class OpenClients {
     CLOSE_ON_EXIT.remove(client);
   }
 
+  /**
+   * Other threads and hooks run on, so their guards signal the loss but stay renewed until the JVM
+   * halts.
+   */
   private static void exit() {
-    CompletableFuture<?>[] closing =
+    List<RawClient> clients =
         CLOSE_ON_EXIT.entrySet().stream()
             .filter(Map.Entry::getValue)
-            .map(entry -> entry.getKey().closeOp().start().done())
-            .toArray(CompletableFuture<?>[]::new);
+            .map(entry -> entry.getKey().raw)
+            .toList();
+    List<RawGuard> unused =
+        clients.stream().flatMap(client -> Workers.claimForCloser(client).stream()).toList();
+    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(1);
     try {
-      CompletableFuture.allOf(closing).get(1, TimeUnit.SECONDS);
+      runAll(clients.stream().map(client -> Pending.of(client::beginExit)), deadline);
+      runAll(unused.stream().map(guard -> Pending.of(guard::release)), deadline);
     } catch (InterruptedException | ExecutionException | TimeoutException e) {
       Logs.LOGGER.warn(
           "closing took over 1 s at exit; instances and locks may stay until their TTL");
     }
     Logs.flush();
+  }
+
+  private static void runAll(Stream<Pending<Void>> operations, long deadline)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    CompletableFuture<?>[] started =
+        operations.map(operation -> operation.start().done()).toArray(CompletableFuture<?>[]::new);
+    CompletableFuture.allOf(started).get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
   }
 }

@@ -3,7 +3,10 @@ package io.quorate;
 import io.quorate.internal.Operation;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
@@ -61,6 +64,22 @@ final class OperationFuture<T extends @Nullable Object> extends CompletableFutur
     }
     operation.close();
     return true;
+  }
+
+  @Override
+  public T join() {
+    return Workers.received(super.join());
+  }
+
+  @Override
+  public T get() throws InterruptedException, ExecutionException {
+    return Workers.received(super.get());
+  }
+
+  @Override
+  public T get(long timeout, TimeUnit unit)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    return Workers.received(super.get(timeout, unit));
   }
 
   @Override

@@ -1,5 +1,6 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.util.Objects;
@@ -10,8 +11,8 @@ import java.util.concurrent.CompletableFuture;
  * others; {@link #close()} alone leaves without waiting for them.
  */
 public final class Participant extends Guard {
-  Participant(Value value) {
-    super(value);
+  Participant(RawClient client, Value value) {
+    super(client, value);
   }
 
   /** The barrier's name. */

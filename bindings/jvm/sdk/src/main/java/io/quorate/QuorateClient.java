@@ -1,6 +1,7 @@
 package io.quorate;
 
 import io.quorate.internal.RawClient;
+import io.quorate.internal.RawGuard;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.time.Instant;
@@ -68,8 +69,13 @@ public final class QuorateClient implements AutoCloseable {
   }
 
   /**
-   * Deregisters this client's instances, releases its locks and ends its streams, also on an
+   * Deregisters this client's instances, revokes its leases and ends its streams, also on an
    * interrupted thread. Later calls throw {@link ClosedException}.
+   *
+   * <p>Every {@link Guard} is lost. It is also released if a thread blocked to acquire it, and all
+   * other threads that acquired or used it have ended or called {@code System.exit}. Otherwise work
+   * may still run under it: it passes on when it is closed, which throws {@link LockLostException},
+   * or after its TTL.
    */
   @Override
   public void close() {
@@ -83,7 +89,10 @@ public final class QuorateClient implements AutoCloseable {
 
   Pending<Void> closeOp() {
     return Pending.of(
-        raw::shutdown,
+        () -> {
+          Workers.claimForCloser(raw).forEach(RawGuard::releaseAtClose);
+          return raw.shutdown();
+        },
         closed -> {
           OpenClients.remove(this);
           return null;

@@ -1,5 +1,6 @@
 package io.quorate;
 
+import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.util.concurrent.CompletableFuture;
 
@@ -8,8 +9,8 @@ import java.util.concurrent.CompletableFuture;
  * threw, so it lets another replica run the job unless {@link #done()} was called.
  */
 public final class Run extends Guard {
-  Run(Value value) {
-    super(value);
+  Run(RawClient client, Value value) {
+    super(client, value);
   }
 
   /** The job's name. */

@@ -17,10 +17,12 @@ import org.jspecify.annotations.Nullable;
 public final class WorkQueue {
   static final int DEAD_LETTERS = 100;
 
+  private final RawClient client;
   private final String name;
   private final RawQueue raw;
 
   WorkQueue(RawClient client, String name, QueueOptions options) {
+    this.client = client;
     this.name = name;
     raw =
         Native.call(
@@ -118,7 +120,8 @@ public final class WorkQueue {
   }
 
   Pending<Claim> claimOp(@Nullable Duration timeout) {
-    return Pending.of(() -> raw.claim(Native.nanosOrNull(timeout)), Claim::new);
+    return Pending.of(
+        () -> raw.claim(Native.nanosOrNull(timeout)), granted -> new Claim(client, granted));
   }
 
   /** Opens a conditional queue, whatever its conditions. Fails if the queue has none. */

@@ -101,6 +101,27 @@ class LifecycleTest {
   }
 
   @Test
+  void closingReleasesOnlyTheClosersGuards() {
+    QuorateClient closed = TestServer.shared().client();
+    LockGuard busy = closed.lock(name + "/busy").ttl(TTL).acquire();
+    LockGuard own =
+        CompletableFuture.supplyAsync(
+                () -> {
+                  LockGuard guard = closed.lock(name + "/own").ttl(TTL).acquireAsync().join();
+                  closed.close();
+                  return guard;
+                },
+                Native.EXECUTOR)
+            .join();
+    assertTrue(busy.isLost());
+    assertEquals(0, client.range(name + "/own/").count());
+    assertEquals(1, client.range(name + "/busy/").count());
+    assertThrows(LockLostException.class, own::close);
+    assertThrows(LockLostException.class, busy::close);
+    eventually(() -> client.range(name + "/").count() == 0);
+  }
+
+  @Test
   void waitingFuturesHoldNoThreads() {
     LockGuard guard = client.lock(name).acquire();
     int threads = Thread.activeCount();
@@ -169,6 +190,22 @@ class LifecycleTest {
     }
   }
 
+  /** Exits while another thread holds a lock too. */
+  static final class Exiting {
+    public static void main(String[] args) throws InterruptedException {
+      QuorateClient client = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL).build();
+      client.lock(args[1] + "/busy").ttl(TTL).acquire();
+      Thread exiting =
+          new Thread(
+              () -> {
+                client.lock(args[1] + "/own").ttl(TTL).acquire();
+                System.exit(0);
+              });
+      exiting.start();
+      exiting.join();
+    }
+  }
+
   /** Has an instance evicted, and a watch ended by its listener. */
   static final class Troubled {
     public static void main(String[] args) {
@@ -207,6 +244,13 @@ class LifecycleTest {
     String log = run(Troubled.class, noProvider);
     assertTrue(log.contains("quorate: warning: instance 127.0.0.1:80"), log);
     assertTrue(log.contains("a watch has failed") && log.contains("typo"), log);
+  }
+
+  @Test
+  void anExitReleasesNoLockOfARunningThread() throws Exception {
+    run(Exiting.class, "-ea");
+    eventually(() -> client.range(name + "/own/").count() == 0);
+    assertEquals(1, client.range(name + "/busy/").count());
   }
 
   @Test
