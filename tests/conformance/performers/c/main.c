@@ -24,7 +24,7 @@ static operation find(const char *op) {
   return NULL;
 }
 
-static void *run(void *argument) {
+static void *perform(void *argument) {
   struct command *command = argument;
   operation operation = find(command->op);
   if (get_bool(command, false, "cancelled")) quorate_cancel_fire(command->cancel);
@@ -33,6 +33,15 @@ static void *run(void *argument) {
   } else {
     fail(command, "performer:unknown_op", false, command->op);
   }
+  return NULL;
+}
+
+/* Responds after the call's thread has ended: an exit releases no guard of a running thread. */
+static void *run(void *argument) {
+  struct command *command = argument;
+  pthread_t thread;
+  if (pthread_create(&thread, NULL, perform, command) != 0) abort();
+  pthread_join(thread, NULL);
   pthread_mutex_lock(&mutex);
   struct command **place = &running;
   while (*place != command) place = &(*place)->next;
