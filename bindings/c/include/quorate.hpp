@@ -23,6 +23,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -340,7 +341,7 @@ class Queue {
 };
 
 /* A registered instance; deregistered in the background when it goes. */
-class Registration {
+class [[nodiscard]] Registration {
  public:
   std::string id() const { return quorate_registration_id(handle_.get()); }
   std::string address() const { return quorate_registration_address(handle_.get()); }
@@ -827,8 +828,45 @@ void register_instance(F function, const H &handle, const std::string &service,
 
 }  // namespace detail
 
+/* A health check for guards: see quorate_hold_check_open(). It calls `is_healthy` on a thread of its
+ * own, and an exception counts as false. Guards that outlive it become unhealthy. */
+class HoldCheck {
+ public:
+  HoldCheck(milliseconds interval, std::function<bool()> is_healthy) {
+    detail::call([&](auto error) {
+      return quorate_hold_check_open(interval.count(), queue_.get(), nullptr, detail::Into(handle_),
+                                     error);
+    });
+    queue_.dispatch([check = get(), call = std::move(is_healthy)](const quorate_event_t &) {
+      try {
+        quorate_hold_check_report(check, call());
+      } catch (...) {
+        quorate_hold_check_report(check, false);
+      }
+    });
+  }
+  quorate_hold_check_t *get() const noexcept { return handle_.get(); }
+
+ private:
+  /* Destroyed after the queue, which waits for a running callback. */
+  detail::Owned<quorate_hold_check_t, quorate_hold_check_free> handle_;
+  Queue queue_;
+};
+
+/* See quorate_hold_options_t. A duration converts to the options with that TTL. */
+struct HoldOptions {
+  HoldOptions() = default;
+  template <typename T,
+            typename = std::enable_if_t<std::is_convertible_v<T, std::optional<milliseconds>>>>
+  HoldOptions(T &&duration) : ttl(std::forward<T>(duration)) {}
+
+  std::optional<milliseconds> ttl = {};
+  milliseconds max_hold = {};
+  const HoldCheck *check = nullptr;
+};
+
 /* A held lock, permit or barrier; released in the background when it goes. */
-class Lock {
+class [[nodiscard]] Lock {
  public:
   std::string name() const { return quorate_lock_name(handle_.get()); }
   std::string key() const {
@@ -875,7 +913,7 @@ class Lock {
 };
 
 /* Leadership that is held; resigned in the background when it goes. */
-class Leadership {
+class [[nodiscard]] Leadership {
  public:
   std::string name() const { return quorate_leadership_name(handle_.get()); }
   std::string key() const {
@@ -939,7 +977,7 @@ struct Leader {
 };
 
 /* A lease that is renewed; revoked in the background when it goes. */
-class Lease {
+class [[nodiscard]] Lease {
  public:
   std::int64_t id() const noexcept { return quorate_lease_id(handle_.get()); }
   milliseconds ttl() const noexcept { return milliseconds(quorate_lease_ttl_ms(handle_.get())); }
@@ -977,7 +1015,7 @@ struct LeaseInfo {
 };
 
 /* A participant of a double barrier. Its destructor leaves without waiting for the others. */
-class Participant : public Lock {
+class [[nodiscard]] Participant : public Lock {
  public:
   /* Waits until all participants of the round have left. */
   void leave(Wait wait = {}) {
@@ -988,7 +1026,7 @@ class Participant : public Lock {
 };
 
 /* The run of a scheduled time. Another replica takes over if it is destroyed before done(). */
-class Run : public Lock {
+class [[nodiscard]] Run : public Lock {
  public:
   void done(Wait wait = {}) {
     detail::call([&](auto error) {
@@ -996,6 +1034,49 @@ class Run : public Lock {
     });
   }
 };
+
+namespace detail {
+
+template <typename Guard>
+struct Stored : Guard {
+  Stored() = default;
+  Stored(Guard &&guard) noexcept : Guard(std::move(guard)) {}
+};
+
+/* The implementation of std::optional<Lock> and <Run>, with which the compiler warns of
+ * `if (client.try_lock("x")) work();`. Another return type would break programs that name these. */
+template <typename Guard, typename Base = std::optional<Stored<Guard>>>
+struct OptionalGuard : Base {
+  using Base::Base;
+  using value_type = Guard;
+
+  explicit operator bool() const & noexcept { return this->has_value(); }
+  [[deprecated("the guard is released at once: write if (auto guard = ...), or probe with has_value()")]]
+  explicit operator bool() const && noexcept { return this->has_value(); }
+  bool operator!() const noexcept { return !this->has_value(); }
+
+  Guard &operator*() & noexcept { return Base::operator*(); }
+  const Guard &operator*() const & noexcept { return Base::operator*(); }
+  Guard &&operator*() && noexcept { return std::move(Base::operator*()); }
+  Guard &value() & { return Base::value(); }
+  const Guard &value() const & { return Base::value(); }
+  Guard &&value() && { return std::move(Base::value()); }
+};
+
+}  // namespace detail
+}  // namespace quorate
+
+template <>
+class std::optional<quorate::Lock> : public quorate::detail::OptionalGuard<quorate::Lock> {
+  using OptionalGuard::OptionalGuard;
+};
+
+template <>
+class std::optional<quorate::Run> : public quorate::detail::OptionalGuard<quorate::Run> {
+  using OptionalGuard::OptionalGuard;
+};
+
+namespace quorate {
 
 /* Work queues */
 
@@ -1006,6 +1087,8 @@ struct WorkQueueOptions {
   std::optional<std::int64_t> opens_at_size = {};
   std::optional<std::string> opens_on_item = {};
   bool opens_on_release = false, priority = false;
+  milliseconds max_hold = {};
+  const HoldCheck *check = nullptr;
 };
 
 struct WorkItemOptions {
@@ -1474,37 +1557,40 @@ class Client {
 
   /* Waits in line as long as `wait` allows; throws QUORATE_TIMEOUT then. */
   Lock lock(const std::string &name, Wait wait = {},
-            std::optional<milliseconds> ttl = std::nullopt) const {
-    return acquire<Lock>(quorate_lock, wait, ttl, detail::text(name));
+            const HoldOptions &hold = {}) const {
+    return acquire<Lock>(quorate_lock, wait, hold, detail::text(name));
   }
   /* None if somebody holds it or waits for it. */
+  [[nodiscard]]
   std::optional<Lock> try_lock(const std::string &name, Wait wait = {},
-                               std::optional<milliseconds> ttl = std::nullopt) const {
-    return try_acquire(quorate_try_lock, wait, ttl, detail::text(name));
+                               const HoldOptions &hold = {}) const {
+    return try_acquire(quorate_try_lock, wait, hold, detail::text(name));
   }
   Lock lock_shared(const std::string &name, Wait wait = {},
-                   std::optional<milliseconds> ttl = std::nullopt) const {
-    return acquire<Lock>(quorate_lock_shared, wait, ttl, detail::text(name));
+                   const HoldOptions &hold = {}) const {
+    return acquire<Lock>(quorate_lock_shared, wait, hold, detail::text(name));
   }
   /* None if a writer holds it or waits for it. */
+  [[nodiscard]]
   std::optional<Lock> try_lock_shared(const std::string &name, Wait wait = {},
-                                      std::optional<milliseconds> ttl = std::nullopt) const {
-    return try_acquire(quorate_try_lock_shared, wait, ttl, detail::text(name));
+                                      const HoldOptions &hold = {}) const {
+    return try_acquire(quorate_try_lock_shared, wait, hold, detail::text(name));
   }
   /* One of `limit` permits; throws QUORATE_CONFLICT if another limit is in use. */
   Lock semaphore(const std::string &name, std::uint32_t limit, Wait wait = {},
-                 std::optional<milliseconds> ttl = std::nullopt) const {
-    return acquire<Lock>(quorate_semaphore, wait, ttl, detail::text(name), limit);
+                 const HoldOptions &hold = {}) const {
+    return acquire<Lock>(quorate_semaphore, wait, hold, detail::text(name), limit);
   }
   /* None if no permit is free, or if another limit is in use. */
+  [[nodiscard]]
   std::optional<Lock> try_semaphore(const std::string &name, std::uint32_t limit, Wait wait = {},
-                                    std::optional<milliseconds> ttl = std::nullopt) const {
-    return try_acquire(quorate_try_semaphore, wait, ttl, detail::text(name), limit);
+                                    const HoldOptions &hold = {}) const {
+    return try_acquire(quorate_try_semaphore, wait, hold, detail::text(name), limit);
   }
   Leadership campaign(const std::string &election, std::string_view value, Wait wait = {},
-                      std::optional<milliseconds> ttl = std::nullopt) const {
+                      const HoldOptions &hold = {}) const {
     Leadership leadership;
-    auto options = hold(ttl);
+    auto options = options_of(hold);
     detail::call([&](auto error) {
       return quorate_campaign(handle_.get(), detail::text(election), value.data(), value.size(),
                               &options, wait.limit_ms, wait.cancel,
@@ -1609,7 +1695,7 @@ class Client {
   WorkQueue work_queue(const std::string &name, const WorkQueueOptions &given = {}) const {
     quorate_work_queue_options_t options;
     quorate_work_queue_options_init(&options, sizeof options);
-    if (given.ttl) options.ttl_ms = given.ttl->count();
+    set_hold(options, given);
     if (given.max_deliveries) options.max_deliveries = *given.max_deliveries;
     if (given.opens_at_size) options.opens_at_size = *given.opens_at_size;
     options.opens_on_item = detail::optional_text(given.opens_on_item);
@@ -1625,8 +1711,8 @@ class Client {
 
   /* Sets a barrier for as long as the result is held. */
   [[nodiscard]] Lock hold_barrier(const std::string &name, Wait wait = {},
-                                  std::optional<milliseconds> ttl = std::nullopt) const {
-    return acquire<Lock>(quorate_barrier_hold, wait, ttl, detail::text(name));
+                                  const HoldOptions &hold = {}) const {
+    return acquire<Lock>(quorate_barrier_hold, wait, hold, detail::text(name));
   }
   /* Sets a barrier until remove_barrier(). */
   void set_barrier(const std::string &name, Wait wait = {}) const {
@@ -1653,25 +1739,25 @@ class Client {
   /* Waits until `count` participants have entered. */
   [[nodiscard]] Participant enter_double_barrier(
       const std::string &name, std::uint32_t count, Wait wait = {},
-      std::optional<milliseconds> ttl = std::nullopt) const {
-    return acquire<Participant>(quorate_double_barrier_enter, wait, ttl, detail::text(name), count);
+      const HoldOptions &hold = {}) const {
+    return acquire<Participant>(quorate_double_barrier_enter, wait, hold, detail::text(name), count);
   }
 
   /* The run of a scheduled time; none if it is done. Waits while another replica has it. */
   [[nodiscard]] std::optional<Run> once(const std::string &name,
                                         std::chrono::system_clock::time_point scheduled,
                                         Wait wait = {},
-                                        std::optional<milliseconds> ttl = std::nullopt) const {
+                                        const HoldOptions &hold = {}) const {
     auto unix_time = std::chrono::round<milliseconds>(scheduled.time_since_epoch());
-    Run run = acquire<Run>(quorate_once_acquire, wait, ttl, detail::text(name), unix_time.count());
+    Run run = acquire<Run>(quorate_once_acquire, wait, hold, detail::text(name), unix_time.count());
     if (!run.handle_) return std::nullopt;
     return run;
   }
   /* Returns whether `job` ran here. An exception from it leaves the run to another replica. */
   bool run_once(const std::string &name, std::chrono::system_clock::time_point scheduled,
                 const std::function<void(const Lock &)> &job, Wait wait = {},
-                std::optional<milliseconds> ttl = std::nullopt) const {
-    std::optional<Run> run = once(name, scheduled, wait, ttl);
+                const HoldOptions &hold = {}) const {
+    std::optional<Run> run = once(name, scheduled, wait, hold);
     if (!run) return false;
     job(*run);
     run->done();
@@ -1702,9 +1788,9 @@ class Client {
  private:
   /* Calls a function that makes a guard; `leading` are its arguments before the options. */
   template <typename Guard, typename F, typename... A>
-  Guard acquire(F function, Wait wait, std::optional<milliseconds> ttl, A... leading) const {
+  Guard acquire(F function, Wait wait, const HoldOptions &hold, A... leading) const {
     Guard guard;
-    auto options = hold(ttl);
+    auto options = options_of(hold);
     detail::call([&](auto error) {
       return function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
                       detail::Into(guard.handle_), error);
@@ -1712,10 +1798,10 @@ class Client {
     return guard;
   }
   template <typename F, typename... A>
-  std::optional<Lock> try_acquire(F function, Wait wait, std::optional<milliseconds> ttl,
+  std::optional<Lock> try_acquire(F function, Wait wait, const HoldOptions &hold,
                                   A... leading) const {
     Lock lock;
-    auto options = hold(ttl);
+    auto options = options_of(hold);
     quorate_error_t *error = nullptr;
     quorate_code_t code = function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
                                    detail::Into(lock.handle_), &error);
@@ -1726,11 +1812,17 @@ class Client {
     if (code != QUORATE_OK) throw detail::taken(error, code);
     return lock;
   }
-  static quorate_hold_options_t hold(std::optional<milliseconds> ttl) {
+  static quorate_hold_options_t options_of(const HoldOptions &given) {
     quorate_hold_options_t options;
     quorate_hold_options_init(&options, sizeof options);
-    if (ttl) options.ttl_ms = ttl->count();
+    set_hold(options, given);
     return options;
+  }
+  template <typename To, typename From>
+  static void set_hold(To &options, const From &given) {
+    if (given.ttl) options.ttl_ms = given.ttl->count();
+    options.max_hold_ms = given.max_hold.count();
+    if (given.check) options.check = given.check->get();
   }
   detail::Owned<quorate_client_t, quorate_client_free> handle_;
 };

@@ -67,6 +67,11 @@ fn closing() {
 }
 
 #[test]
+fn holders() {
+    passes("holders");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }
@@ -140,7 +145,7 @@ fn leave(program: &Path, server: &Server, how: &str, name: &str) {
 }
 
 /// Whoever leaves with everything open has given it up when the process is gone, though all of it
-/// has ten minutes to live.
+/// has ten minutes to live. Only the locks of a thread that runs beside the exiting one are left to expire.
 #[test]
 fn exit() {
     let server = Server::start().expect("a server starts");
@@ -159,6 +164,10 @@ fn exit() {
             let view = client.discover(&name).await.expect("a view");
             assert!(view.instances.is_empty(), "{how}: {view:?}");
             let lock = client.lock(name.as_str()).try_acquire().await;
+            if how == "thread" {
+                assert_eq!(lock.unwrap_err().code(), quorate::ErrorCode::Conflict);
+                return;
+            }
             let lock = lock.unwrap_or_else(|error| panic!("{how}: {error}"));
             lock.unlock().await.expect("it is released");
             let leader = client.election(format!("{name}-chief")).leader().await;
@@ -166,6 +175,30 @@ fn exit() {
             client.close().await;
         });
     }
+}
+
+/// The program is linked statically, where the linker could leave out the library's destructor.
+#[test]
+fn locks_outlast_exit_handlers() {
+    let server = Server::start().expect("a server starts");
+    let mut command = Command::new(compile("exit", Build::Static));
+    command.args([server.address(), "linger", "ledger"]);
+    command.env("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS", "600");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = OwnedChild::spawn(&mut command).expect("it starts");
+    let output = child.child().stdout.take().expect("a pipe");
+    let line = BufReader::new(output).lines().nth(1);
+    assert!(matches!(line, Some(Ok(line)) if line == "lingering"));
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    runtime.block_on(async {
+        let client = quorate::Client::builder().endpoints([server.address()]);
+        let client = client.build().expect("a client");
+        let busy = client.lock("ledger").try_acquire().await.unwrap_err();
+        assert_eq!(busy.code(), quorate::ErrorCode::Conflict);
+        drop(child.child().stdin.take());
+        assert!(child.wait(PATIENCE).expect("it ends").success());
+        assert!(client.lock("ledger").try_acquire().await.is_ok());
+    });
 }
 
 #[test]
@@ -253,6 +286,8 @@ fn ends_on_sigterm(command: &mut Command, first: &str) {
 fn example_poll() {
     let server = Server::start().expect("a server starts");
     let program = example("poll", &[]);
+    let rejected = Command::new(&program).args([server.address(), ""]).output();
+    assert_eq!(rejected.expect("it runs").status.code(), Some(1));
     let mut command = Command::new(program);
     ends_on_sigterm(
         command.args([server.address(), "10.0.0.1:80"]),
@@ -292,6 +327,29 @@ fn wrapper_for_cpp() {
             let server = governed_server();
             run(Command::new(program).arg(server.address()), PATIENCE);
         }
+    }
+}
+
+#[test]
+#[ignore = "needs g++: make test-tools"]
+fn cpp_warns_of_discarded_guards() {
+    let mut command = Command::new("g++");
+    command.args([
+        "-std=c++17",
+        "-Wall",
+        "-Wextra",
+        "-fsyntax-only",
+        "-isystem",
+        &here("include"),
+    ]);
+    let source = here("tests/programs/warnings.cpp");
+    let output = command.arg(&source).output().expect("g++ is installed");
+    let messages = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{messages}");
+    let text = std::fs::read_to_string(&source).expect("the source");
+    for (line, number) in text.lines().zip(1..) {
+        let warns = messages.contains(&format!("\n{source}:{number}:"));
+        assert_eq!(warns, line.ends_with("// warns"), "{line}\n{messages}");
     }
 }
 

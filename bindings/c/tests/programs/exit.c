@@ -35,6 +35,12 @@ static void early(void) {
   close_client(&client);
 }
 
+/* Runs after the library's exit handler, and works until its input ends. */
+static void linger(void) {
+  CHECK(quorate_lock_is_lost(held));
+  CHECK(puts("lingering") >= 0 && fflush(stdout) == 0 && getchar() == EOF);
+}
+
 static void *leave(void *unused) {
   (void)unused;
   exit(0);
@@ -57,6 +63,7 @@ int main(int argc, char **argv) {
   const char *how = argv[2];
   char *name = argv[3];
   if (strcmp(how, "late") == 0) CHECK(atexit(late) == 0);
+  if (strcmp(how, "linger") == 0) CHECK(atexit(linger) == 0);
   client = open_client(argv[1]);
   queue = open_queue();
   if (strcmp(how, "dead") == 0) {
@@ -78,6 +85,8 @@ int main(int argc, char **argv) {
   puts("ending");
   CHECK(fflush(stdout) == 0);
   if (strcmp(how, "callback") == 0) {
+    quorate_lock_release_at_close(held);
+    quorate_leadership_release_at_close(leads);
     OK(quorate_queue_dispatch(queue, leave_by_callback, NULL, &error));
   }
   OK(quorate_watch_service(client, name, queue, NULL, &watch, &error));

@@ -1,6 +1,7 @@
 // quorate.hpp: exceptions, owners that give up what they hold, values, callbacks.
 #include <quorate.hpp>
 
+#include <atomic>
 #include <cstdlib>
 #include <future>
 #include <iostream>
@@ -43,10 +44,10 @@ static void locks(const quorate::Client &client) {
     first = moved.token();
     CHECK(moved.name() == "cpp-lock" && moved.key().rfind("cpp-lock/", 0) == 0 && !moved.is_lost());
     CHECK(!client.try_lock("cpp-lock"));
-    fails(QUORATE_TIMEOUT, [&] { client.lock("cpp-lock", 20ms); });
+    fails(QUORATE_TIMEOUT, [&] { (void)client.lock("cpp-lock", 20ms); });
     quorate::Cancel cancel;
     auto waiting = std::async(std::launch::async, [&] {
-      fails(QUORATE_CANCELLED, [&] { client.lock("cpp-lock", cancel); });
+      fails(QUORATE_CANCELLED, [&] { (void)client.lock("cpp-lock", cancel); });
     });
     cancel.fire();
     waiting.get();
@@ -170,9 +171,24 @@ static void policies(const quorate::Client &client) {
   CHECK(!client.admit("governed", call).audited());
 }
 
+static void limits(const quorate::Client &client) {
+  quorate::WorkQueueOptions brief;
+  brief.max_hold = 1ms;
+  auto jobs = client.work_queue("cpp-brief", brief);
+  jobs.put("job");
+  CHECK(jobs.claim().wait_lost(60s));
+  std::atomic<bool> healthy = true;
+  quorate::HoldCheck check(10ms, [&] { return healthy ? true : throw std::runtime_error("down"); });
+  quorate::HoldOptions hold;
+  hold.check = &check;
+  auto leadership = client.campaign("cpp-checked", "me", 60s, hold);
+  healthy = false;
+  CHECK(leadership.wait_lost(60s));
+}
+
 static void guards(const quorate::Client &client) {
   auto reader = client.lock_shared("cpp-book");
-  CHECK(client.try_lock_shared("cpp-book") && !client.try_lock("cpp-book"));
+  CHECK(client.try_lock_shared("cpp-book").has_value() && !client.try_lock("cpp-book"));
   auto permit = client.semaphore("cpp-pool", 1, 60s, 5s);
   CHECK(!client.try_semaphore("cpp-pool", 1));
   quorate::Txn read;
@@ -256,6 +272,7 @@ int main(int argc, char **argv) {
   services(client);
   policies(client);
   guards(client);
+  limits(client);
   work_queues(client);
   configuration(client);
   CHECK(client.connection_state() == QUORATE_CONNECTION_CONNECTED);
