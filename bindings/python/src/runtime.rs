@@ -36,9 +36,17 @@ pub(crate) fn close_all(py: Python<'_>) -> bool {
 }
 
 /// Releases everything, and calls `end`, which ends the process. It keeps the GIL, so that no other thread works meanwhile.
+/// Without a GIL, the guards of other threads expire instead.
 #[pyfunction]
 pub(crate) fn end_with(end: &Bound<'_, PyAny>, arguments: &Bound<'_, PyTuple>) -> PyResult<()> {
-    on_capable_thread(|| RUNTIMES.close_all(&Closing::Ended));
+    let sys = end.py().import("sys");
+    let has_gil = sys.and_then(|sys| sys.call_method0("_is_gil_enabled")?.is_truthy());
+    let how = match has_gil {
+        Ok(false) => Closing::By(Some(Worker::current())),
+        // The function is new in Python 3.13.
+        Ok(true) | Err(_) => Closing::Ended,
+    };
+    on_capable_thread(|| RUNTIMES.close_all(&how));
     end.call1(arguments).map(drop)
 }
 

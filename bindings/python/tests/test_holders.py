@@ -81,6 +81,20 @@ guard = quorate.Client(sys.argv[1]).lock(sys.argv[2], ttl=4).acquire()
     assert exiting.end() == (0, "", "")
 
 
+@pytest.mark.parametrize("has_gil", [True, False])
+def test_a_fatal_signal_releases_only_if_it_stops_the_other_threads(server, client, name, program, has_gil):
+    source = f"""
+import concurrent.futures, os, sys, quorate
+os.environ["QUORATE_TEST_CLOSE_TIMEOUT_SECONDS"] = "600"
+sys._is_gil_enabled = lambda: {has_gil}
+pool = concurrent.futures.ThreadPoolExecutor()
+guard = pool.submit(quorate.Client(sys.argv[1]).lock(sys.argv[2], ttl=600).acquire).result()
+signal.raise_signal(signal.SIGTERM)
+"""
+    assert program(source, server.client, name).end()[0] == -signal.SIGTERM
+    assert keys(client, name) == (0 if has_gil else 1)
+
+
 def test_a_lock_object_holds_what_it_acquired(client, name, recwarn):
     lock = client.lock(name)
     lock.acquire()
