@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use quorate::{Client, ErrorCode};
 
-use super::CLOSE_TIMEOUT;
+use super::{CLOSE_TIMEOUT, Closing};
 use crate::Runtimes;
 
 /// Far above [`CLOSE_TIMEOUT`], so that only the bridge's own limit can end a wait early.
