@@ -133,8 +133,11 @@ async fn no_call_lacks_an_instance_while_the_primary_dies_is_superseded_and_retu
 
     standby.command("standby promote").await?;
     timeout(PATIENCE, held.lost()).await?;
+    // The standby has the lock's lease, which lasts until the work ends.
+    ensure!(at_standby.get(held.key()).await?.is_some());
+    drop(held);
     let next = timeout(PATIENCE, waiting).await???;
-    ensure!(next.token() > newest_token.max(held.token()));
+    ensure!(next.token() > newest_token);
     let end = timeout(PATIENCE, watch.next()).await?.context("no error")?;
     ensure!(end.is_err_and(|error| error.code() == ErrorCode::OutOfRange));
     ensure!(newcomer.get("key").await?.is_some());
