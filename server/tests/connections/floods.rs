@@ -41,10 +41,19 @@ impl Wire {
         Self::new(TcpStream::connect(address).await.unwrap(), PREFACE)
     }
 
+    /// Accepts an SDK's connection, and rejects its first request, for the cluster's identity, as etcd does.
     async fn accept(listener: &TcpListener) -> Self {
         let (mut socket, _) = listener.accept().await.unwrap();
         socket.read_exact(&mut [0; PREFACE.len()]).await.unwrap();
-        Self::new(socket, &[])
+        let mut wire = Self::new(socket, &[]);
+        let stream = wire.next(DATA).await;
+        let unimplemented = [
+            (":status", "200"),
+            ("content-type", "application/grpc"),
+            ("grpc-status", "12"),
+        ];
+        wire.headers(END_STREAM, stream, &unimplemented);
+        wire
     }
 
     fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
@@ -216,7 +225,7 @@ async fn the_sdk_takes_late_responses_to_cancelled_requests() {
     for _ in &ranges {
         wire.next(RST_STREAM).await;
     }
-    for stream in streams(1500) {
+    for stream in streams(1501).skip(1) {
         wire.respond(stream, &RangeResponse::default());
     }
     assert_uses(&client, &mut wire, 1).await;
