@@ -107,7 +107,7 @@ async fn announce(sites: &Sites, grants: &[Grant]) -> Result<(), Status> {
     Ok(())
 }
 
-/// Not from `argv[0]`: a program that sets its process title can put its arguments there, with their secrets.
+/// The name comes from the executable, because a process title in `argv[0]` can contain arguments and their secrets.
 fn program_name() -> Option<String> {
     let path = std::env::current_exe().ok()?;
     Some(path.file_name()?.to_string_lossy().into_owned())
