@@ -29,7 +29,9 @@ struct Candidate {
 
 /// The limits beyond which a candidate is slow.
 struct Limits {
+    /// By the standard of half of the weight, and by that of a clear majority.
     latency: f32,
+    certain_latency: f32,
     backlog: f32,
 }
 
@@ -48,20 +50,24 @@ impl Limits {
                 .map(|one| one.1)
                 .sum::<f32>()
         };
-        let half = weight_up_to(f32::INFINITY) / 2.0;
-        let limit = |(usual, _)| {
-            if weight_up_to(usual) >= half {
-                slow_above(usual)
-            } else {
-                6.0 * usual + 200.0
-            }
+        let limit = |part: f32| {
+            let enough = part * weight_up_to(f32::INFINITY);
+            let by = |(usual, _)| {
+                if weight_up_to(usual) >= enough {
+                    slow_above(usual)
+                } else {
+                    6.0 * usual + 150.0
+                }
+            };
+            known().map(by).fold(f32::INFINITY, f32::min)
         };
         let least_backlog = panel
             .iter()
             .map(|one| one.backlog)
             .fold(f32::INFINITY, f32::min);
         Self {
-            latency: known().map(limit).fold(f32::INFINITY, f32::min),
+            latency: limit(0.5),
+            certain_latency: limit(0.6),
             backlog: 2.0 * least_backlog,
         }
     }
@@ -72,7 +78,9 @@ impl Limits {
             return 0.0;
         }
         // The share falls from the limit to twice the limit: an endpoint that is barely slow may only have had a queue.
-        one.reliability * (2.0 - one.delay / self.latency).clamp(0.0, 1.0).powi(2)
+        let share = |limit: f32| (2.0 - one.delay / limit).clamp(0.0, 1.0).powi(2);
+        // Of two halves, either may be the broken one, so the slower keeps a quarter of the calls.
+        one.reliability * share(self.latency).max(share(self.certain_latency) / 3.0)
     }
 }
 

@@ -14,6 +14,8 @@ use std::time::Duration;
 const IN_A_ROW: u8 = 4;
 /// The latency of a call that timed out.
 pub(crate) const TIMED_OUT: f32 = u16::MAX as f32;
+/// The value of `slow_calls` after as many timeouts as it has room for.
+const HUNG: u64 = u64::MAX;
 /// The mean latency is that of about this many calls.
 const SAMPLES: u8 = 16;
 /// The failure score up to which an endpoint keeps its full share, and the highest one. A failure adds 1.
@@ -175,9 +177,12 @@ impl History {
             >= report.service.excused_until.load(Relaxed)
     }
 
-    /// Whether the call was sent before the endpoint recovered. Calls to a hung endpoint go on timing out after that.
+    /// Whether the call was sent before the endpoint recovered, or before another did that hung like it. Such calls go
+    /// on timing out, and would be taken for the next trial or probe.
     pub(crate) fn is_outdated(&self, report: &Report<'_>) -> bool {
         report.number < self.last_passed.load(Relaxed)
+            || (self.slow_calls.load(Relaxed) == HUNG
+                && report.number < report.service.recovery.load(Relaxed))
     }
 
     fn was_overtaken(&self, report: &Report<'_>) -> bool {
@@ -239,12 +244,22 @@ impl History {
             }
         }
         // In a large or mixed fleet, a recovered endpoint is still slower than the fastest.
-        let has_improved = was_tested
+        let has_improved = (was_tested || slow_calls == HUNG)
             && outcome == Outcome::Ok
             && slow_above(latency) < f32::from(slow_calls as u16);
+        if has_improved && slow_calls == HUNG {
+            report.service.recovery.store(report.picks + 1, Relaxed);
+        }
         if (is_slow && !has_improved) || outcome != Outcome::Ok {
-            self.postpone_trial(latency * TRIAL_FACTOR, report.number, report.now);
-        } else if was_tested || slow_calls == u64::MAX {
+            // Slow responses may only have been a queue, so the first trial comes early.
+            let is_proven = was_tested || outcome != Outcome::Ok;
+            let wait = if is_proven {
+                latency * TRIAL_FACTOR
+            } else {
+                0.0
+            };
+            self.postpone_trial(wait, report.number, report.now);
+        } else if was_tested || slow_calls == HUNG {
             self.last_passed.store(report.number, Relaxed);
             report.service.next_trial.store(0, Relaxed);
         }
@@ -252,9 +267,6 @@ impl History {
             if is_full(slow_calls) {
                 // The mean is that of the trouble that has just ended.
                 self.samples.store(0, Relaxed);
-            }
-            if slow_calls == u64::MAX {
-                report.service.recovery.store(report.picks + 1, Relaxed);
             }
             slow_calls = 0;
         } else if !self.was_overtaken(report) {
@@ -290,7 +302,7 @@ impl History {
             now.as_nanos() >= self.trial_at.load(Relaxed) && picks >= then + TRIAL_PICKS;
         let slow_calls = self.slow_calls.load(Relaxed);
         let is_starved =
-            is_full(slow_calls) && slow_calls != u64::MAX && picks >= then + MAX_TRIAL_PICKS;
+            is_full(slow_calls) && slow_calls != HUNG && picks >= then + MAX_TRIAL_PICKS;
         let is_due = (has_waited || is_starved || service.recovery.load(Relaxed) > then)
             && picks >= service.next_trial.load(Relaxed)
             // Until then, the calls in flight are the trial.

@@ -47,10 +47,14 @@ pub(crate) fn outliers(
     let deviation = (judged.iter().map(|j| (j.0 - mean).powi(2)).sum::<f64>() / count).sqrt();
     let least = mean - config.deviations * deviation;
     let allowed = max_shut(config, all).saturating_sub(shut);
-    // Among equal endpoints with a few failures each, one is often that far from the mean by chance.
-    let chance = |i: usize| 3.5 * (mean * (1.0 - mean) / f64::from(records[i].requests())).sqrt();
+    // Among equal endpoints with a few failures each, one is often that far from the mean by chance. Such small
+    // counts are skewed, but their square roots are nearly normal, with a deviation of one half.
+    let is_chance = |record: Record| {
+        let expected = (1.0 - mean) * f64::from(record.requests());
+        f64::from(record.failures).sqrt() - expected.sqrt() < 2.0 * mean.sqrt()
+    };
     judged.retain(|&(rate, i)| {
-        rate < least.min(mean - chance(i)) || 1.0 - rate >= config.failure_rate
+        (rate < least && !is_chance(records[i])) || 1.0 - rate >= config.failure_rate
     });
     judged.sort_by(|a, b| a.0.total_cmp(&b.0));
     judged.into_iter().take(allowed).map(|(_, i)| i).collect()
@@ -100,6 +104,12 @@ mod tests {
     fn equals_stay() {
         assert_eq!(outliers(&config(), &records(&[0; 10]), 0, 10), []);
         assert_eq!(outliers(&config(), &records(&[100; 10]), 0, 10), []);
+    }
+
+    #[test]
+    fn bad_luck_among_rare_failures_is_no_reason() {
+        let records = records(&[1, 0, 1, 7, 1, 0, 1, 1]);
+        assert_eq!(outliers(&config(), &records, 0, 8), []);
     }
 
     #[test]

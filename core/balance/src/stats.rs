@@ -121,8 +121,10 @@ impl EndpointStats {
         chance: impl Fn() -> f64,
     ) -> Option<Shift> {
         let outcome = match report.outcome {
+            Outcome::Timeout | Outcome::Cancelled if self.history.is_outdated(report) => {
+                Outcome::Cancelled
+            }
             Outcome::Cancelled if self.history.note_cancellation(report) => Outcome::Timeout,
-            Outcome::Timeout if self.history.is_outdated(report) => Outcome::Cancelled,
             outcome => outcome,
         };
         if outcome == Outcome::Cancelled {

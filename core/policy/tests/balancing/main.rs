@@ -1,6 +1,6 @@
 //! A seeded simulation of the real balancer and retry rules, judged by what the callers see.
 //!
-//! `BALANCING_SEEDS` is a range such as `0..200`. The balancer's constants were tuned on seeds below 4,000.
+//! `BALANCING_SEEDS` is a range such as `0..200`. The balancer's constants were tuned on seeds below 5,000.
 
 mod scenario;
 mod world;
@@ -13,12 +13,25 @@ use self::world::{Call, Chooser, run};
 /// Prints the mean and the worst of each figure, and asserts its limit.
 /// A figure is NaN where it does not apply.
 fn judge<const N: usize>(limits: [(&str, f64); N], measure: impl Fn(u64) -> [f64; N]) {
-    let seeds = std::env::var("BALANCING_SEEDS").unwrap_or_else(|_| "0..3".to_owned());
+    judge_with(&[], limits, measure);
+}
+
+/// As `judge`. Without `BALANCING_SEEDS`, it also runs the `hard` seeds, whose faults few seeds find.
+fn judge_with<const N: usize>(
+    hard: &[u64],
+    limits: [(&str, f64); N],
+    measure: impl Fn(u64) -> [f64; N],
+) {
+    let (seeds, hard) = match std::env::var("BALANCING_SEEDS") {
+        Ok(seeds) => (seeds, &[][..]),
+        Err(_) => ("0..3".to_owned(), hard),
+    };
     let range = seeds
         .split_once("..")
         .and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
     let range = range.expect("BALANCING_SEEDS is a range such as 0..200");
-    let results = Vec::from_iter(range.map(|seed| (seed, measure(seed))));
+    let seeds = range.chain(hard.iter().copied());
+    let results = Vec::from_iter(seeds.map(|seed| (seed, measure(seed))));
     let mut missed = Vec::new();
     for (index, (name, limit)) in limits.into_iter().enumerate() {
         let mut figures = Vec::from_iter(results.iter().map(|(seed, all)| (all[index], *seed)));
@@ -215,7 +228,7 @@ fn survivors_that_queue_come_through_an_outage() {
         ("failed in the 30 s after all were out, %", 5.0),
         ("failed later than that, %", 0.1),
     ];
-    judge(limits, |seed| {
+    judge_with(&[2004, 4060, 4078], limits, |seed| {
         let mut scenario = Scenario::new(seed, 5);
         let instances = 5 * spread(&mut scenario.rng, 1.0, 10.0) as usize;
         let state = scenario

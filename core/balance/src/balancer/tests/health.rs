@@ -487,6 +487,14 @@ fn a_canary_that_responds_at_once_keeps_to_its_weight() {
     assert!(calls_to_first(&mut f, Outcome::Ok, 1) < 80);
 }
 
+/// Without an adapter, a 404 is reported as a success.
+#[test]
+fn one_of_two_that_responds_at_once_does_not_get_all_calls() {
+    let mut f = Fixture::new(config(Algorithm::P2c), &[1, 1]);
+    let calls = calls_to_first(&mut f, Outcome::Ok, 1);
+    assert!((700..800).contains(&calls), "{calls}");
+}
+
 #[test]
 fn callers_without_a_timeout_avoid_hung_endpoints() {
     let mut f = Fixture::new(config(Algorithm::P2c), &[1, 1, 1]);
