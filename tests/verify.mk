@@ -72,7 +72,7 @@ SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-
 simulation:
 	$(SIMULATION) --test chaos -- --nocapture --include-ignored --test-threads=1 simulation
 	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges tests::regions::
-	QUIET_HOURS=168 $(SIMULATION) --test discovery -- week:: | $(SOME_PASSED)
+	QUIET_HOURS=168 $(SIMULATION) --test discovery --test failures -- week:: | $(SOME_PASSED)
 
 # As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.
 GOVERNANCE_SEEDS ?= 0..10000
@@ -81,7 +81,7 @@ governance-simulation:
 		$(CARGO_TEST) --release -p quorate-rollout --test simulation -- --nocapture
 
 # A range of seeds. The balancer was tuned on others.
-BALANCING_SEEDS ?= 4000..4100
+BALANCING_SEEDS ?= 5000..5100
 balancing-simulation:
 	BALANCING_SEEDS=$(BALANCING_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		$(CARGO_TEST) --release -p quorate-policy --test balancing -- --nocapture

@@ -8,3 +8,4 @@ mod places;
 mod revisions;
 mod streams;
 mod stub;
+mod week;

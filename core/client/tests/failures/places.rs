@@ -20,7 +20,7 @@ use tonic::Status;
 use crate::stub::{Counts, Reply, Scripts, Stub, builder, header, nobody, soon};
 
 /// The only key of the store, if it is there.
-type Store = Arc<Mutex<Option<KeyValue>>>;
+pub(crate) type Store = Arc<Mutex<Option<KeyValue>>>;
 
 fn read(kv: Option<&KeyValue>) -> ResponseOp {
     ResponseOp {
@@ -32,7 +32,7 @@ fn read(kv: Option<&KeyValue>) -> ResponseOp {
 }
 
 /// Enters the line as a server would, for a line of one.
-fn enter(store: &Store, txn: &TxnRequest) -> TxnResponse {
+pub(crate) fn enter(store: &Store, txn: &TxnRequest) -> TxnResponse {
     let mut kept = store.lock().unwrap();
     let Some(Request::RequestPut(put)) = &txn.success[0].request else {
         panic!("a ticket is written first");
@@ -54,7 +54,7 @@ fn enter(store: &Store, txn: &TxnRequest) -> TxnResponse {
     }
 }
 
-fn scripts(store: &Store) -> Scripts {
+pub(crate) fn scripts(store: &Store) -> Scripts {
     let revoked = store.clone();
     Scripts {
         grant: Some(Box::new(|_, request| {

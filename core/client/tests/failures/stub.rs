@@ -87,6 +87,7 @@ impl Stub {
         tokio::spawn(async move {
             // One server per connection, so that each can be cut alone.
             while let Some(Ok((stream, _))) = ended.run_until_cancelled(listener.accept()).await {
+                stream.set_nodelay(true).unwrap();
                 let hangup = ended.child_token();
                 let service = Service {
                     scripts: scripts.clone(),

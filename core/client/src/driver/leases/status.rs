@@ -23,7 +23,11 @@ pub(crate) fn boot_time() -> BootTime {
     // On macOS this clock counts suspend, unlike `Instant`.
     #[cfg(not(target_os = "linux"))]
     let time = clock_gettime(ClockId::Monotonic);
-    Duration::try_from(time).unwrap_or_default()
+    let time = Duration::try_from(time).unwrap_or_default();
+    if cfg!(feature = "_paused-clock") {
+        return time + crate::driver::now().saturating_duration_since(std::time::Instant::now());
+    }
+    time
 }
 
 /// The time since the first call.
