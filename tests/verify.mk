@@ -3,19 +3,20 @@
 .PHONY: verify upgrade-test chaos installation-check holders-check simulation governance-simulation balancing-simulation registry-scale released-server released-sdk
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
-RELEASES := b4f6019b b491792 6ea089f
+RELEASES := a4b9d9ef b4f6019b b491792 6ea089f
 RELEASE ?= $(firstword $(RELEASES))
 RELEASED := target/$(RELEASE)
 # SERVER_b4f6019b=PATH names a server of that release, which is then not compiled.
 PREBUILT := $(abspath $(SERVER_$(RELEASE)))
 RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
 
-# The release gets copies of our compiled dependencies, which cargo uses if their version and features match. It must
+# The release gets copies of our compiled dependencies, which cargo uses if version, features and profile match. It must
 # not get our own crates, or share our directory: cargo tells two versions of those apart only by their files' times.
 $(RELEASED)/extracted: | debug
 	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
 	mkdir -p $(@D)/target/debug
 	git archive $(RELEASE) | tar -x -C $(@D)
+	mkdir -p $(@D)/.cargo && { echo '[profile.dev.package]'; grep '^"\*"' Cargo.toml; } >$(@D)/.cargo/config.toml
 	cd target/debug && find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name '*quorate*' \
 		\( -type d -o -name 'lib*' -o -name '*.d' \) -exec cp -a --reflink=auto --parents -t $(CURDIR)/$(@D)/target/debug {} +
 	touch $@
