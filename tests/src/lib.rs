@@ -3,6 +3,7 @@
 //! - [`server`]: a `quorate serve` process on a data directory of its own, to be killed and
 //!   restarted;
 //! - [`cluster`]: several of them that found a cluster;
+//! - [`etcd`]: real etcd processes to compare with;
 //! - [`pki`]: certificate authorities, certificates and revocation lists;
 //! - [`credentials`]: connecting with TLS, a certificate or a password;
 //! - [`accidents`]: wiping, rolling back and damaging a member's data directory;
@@ -15,6 +16,7 @@ pub mod accidents;
 pub mod cluster;
 pub mod conformance;
 pub mod credentials;
+pub mod etcd;
 pub mod linearizability;
 pub mod pki;
 pub mod process;

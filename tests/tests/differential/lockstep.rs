@@ -10,11 +10,11 @@ use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{
     RangeRequest, WatchCancelRequest, WatchCreateRequest, WatchRequest,
 };
+use quorate_tests::etcd::Etcd;
 use quorate_tests::server::Server;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::differential::etcd::Etcd;
 use crate::differential::generate::{self, Seen};
 use crate::differential::rules;
 use crate::differential::side::Side;
@@ -77,7 +77,8 @@ impl Pair {
     /// # Errors
     /// One does not start.
     pub(crate) async fn start(etcd: &Path) -> Result<Self> {
-        let (etcd, etcd_channel) = Etcd::start(etcd).await?;
+        let mut etcd = Etcd::start(etcd, &["--unsafe-no-fsync"])?;
+        let etcd_channel = etcd.connect().await?;
         let quorate = tokio::task::spawn_blocking(Server::start).await??;
         let channel = Channel::from_shared(quorate.url())?.connect().await?;
         Ok(Self {

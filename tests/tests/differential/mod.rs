@@ -9,12 +9,11 @@
 //! `DIFFERENTIAL_STEPS` (150) how many requests a sequence has.
 //!
 //! - [`step`]: one request; [`generate`]: random ones;
-//! - [`side`]: a server, and asking it; [`etcd`]: the other server's process;
+//! - [`side`]: a server, and asking it;
 //! - [`normal`]: answers without what two servers can't agree on;
 //! - [`watches`]: what a server's watch streams were told;
 //! - [`lockstep`]: both servers side by side; [`shrink`]: a shorter sequence that fails too.
 
-mod etcd;
 mod generate;
 mod lockstep;
 mod normal;

@@ -155,11 +155,11 @@ async fn a_write_behind_a_slow_watch_needs_no_right_on_other_keys() {
     client.put("app/k", "before").await.unwrap();
     // The write reads the revision only while the watch is unconfirmed, and that read does not always win the race.
     for _ in 0..10 {
-        etcd.pause("-STOP");
+        etcd.process.pause().unwrap();
         let mut watch = client.watch("app/k", WatchOptions::new()).unwrap();
         let resume = async {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            etcd.pause("-CONT");
+            etcd.process.resume().unwrap();
         };
         let (put, ()) = tokio::join!(client.put("app/k", "after"), resume);
         let batch = soon(watch.next()).await.unwrap().unwrap();

@@ -144,7 +144,7 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
         ErrorCode::Timeout
     );
 
-    etcd.wipe();
+    etcd.process.wipe().unwrap();
     etcd.run().await;
     until(|| running.rejection().is_some()).await;
     assert_eq!(text(&running, "n").as_deref(), Some("-1"));

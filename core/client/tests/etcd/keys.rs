@@ -204,9 +204,9 @@ async fn a_paused_server_makes_a_lease_lost_by_the_local_clock() {
     let etcd = Etcd::start().await;
     let client = etcd.client();
     let lease = client.lease(Duration::from_secs(2)).await.unwrap();
-    etcd.pause("-STOP");
+    etcd.process.pause().unwrap();
     soon(lease.lost()).await;
-    etcd.pause("-CONT");
+    etcd.process.resume().unwrap();
     assert_eq!(client.metrics().leases_lost, 1);
 }
 

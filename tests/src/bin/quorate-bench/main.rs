@@ -7,7 +7,6 @@ mod config;
 mod consul;
 mod consul_agent;
 mod dns;
-mod etcd;
 mod etcd_fleet;
 mod eureka;
 mod fairness;

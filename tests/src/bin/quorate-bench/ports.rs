@@ -20,9 +20,3 @@ pub(crate) fn free_addresses<const N: usize>() -> Result<[SocketAddr; N]> {
     }
     Ok(addresses)
 }
-
-/// One such address, as a URL.
-pub(crate) fn free_url() -> Result<String> {
-    let [address] = free_addresses()?;
-    Ok(format!("http://{address}"))
-}

@@ -9,12 +9,12 @@ use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_tests::cluster::{Cluster, eventually};
 use quorate_tests::credentials::{Credentials, ROOT_PASSWORD};
+use quorate_tests::etcd::Etcd;
 use quorate_tests::pki::{Pki, Tls};
 use quorate_tests::process::Usage;
 use quorate_tests::server::Server;
 use tonic::transport::Channel;
 
-use crate::etcd::Etcd;
 use crate::generator::{Connections, Generator};
 
 /// Connections that the callers share.
@@ -56,7 +56,10 @@ impl Side {
 
     /// The same of etcd.
     pub(crate) async fn etcd(binary: &Path, members: usize, pki: Option<Arc<Pki>>) -> Result<Self> {
-        let members = Etcd::start(binary, members, pki.as_deref()).await?;
+        let mut flags = tls_flags(pki.as_deref());
+        // A million keys with their history.
+        flags.extend(["--quota-backend-bytes", "8589934592"]);
+        let members = Etcd::cluster(binary, members, &flags)?;
         Self::of(binary, Servers::Etcd(members), pki).await
     }
 
