@@ -4,12 +4,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::Result;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream, tcp};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
 
 /// As good as no limit: more chunks than any test passes on.
 const UNLIMITED: usize = Semaphore::MAX_PERMITS / 2;
@@ -45,6 +47,14 @@ impl Proxy {
     /// # Errors
     /// When there is no free port.
     pub async fn to(target: &str) -> Result<Self> {
+        Self::with_latency(target, Duration::ZERO).await
+    }
+
+    /// Like [`Proxy::to`], with `latency` in each direction. A proxy with a latency cannot hold responses back.
+    ///
+    /// # Errors
+    /// When there is no free port.
+    pub async fn with_latency(target: &str, latency: Duration) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let network = Arc::new(Network {
@@ -58,7 +68,7 @@ impl Proxy {
         let shared = network.clone();
         let accepting = tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(pass(client, shared.clone()));
+                tokio::spawn(pass(client, shared.clone(), latency));
             }
         });
         Ok(Self {
@@ -133,7 +143,7 @@ impl Drop for Proxy {
     }
 }
 
-async fn pass(client: TcpStream, network: Arc<Network>) {
+async fn pass(client: TcpStream, network: Arc<Network>, latency: Duration) {
     // In this order a connection that comes meanwhile sees either the cut or the flag.
     let mut cuts = network.cuts.subscribe();
     if network.severed.load(Ordering::Acquire) {
@@ -151,18 +161,52 @@ async fn pass(client: TcpStream, network: Arc<Network>) {
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = server.into_split();
     let questions = async {
+        if !latency.is_zero() {
+            return delay(&mut from_client, &mut to_server, latency).await;
+        }
         copy(&mut from_client, &mut to_server).await?;
         to_server.shutdown().await
     };
-    let responses = network.answers(&mut from_server, &mut to_client);
+    let responses = async {
+        if !latency.is_zero() {
+            return delay(&mut from_server, &mut to_client, latency).await;
+        }
+        network.answers(&mut from_server, &mut to_client).await
+    };
     // Either end may close at any time; that is what a connection does.
     tokio::select! {
-        _ = async { tokio::join!(questions, responses) } => return,
+        // A response that was held back at a cut is lost, even if a release follows at once.
+        biased;
         _ = cuts.changed() => return,
         _ = silences.changed() => {}
+        _ = async { tokio::join!(questions, responses) } => return,
     }
     // Both sockets stay open.
     let _ = cuts.changed().await;
+}
+
+async fn delay(
+    from: &mut tcp::OwnedReadHalf,
+    to: &mut tcp::OwnedWriteHalf,
+    latency: Duration,
+) -> std::io::Result<()> {
+    // HTTP/2's flow control bounds what is in flight.
+    let (sender, mut in_flight) = mpsc::unbounded_channel();
+    let read = async move {
+        let mut buffer = vec![0; 64 << 10];
+        while let Ok(length @ 1..) = from.read(&mut buffer).await {
+            drop(sender.send((Instant::now() + latency, buffer[..length].to_vec())));
+        }
+        Ok(())
+    };
+    let write = async {
+        while let Some((due, bytes)) = in_flight.recv().await {
+            sleep_until(due).await;
+            to.write_all(&bytes).await?;
+        }
+        to.shutdown().await
+    };
+    tokio::try_join!(read, write).map(drop)
 }
 
 impl Network {

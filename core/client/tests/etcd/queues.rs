@@ -1,8 +1,6 @@
 //! Work queues on a real server: order, redelivery, conditions, cancellation, and lost responses.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,9 +8,7 @@ use quorate::kv::RangeOptions;
 use quorate::queue::{Claim, ItemOptions, MAX_ITEM_BYTES, Queue};
 use quorate::watch::{EventKind, WatchOptions};
 use quorate::{Client, ErrorCode};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use quorate_tests::proxy::Proxy;
 
 use crate::server::{Etcd, soon};
 
@@ -314,59 +310,23 @@ async fn many_consumers(etcd: &Etcd) {
     assert_eq!(counts(&queues[0]).await, [0; 4]);
 }
 
-/// A proxy that can discard the server's responses, and then break its connections.
-#[derive(Default)]
-struct Proxy {
-    discards: AtomicBool,
-    breaks: Notify,
-}
-
-impl Proxy {
-    async fn serve(self: Arc<Self>, listener: TcpListener, server: String) {
-        while let Ok((client, _)) = listener.accept().await {
-            let server = TcpStream::connect(&server).await.unwrap();
-            tokio::spawn(self.clone().forward(client, server));
-        }
-    }
-
-    async fn forward(self: Arc<Self>, mut client: TcpStream, mut server: TcpStream) {
-        let ((mut requests, mut to_client), (mut responses, mut to_server)) =
-            (client.split(), server.split());
-        let respond = async {
-            let mut buffer = vec![0; 1 << 16];
-            while let Ok(length @ 1..) = responses.read(&mut buffer).await {
-                if !self.discards.load(Ordering::SeqCst) {
-                    let _ = to_client.write_all(&buffer[..length]).await;
-                }
-            }
-        };
-        tokio::select! {
-            _ = tokio::io::copy(&mut requests, &mut to_server) => {}
-            () = respond => {}
-            () = self.breaks.notified() => {}
-        }
-    }
-
-    /// Runs `call`, whose response is lost after `meanwhile` has ended.
-    async fn losing<T>(&self, call: impl Future<Output = T>, meanwhile: impl Future) -> T {
-        self.discards.store(true, Ordering::SeqCst);
-        let lose = async {
-            soon(meanwhile).await;
-            self.discards.store(false, Ordering::SeqCst);
-            self.breaks.notify_waiters();
-        };
-        tokio::join!(soon(call), lose).0
-    }
+/// Runs `call`, whose response is lost after `meanwhile` has ended.
+async fn losing<T>(proxy: &Proxy, call: impl Future<Output = T>, meanwhile: impl Future) -> T {
+    proxy.hold_answers_after(0);
+    let lose = async {
+        soon(meanwhile).await;
+        proxy.cut();
+        proxy.release();
+    };
+    tokio::join!(soon(call), lose).0
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd: make test-foreign"]
 async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
     let etcd = Etcd::start().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let proxy = Arc::new(Proxy::default());
-    tokio::spawn(proxy.clone().serve(listener, etcd.endpoint()));
+    let proxy = Proxy::to(&etcd.endpoint()).await.unwrap();
+    let address = proxy.address();
     let proxied = Client::builder().endpoints([address]).build().unwrap();
     let client = etcd.client();
     let (queue, direct) = (proxied.queue("jobs"), client.queue("jobs"));
@@ -374,7 +334,7 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
 
     let first = claim(&queue).await;
     let consumed = async { claim(&direct).await.ack().await.unwrap() };
-    Box::pin(proxy.losing(queue.put("b"), consumed))
+    Box::pin(losing(&proxy, queue.put("b"), consumed))
         .await
         .unwrap();
     assert_eq!(counts(&direct).await, [0, 1, 0, 0]);
@@ -390,7 +350,7 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
         etcd.run_etcdctl(&["lease", "revoke", &lease]).await;
         client.compact(batch.revision).await.unwrap();
     };
-    Box::pin(proxy.losing(first.ack(), acked)).await.unwrap();
+    Box::pin(losing(&proxy, first.ack(), acked)).await.unwrap();
     assert_eq!(counts(&direct).await, [0; 4]);
     let keys = client.range(RangeOptions::prefix("")).await.unwrap();
     assert_eq!(keys.count, 3, "the settings, and a marker for each client");

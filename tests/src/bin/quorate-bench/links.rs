@@ -13,13 +13,9 @@ use quorate_proto::v1::{
     ChangeLinksRequest, ImportState, ListLinksRequest, ServiceScope, SetExport, SetImport,
 };
 use quorate_tests::cluster::{Cluster, connect, eventually};
+use quorate_tests::proxy::Proxy;
 use quorate_tests::server::Server;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::fleet::{ALL, EACH, PATIENCE, instance, service};
 use crate::load::sequence;
@@ -167,7 +163,7 @@ struct Regions {
     home: Cluster,
     importer: Cluster,
     token: String,
-    _relays: JoinSet<()>,
+    _relays: Vec<Proxy>,
 }
 
 impl Regions {
@@ -176,11 +172,9 @@ impl Regions {
         let (home, importer) = (start()?, start()?);
         change(&home, Change::SetRegion("eu".to_owned())).await?;
         change(&importer, Change::SetRegion("us".to_owned())).await?;
-        let (mut relays, mut addresses) = (JoinSet::new(), Vec::new());
+        let mut relays = Vec::new();
         for member in home.members() {
-            let listener = TcpListener::bind("127.0.0.1:0").await?;
-            addresses.push(listener.local_addr()?.to_string());
-            relays.spawn(relay(listener, member.address().to_owned()));
+            relays.push(Proxy::with_latency(member.address(), DELAY).await?);
         }
         let export = SetExport {
             region: "us".to_owned(),
@@ -190,7 +184,7 @@ impl Regions {
                 prefix: true,
             }],
             new_token: true,
-            addresses,
+            addresses: relays.iter().map(Proxy::address).collect(),
             ..SetExport::default()
         };
         Ok(Self {
@@ -250,39 +244,4 @@ async fn change(cluster: &Cluster, change: Change) -> Result<String> {
             .token)
     })
     .await
-}
-
-/// Forwards connections to `target`, with [`DELAY`] in each direction and no limit on the bandwidth.
-async fn relay(listener: TcpListener, target: String) {
-    while let Ok((client, _)) = listener.accept().await {
-        let target = target.clone();
-        tokio::spawn(async move {
-            let server = TcpStream::connect(target).await?;
-            client.set_nodelay(true)?;
-            server.set_nodelay(true)?;
-            let (from_client, to_client) = client.into_split();
-            let (from_server, to_server) = server.into_split();
-            tokio::try_join!(delay(from_client, to_server), delay(from_server, to_client))
-        });
-    }
-}
-
-async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> std::io::Result<()> {
-    // HTTP/2's flow control bounds what is in flight.
-    let (sender, mut in_flight) = mpsc::unbounded_channel();
-    let read = async move {
-        let mut buffer = vec![0; 64 << 10];
-        while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            drop(sender.send((Instant::now() + DELAY, buffer[..length].to_vec())));
-        }
-        Ok(())
-    };
-    let write = async {
-        while let Some((due, bytes)) = in_flight.recv().await {
-            sleep_until(due.into()).await;
-            to.write_all(&bytes).await?;
-        }
-        to.shutdown().await
-    };
-    tokio::try_join!(read, write).map(drop)
 }
