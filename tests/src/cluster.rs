@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{
@@ -367,15 +367,38 @@ impl Cluster {
 ///
 /// # Errors
 /// The last attempt's, when none has succeeded after [`PATIENCE`].
-pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
+pub async fn eventually<T>(attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    poll(PATIENCE, Duration::from_millis(20), attempt).await
+}
+
+/// Waits until a condition holds.
+///
+/// # Panics
+/// When it does not after [`PATIENCE`].
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let attempt = async move || holds().await.then_some(()).context("timed out");
+    let held = poll(PATIENCE, Duration::from_millis(5), attempt).await;
+    held.expect(what);
+}
+
+/// Repeats an attempt until it succeeds, with `pause` between attempts.
+///
+/// # Errors
+/// The last attempt's, when none has succeeded after `limit`. An attempt that still runs then is cancelled.
+pub async fn poll<T>(
+    limit: Duration,
+    pause: Duration,
+    mut attempt: impl AsyncFnMut() -> Result<T>,
+) -> Result<T> {
+    let deadline = tokio::time::Instant::now() + limit;
+    let mut last = None;
     loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            result => return result,
+        match tokio::time::timeout_at(deadline, attempt()).await {
+            Ok(Err(error)) if tokio::time::Instant::now() < deadline => last = Some(error),
+            Ok(result) => return result,
+            Err(_) => return Err(last.unwrap_or_else(|| anyhow!("no result after {limit:?}"))),
         }
+        tokio::time::sleep(pause).await;
     }
 }
 

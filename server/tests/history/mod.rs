@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest,
 };
-use quorate_tests::cluster::eventually;
+use quorate_tests::cluster::until;
 use quorate_tests::server::{Server, binary};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -78,12 +77,6 @@ async fn metric(server: &Server, name: &str) -> i64 {
     let prefix = format!("quorate_store_{name} ");
     let value = text.lines().find_map(|line| line.strip_prefix(&prefix));
     value.expect(name).parse().unwrap()
-}
-
-/// Polls: neither an alarm nor a log line has an event to wait for.
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let held = eventually(async || holds().await.then_some(()).context("timed out"));
-    held.await.expect(what);
 }
 
 #[tokio::test]

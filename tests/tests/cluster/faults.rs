@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::cluster::{Cluster, PATIENCE, eventually};
 use quorate_tests::server::Server;
 use rustix::process::Signal;
 use tokio::task::JoinHandle;
@@ -99,16 +99,8 @@ async fn check(cluster: &Cluster, known: &[Known]) -> Result<()> {
 
 /// Waits until at least one more write is acknowledged by a member.
 async fn write_at_last(member: &Server, key: &str, value: &str) -> Result<()> {
-    let written = async {
-        loop {
-            let attempt = async { anyhow::Ok(kv(member).await?.put(put(key, value)).await?) };
-            if attempt.await.is_ok() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    Ok(tokio::time::timeout(PATIENCE, written).await?)
+    eventually(async || Ok(kv(member).await?.put(put(key, value)).await?)).await?;
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

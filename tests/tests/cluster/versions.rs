@@ -4,14 +4,10 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
-use quorate_tests::cluster::{Cluster, eventually};
+use quorate_tests::cluster::{Cluster, eventually, until};
 use quorate_tests::server::Server;
 
 use crate::cluster::{get, kv, put};
-
-async fn until(mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    eventually(async || holds().await?.then_some(()).context("not yet")).await
-}
 
 async fn version(member: &Server) -> Result<u64> {
     let rows = member.command("cluster-version").await?;
@@ -47,10 +43,11 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
     let [held, lenient, strict] = cluster.members() else {
         anyhow::bail!("not three members");
     };
-    until(async || {
+    eventually(async || {
         let members = held.command("member list").await?;
         // The third is listed as the leader.
-        Ok(members.to_string().matches("\"voter\"").count() == 2)
+        ensure!(members.to_string().matches("\"voter\"").count() == 2);
+        Ok(())
     })
     .await?;
     for number in 0..3 {
@@ -61,7 +58,7 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
             .await?;
     }
     let is_held = |member: &Server| member.log().contains("holds it with --max-cluster-version");
-    until(async || Ok(cluster.members().iter().any(is_held))).await?;
+    until("held", async || cluster.members().iter().any(is_held)).await;
     ensure!(version(lenient).await? == 1);
     kv(strict).await?.txn(write_and_read("before", 2)).await?;
 
@@ -71,7 +68,11 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
         .set_flags(&[&flags[..], &["--name", "m0"]].concat());
     cluster.member(0).restart()?;
     for member in cluster.members() {
-        until(async || Ok(version(member).await? == 6)).await?;
+        eventually(async || {
+            ensure!(version(member).await? == 6);
+            Ok(())
+        })
+        .await?;
     }
     cluster.leader().await?;
     let strict = kv(&cluster.members()[2]).await?;

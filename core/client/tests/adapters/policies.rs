@@ -14,13 +14,14 @@ use quorate::{
 };
 use quorate_policy::{Policy, Scope};
 use quorate_registry::ServicePolicy;
+use quorate_tests::cluster::until;
 use tonic::Code;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 use tower::{BoxError, ServiceExt, service_fn};
 
 use crate::provider::{Provider, Speaks};
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 /// The service `web` with a policy that has the subsets `old` and `new`, and its caller `shop`.
 pub(crate) struct Governed {
@@ -65,7 +66,7 @@ impl Governed {
                     .unwrap()
                     .map(|policy| policy.revision())
             };
-            until("the policy is in force", || {
+            until("the policy is in force", async || {
                 revision() == Some(self.revision)
             })
             .await;
@@ -84,7 +85,7 @@ impl Governed {
 
     pub(crate) async fn see(&self, instances: usize) {
         let web = self.caller.service("web").unwrap();
-        let known = || {
+        let known = async || {
             web.view()
                 .is_some_and(|view| view.instances.len() == instances)
         };

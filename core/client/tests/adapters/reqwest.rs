@@ -11,10 +11,11 @@ use axum::response::IntoResponse;
 use quorate::adapters::CallContext;
 use quorate::adapters::reqwest::{CallError, Caller, Resolver};
 use quorate::{ErrorCode, Instance, Registration};
+use quorate_tests::cluster::until;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::provider::{Provider, Speaks};
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 fn http() -> reqwest::ClientBuilder {
     reqwest::Client::builder()
@@ -241,7 +242,7 @@ async fn a_host_matches_one_service_in_any_letter_case() {
     let cache = tempfile::tempdir().unwrap();
     let consumer = server.builder().cache_dir(cache.path()).build().unwrap();
     assert_eq!(get(&consumer).await.unwrap(), orders.address);
-    until("the view is cached", || {
+    until("the view is cached", async || {
         let mut files = std::fs::read_dir(cache.path()).unwrap().flatten();
         files.any(|file| {
             let name = file.file_name().into_string().unwrap();

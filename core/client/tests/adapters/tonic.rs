@@ -4,12 +4,13 @@ use std::sync::atomic::Ordering;
 
 use quorate::ErrorCode;
 use quorate::adapters::tonic::{ServiceChannel, channel};
+use quorate_tests::cluster::until;
 use tonic::{Code, Status};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::provider::{Provider, Speaks};
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 async fn check(client: &mut HealthClient<ServiceChannel>) -> Result<(), Status> {
     let request = HealthCheckRequest {
@@ -100,9 +101,9 @@ async fn a_provider_killed_in_the_middle_of_a_call_is_noticed_only_where_it_must
         }
         let mut client = HealthClient::new(channel);
         let call = tokio::spawn(async move { check(&mut client).await });
-        until("it is there", || one.hits() == 1).await;
+        until("it is there", async || one.hits() == 1).await;
         let two = Provider::start(&provider, name, Speaks::Grpc).await;
-        until("the other one is known", || {
+        until("the other one is known", async || {
             let view = consumer.service(name).unwrap().view();
             view.is_some_and(|view| view.instances.len() == 2)
         })

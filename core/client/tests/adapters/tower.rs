@@ -14,13 +14,14 @@ use hyper_util::rt::TokioExecutor;
 use quorate::adapters::HttpPolicy;
 use quorate::adapters::tower::{Balance, Discovery, ToInstance};
 use quorate::{Client, Error, ErrorCode, InstanceUpdate};
+use quorate_tests::cluster::until;
 use tower::balance::p2c;
 use tower::discover::Change;
 use tower::load::Constant;
 use tower::{BoxError, Service, ServiceExt};
 
 use crate::provider::{Provider, Speaks};
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 type Body = Full<Bytes>;
 
@@ -107,12 +108,12 @@ async fn a_provider_killed_in_the_middle_of_a_request_is_noticed_only_where_it_m
                 instances.len() == count && instances.iter().any(|it| it.id == one.address)
             })
         };
-        until("only it is known", || known(1)).await;
+        until("only it is known", async || known(1)).await;
         let mut balance = balance(&consumer);
         let sent = tokio::spawn(async move { send(&mut balance, method).await });
-        until("it is there", || one.hits() == 1).await;
+        until("it is there", async || one.hits() == 1).await;
         other = Provider::start(&provider, "web", Speaks::Http).await;
-        until("the other one is known", || known(2)).await;
+        until("the other one is known", async || known(2)).await;
         one.kill();
         let result = soon(sent).await.unwrap();
         assert_eq!(result.is_ok(), repeated, "{result:?}");

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use quorate::{CacheState, Client, Instance, Registration, ServiceEvent};
+use quorate_tests::cluster::until;
 
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 fn quick(server: &Server, cache: &Path) -> Client {
     server
@@ -42,7 +43,7 @@ async fn a_new_process_without_a_server_starts_from_disk() {
     let two = soon(provider.register(Registration::new("web", "h:2")))
         .await
         .unwrap();
-    until("seen", || {
+    until("seen", async || {
         first
             .service("web")
             .unwrap()
@@ -69,7 +70,7 @@ async fn a_new_process_without_a_server_starts_from_disk() {
     server.start_again(None);
     let mut watch = second.watch_service("web").unwrap();
     soon(watch.next()).await.unwrap();
-    until("live", || {
+    until("live", async || {
         let view = second.service("web").unwrap().view().unwrap();
         view.freshness.state == CacheState::Live && view.instances.len() == 2
     })
@@ -154,7 +155,7 @@ async fn configured_instances_are_the_last_resort() {
     let one = soon(provider.register(Registration::new("web", "h:1")))
         .await
         .unwrap();
-    until("the real ones", || {
+    until("the real ones", async || {
         let view = client.service("web").unwrap().view().unwrap();
         // The server's list is empty until the provider is in it.
         let is_there = view.instances.iter().any(|one| one.id == "h:1");

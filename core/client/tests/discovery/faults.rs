@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use quorate::{CacheState, Client, InstanceUpdate, Registration, ServiceEvent, ServiceWatch};
+use quorate_tests::cluster::until;
 
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 /// The next event that is about instances.
 async fn next_change(watch: &mut ServiceWatch) -> ServiceEvent {
@@ -39,13 +40,16 @@ async fn a_cut_stream_is_resumed_without_a_flicker() {
     let before = server.registry.metrics();
     for round in 1..=3 {
         server.cut();
-        until("both are back", || {
+        until("both are back", async || {
             provider.metrics().sessions_resumed == round
                 && consumer.metrics().sessions_resumed == round
         })
         .await;
     }
-    until("live", || state(&consumer, "web") == Some(CacheState::Live)).await;
+    until("live", async || {
+        state(&consumer, "web") == Some(CacheState::Live)
+    })
+    .await;
     let after = server.registry.metrics();
     assert_eq!(
         after.registrations, before.registrations,
@@ -85,7 +89,7 @@ async fn a_killed_server_is_survived_and_everything_comes_back() {
     let pick = || web.pick(&Default::default()).expect("always somebody");
 
     server.kill();
-    until("stale", || pick().state() == CacheState::Stale).await;
+    until("stale", async || pick().state() == CacheState::Stale).await;
     assert_eq!(web.view().unwrap().instances.len(), 3);
     // An update while there is nobody to tell it to is told later.
     let update = InstanceUpdate {
@@ -96,7 +100,7 @@ async fn a_killed_server_is_survived_and_everything_comes_back() {
 
     server.start_again(Some(Duration::from_millis(1500)));
     let mut fewest = usize::MAX;
-    until("live and complete", || {
+    until("live and complete", async || {
         drop(pick());
         let view = web.view().unwrap();
         fewest = fewest.min(view.instances.len());
@@ -104,13 +108,16 @@ async fn a_killed_server_is_survived_and_everything_comes_back() {
     })
     .await;
     assert_eq!(fewest, 3, "nobody ever seemed gone");
-    until("all are registered again", || server.ids("web").len() == 3).await;
+    until("all are registered again", async || {
+        server.ids("web").len() == 3
+    })
+    .await;
     let told = soon(watch.next()).await;
     assert!(told.is_some());
     for provider in &providers {
         assert_eq!(provider.metrics().sessions_resumed, 0);
     }
-    until("the update came", || {
+    until("the update came", async || {
         web.view()
             .unwrap()
             .instance("h:0")
@@ -133,7 +140,7 @@ async fn a_lost_message_is_noticed_and_made_good() {
     let two = soon(provider.register(Registration::new("web", "h:2")))
         .await
         .unwrap();
-    until("it is lost", || {
+    until("it is lost", async || {
         server.faults.lose_deltas.load(Ordering::Relaxed) == 0
     })
     .await;
@@ -177,15 +184,18 @@ async fn a_silent_server_is_left() {
     // A short TTL makes for short intervals.
     let registration = Registration::new("web", "h:1").ttl(Duration::from_secs(1));
     let registered = soon(client.register(registration)).await.unwrap();
-    until("heartbeats", || client.metrics().heartbeats > 0).await;
+    until("heartbeats", async || client.metrics().heartbeats > 0).await;
     server.faults.mute.store(true, Ordering::Relaxed);
-    until("silence is noticed", || {
+    until("silence is noticed", async || {
         client.metrics().sessions_broken > 0
     })
     .await;
     server.faults.mute.store(false, Ordering::Relaxed);
-    until("back", || state(&client, "web") == Some(CacheState::Live)).await;
-    until("registered", || server.ids("web") == ["h:1"]).await;
+    until("back", async || {
+        state(&client, "web") == Some(CacheState::Live)
+    })
+    .await;
+    until("registered", async || server.ids("web") == ["h:1"]).await;
     drop(registered);
 }
 
@@ -199,7 +209,7 @@ async fn heartbeats_keep_an_instance_with_a_short_ttl() {
     let mut watch = consumer.watch_service("web").unwrap();
     next_change(&mut watch).await;
     // Three to a time to live.
-    let beats = until("it beats", || provider.metrics().heartbeats >= 5);
+    let beats = until("it beats", async || provider.metrics().heartbeats >= 5);
     tokio::select! {
         change = watch.next() => panic!("{change:?}"),
         () = beats => {}
@@ -224,10 +234,10 @@ async fn a_draining_server_is_left_for_another() {
     };
     assert!(other.ids("web").is_empty());
     first.registry.drain(Duration::from_secs(60), "maintenance");
-    until("it moved", || other.ids("web") == ["h:1"]).await;
+    until("it moved", async || other.ids("web") == ["h:1"]).await;
     assert_eq!(client.metrics().sessions_broken, 0);
     drop(registered);
-    until("it left", || other.ids("web").is_empty()).await;
+    until("it left", async || other.ids("web").is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -243,7 +253,7 @@ async fn a_dead_server_is_left_for_another() {
         .unwrap();
     let used = usize::from(servers[0].ids("web").is_empty());
     servers[used].kill();
-    until("it moved", || servers[1 - used].ids("web") == ["h:1"]).await;
+    until("it moved", async || servers[1 - used].ids("web") == ["h:1"]).await;
     drop(registered);
 }
 
@@ -258,10 +268,13 @@ async fn a_deregistration_while_disconnected_is_remembered() {
         .await
         .unwrap();
     server.kill();
-    until("it is noticed", || client.metrics().sessions_broken == 1).await;
+    until("it is noticed", async || {
+        client.metrics().sessions_broken == 1
+    })
+    .await;
     drop(one);
     server.start_again(None);
-    until("the other is back", || server.ids("web") == ["h:2"]).await;
+    until("the other is back", async || server.ids("web") == ["h:2"]).await;
     assert_eq!(client.metrics().registrations, 1);
     drop(two);
 }

@@ -7,8 +7,9 @@ use quorate::{
     Algorithm, CacheState, ErrorCode, InstanceStatus, Outcome, PickOptions, Registered,
     Registration, Why,
 };
+use quorate_tests::cluster::until;
 
-use crate::server::{Server, soon, until};
+use crate::server::{Server, soon};
 
 async fn provide(
     client: &quorate::Client,
@@ -142,13 +143,13 @@ async fn the_first_pick_of_a_service_makes_the_client_follow_it() {
     let error = client.pick("web", &PickOptions::default()).unwrap_err();
     assert_eq!(error.code(), ErrorCode::NoEndpoints);
     assert!(error.message().contains("yet"), "{error}");
-    until("known to be empty", || {
+    until("known to be empty", async || {
         let error = client.pick("web", &PickOptions::default()).unwrap_err();
         error.message().contains("has no instances")
     })
     .await;
     let one = provide(&provider, "a", |r| r).await;
-    until("there is one", || {
+    until("there is one", async || {
         client.pick("web", &PickOptions::default()).is_ok()
     })
     .await;

@@ -9,8 +9,9 @@ use quorate::{
     ErrorCode, InstanceStatus, InstanceUpdate, Registration, RemovalReason, ServiceEvent,
 };
 use quorate_proto::v1;
+use quorate_tests::cluster::until;
 
-use crate::server::{Server, key, soon, until};
+use crate::server::{Server, key, soon};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_registration_is_seen_changed_and_removed_by_others() {
@@ -80,7 +81,7 @@ async fn dropping_the_handle_or_closing_the_client_deregisters() {
         .unwrap();
     assert_eq!(server.ids("web"), ["h:1", "h:2"]);
     drop(one);
-    until("the first is gone", || server.ids("web") == ["h:2"]).await;
+    until("the first is gone", async || server.ids("web") == ["h:2"]).await;
     soon(client.close()).await;
     assert!(server.ids("web").is_empty(), "close waits for it");
     let error = soon(two.update(InstanceUpdate::default()))
@@ -104,7 +105,7 @@ async fn dropping_the_last_handle_of_a_client_ends_its_session() {
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(server.ids("web"), ["h:1"], "the handle keeps it alive");
     drop(registered);
-    until("it is gone", || server.ids("web").is_empty()).await;
+    until("it is gone", async || server.ids("web").is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,11 +140,11 @@ async fn a_dropped_register_leaves_nothing_behind() {
         let register = client.register(Registration::new("web", "h:1"));
         tokio::select! {
             answer = register => panic!("nobody answers: {answer:?}"),
-            () = until("it arrived", || server.ids("web") == ["h:1"]) => {}
+            () = until("it arrived", async || server.ids("web") == ["h:1"]) => {}
         }
     }
     server.faults.mute.store(false, Ordering::Relaxed);
-    until("it is withdrawn", || server.ids("web").is_empty()).await;
+    until("it is withdrawn", async || server.ids("web").is_empty()).await;
     let kept = soon(client.register(Registration::new("web", "h:2")))
         .await
         .unwrap();
@@ -169,7 +170,7 @@ async fn without_a_server_it_fails_in_time_and_leaves_nothing_behind() {
     let error = soon(client.discover("web")).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unavailable, "{error}");
     server.start_again(None);
-    until("the client is back", || {
+    until("the client is back", async || {
         client.metrics().sessions_opened == 1
     })
     .await;
@@ -199,7 +200,10 @@ async fn what_somebody_else_removed_stays_away() {
         .unwrap_err();
     assert_eq!(error.code(), ErrorCode::NotFound);
     server.cut();
-    until("a new stream", || client.metrics().sessions_opened == 2).await;
+    until("a new stream", async || {
+        client.metrics().sessions_opened == 2
+    })
+    .await;
     assert!(server.ids("web").is_empty());
     let again = soon(client.register(Registration::new("web", "h:1")))
         .await
@@ -223,7 +227,7 @@ async fn many_registrations_travel_in_few_messages() {
     let messages = server.faults.messages.load(Ordering::Relaxed) - before;
     assert!(messages < 200, "{messages} messages");
     drop(registered);
-    until("all are gone", || server.ids("web").is_empty()).await;
+    until("all are gone", async || server.ids("web").is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -181,18 +181,6 @@ pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
         .expect("in time")
 }
 
-/// Looks again and again until it holds.
-pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let waiting = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), waiting)
-        .await
-        .unwrap_or_else(|_| panic!("never happened: {what}"));
-}
-
 pub(crate) struct TestDoor {
     pub(crate) registry: Registry,
     pub(crate) faults: Arc<Faults>,

@@ -7,17 +7,9 @@ use std::time::{Duration, SystemTime};
 use quorate::config::{Config, ConfigSnapshot, MAX_KEYS};
 use quorate::kv::{Op, Txn};
 use quorate::{CacheState, Client, ErrorCode};
+use quorate_tests::cluster::until;
 
 use crate::server::{Etcd, soon};
-
-async fn until(condition: impl Fn() -> bool) {
-    soon(async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
-}
 
 fn text(config: &Config, key: &str) -> Option<String> {
     Some(config.get(key)?.text()?.to_owned())
@@ -85,7 +77,7 @@ async fn snapshots_have_whole_transactions_and_only_their_own_directory() {
         let keys = (start..start + 1000).map(|n| format!("app/many/{n}"));
         put_all(&client, keys, "").await;
     }
-    until(|| config.freshness().error.is_some()).await;
+    until("an error", async || config.freshness().error.is_some()).await;
     assert!(config.snapshot().len() <= MAX_KEYS);
     let error = client.config("app").open().await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::ResourceExhausted);
@@ -118,7 +110,10 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
     ] {
         plain.put("app/n", good).await.unwrap();
         let revision = plain.put("app/n", bad).await.unwrap().revision;
-        until(|| config.rejection().is_some_and(|r| r.revision == revision)).await;
+        until("the rejection", async || {
+            config.rejection().is_some_and(|r| r.revision == revision)
+        })
+        .await;
         assert!(config.rejection().unwrap().message.contains(reason));
         assert_eq!(text(&config, "n").as_deref(), Some(good));
     }
@@ -133,7 +128,10 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
     let running = plain.config("app").open().await.unwrap();
     drop(config);
     etcd.kill().await;
-    until(|| running.freshness().state == CacheState::Stale).await;
+    until("stale", async || {
+        running.freshness().state == CacheState::Stale
+    })
+    .await;
     let patient = builder.request_timeout(Duration::from_secs(600));
     let config = soon(open(&patient.build().unwrap())).await.unwrap();
     assert_eq!(config.freshness().state, CacheState::Snapshot);
@@ -146,10 +144,13 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
 
     etcd.process.wipe().unwrap();
     etcd.run().await;
-    until(|| running.rejection().is_some()).await;
+    until("a rejection", async || running.rejection().is_some()).await;
     assert_eq!(text(&running, "n").as_deref(), Some("-1"));
     plain.put("app/n", "4").await.unwrap();
-    until(|| running.freshness().state == CacheState::Live).await;
+    until("live", async || {
+        running.freshness().state == CacheState::Live
+    })
+    .await;
     assert_eq!(text(&running, "n").as_deref(), Some("4"));
 }
 
@@ -184,14 +185,23 @@ async fn checks_confirm_idle_values_and_find_a_revoked_permission() {
     assert_eq!(error.code(), ErrorCode::Unauthenticated);
 
     run("--user=root:root role revoke-permission app app/ --prefix").await;
-    until(|| file_modes(cache.path()).is_empty()).await;
+    until("no cache file", async || {
+        file_modes(cache.path()).is_empty()
+    })
+    .await;
     let freshness = config.freshness();
     assert_eq!(freshness.state, CacheState::Stale);
     assert_eq!(freshness.error.unwrap().code(), ErrorCode::PermissionDenied);
     assert_eq!(text(&config, "secret").as_deref(), Some("1"));
-    until(|| opened.elapsed().unwrap() > kept.freshness().age + Duration::from_secs(1)).await;
+    until("a renewed age", async || {
+        opened.elapsed().unwrap() > kept.freshness().age + Duration::from_secs(1)
+    })
+    .await;
 
     run("--user=root:root role grant-permission app read app/ --prefix").await;
-    until(|| config.freshness().state == CacheState::Live).await;
-    until(|| file_modes(cache.path()) == [0o600]).await;
+    until("live", async || {
+        config.freshness().state == CacheState::Live
+    })
+    .await;
+    until("a cache file", async || file_modes(cache.path()) == [0o600]).await;
 }

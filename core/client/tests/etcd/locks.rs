@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use quorate::kv::RangeOptions;
 use quorate::{Client, ErrorCode};
+use quorate_tests::cluster::until;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::server::{Etcd, soon};
@@ -18,12 +19,7 @@ async fn in_line(client: &Client, name: &str) -> u64 {
 }
 
 pub(crate) async fn until_in_line(client: &Client, name: &str, count: u64) {
-    soon(async {
-        while in_line(client, name).await != count {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
+    until("in line", async || in_line(client, name).await == count).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use quorate_tests::cluster::poll;
 use quorate_tests::process::{OwnedChild, Usage};
 use serde_json::json;
 
@@ -70,12 +71,11 @@ async fn until_passing(http: SocketAddr, service: &str, instances: u64) -> Resul
         let body = client.get(&url).send().await?.bytes().await?;
         Ok(serde_json::from_slice::<Vec<serde_json::Value>>(&body)?.len() as u64)
     };
-    let waiting = async {
-        while count().await.ok() != Some(instances) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+    let attempt = async || -> Result<()> {
+        ensure!(count().await? == instances);
+        Ok(())
     };
-    tokio::time::timeout(START_TIMEOUT, waiting)
+    poll(START_TIMEOUT, Duration::from_millis(50), attempt)
         .await
         .with_context(|| format!("{url} does not list {instances} instances"))
 }

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{Client, Registered, Registration, ServiceEvent};
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::{ListServicesRequest, ServiceSummary};
-use quorate_tests::cluster::{Cluster, connect};
+use quorate_tests::cluster::{Cluster, connect, poll};
 use quorate_tests::server::Server;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::mpsc;
@@ -119,12 +119,11 @@ async fn count(servers: &[Server], of: fn(&ServiceSummary) -> u32) -> Result<u64
 }
 
 async fn until_counted(servers: &[Server], of: fn(&ServiceSummary) -> u32, all: u64) -> Result<()> {
-    let counted = async {
-        while !count(servers, of).await.is_ok_and(|sum| sum >= all) {
-            sleep(Duration::from_millis(200)).await;
-        }
+    let counted = async || -> Result<()> {
+        ensure!(count(servers, of).await? >= all);
+        Ok(())
     };
-    timeout(PATIENCE, counted)
+    poll(PATIENCE, Duration::from_millis(200), counted)
         .await
         .context("not all instances were registered in time")
 }

@@ -12,7 +12,7 @@ use quorate_proto::v1::links_client::LinksClient;
 use quorate_proto::v1::{
     ChangeLinksRequest, ImportState, ListLinksRequest, ServiceScope, SetExport, SetImport,
 };
-use quorate_tests::cluster::{Cluster, connect, eventually};
+use quorate_tests::cluster::{Cluster, connect, eventually, poll};
 use quorate_tests::proxy::Proxy;
 use quorate_tests::server::Server;
 use tokio::time::{sleep, timeout};
@@ -213,15 +213,12 @@ impl Regions {
 
     /// The importer counts its copies every 2 s, so this may return that much later than the last one arrives.
     async fn until_copied(&self, all: u64) -> Result<()> {
-        let begin = Instant::now();
-        loop {
-            let state = self.state().await;
-            if state.as_ref().is_ok_and(|state| is_copied(state, all)) {
-                return Ok(());
-            }
-            ensure!(begin.elapsed() < PATIENCE, "the link is not up: {state:?}");
-            sleep(Duration::from_millis(100)).await;
-        }
+        poll(PATIENCE, Duration::from_millis(100), async || {
+            let state = self.state().await?;
+            ensure!(is_copied(&state, all), "the link is not up: {state:?}");
+            Ok(())
+        })
+        .await
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use quorate_tests::cluster::poll;
 use quorate_tests::process::Usage;
 
 use crate::load::{Load, closed_loop};
@@ -68,12 +69,12 @@ pub(crate) async fn until_started<T>(
     peer: &str,
     request: impl AsyncFn() -> Result<T>,
 ) -> Result<()> {
-    let starting = async {
-        while request().await.is_err() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(120), starting)
-        .await
-        .with_context(|| format!("{peer} does not respond"))
+    poll(
+        Duration::from_secs(120),
+        Duration::from_millis(100),
+        request,
+    )
+    .await
+    .map(drop)
+    .with_context(|| format!("{peer} does not respond"))
 }
