@@ -1,37 +1,16 @@
 """A leader whose process dies is replaced without the election timeout, and one behind a stopped proxy is not."""
 
 import re
-import sys
 import time
 
 import pytest
 from gateway import call
 from servers import until
+from tcp_proxy import proxy
 
 #: No test waits as long as this timeout, so only evidence can start an election.
 PATIENT = ("--election-timeout", "50s")
 WITHIN = 20
-
-PROXY = """
-import asyncio, sys
-
-async def copy(reader, writer):
-    while data := await reader.read(65536):
-        writer.write(data)
-    writer.close()
-
-async def relay(reader, writer):
-    try:
-        responses, requests = await asyncio.open_connection(*sys.argv[2].split(":"))
-        await asyncio.gather(copy(reader, requests), copy(responses, writer))
-    finally:
-        writer.close()
-
-async def main():
-    await (await asyncio.start_server(relay, *sys.argv[1].split(":"))).serve_forever()
-
-asyncio.run(main())
-"""
 
 
 def grow(first, others):
@@ -76,17 +55,16 @@ def test_a_leader_stays_while_its_proxy_refuses_all_followers(servers):
     front = servers.address()
     leader = servers.member("serve", *PATIENT, "--advertise-peer", f"http://{front}")
     others = [servers.member("serve", *PATIENT) for _ in range(2)]
-    proxy = servers.spawn("proxy", sys.executable, "-c", PROXY, front, leader.peer)
-    grow(leader, others)
-    before = term(leader)
+    with proxy(leader.peer, front):
+        grow(leader, others)
+        before = term(leader)
 
-    proxy.kill()
     for member in others:
         until_connected(member, 1)
     # Several times as long as a failover takes.
     end = time.monotonic() + 0.7
     while time.monotonic() < end:
         leader.etcdctl("put", "without", "proxy")
-    proxy.start()
+    servers.enter_context(proxy(leader.peer, front))
     others[0].etcdctl("put", "with", "proxy")
     assert {term(member) for member in (leader, *others)} == {before}

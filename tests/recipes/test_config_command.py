@@ -2,12 +2,10 @@
 
 import json
 import os
-import socket
-import subprocess
-import threading
 
 import pytest
-from servers import QUORATE
+from servers import QUORATE, run
+from tcp_proxy import proxy
 
 
 @pytest.fixture(scope="module")
@@ -124,27 +122,13 @@ def test_a_change_between_the_read_and_the_transaction_is_a_conflict(server, cha
     """A proxy makes the change when it sees the import's value."""
     load(server, "race", {"a": 1, "b": 1}, "--prune")
 
-    def forward(source, destination):
-        while data := source.recv(1 << 16):
-            if b"imported-value" in data:
-                server.quorate(*change)
-            destination.sendall(data)
-        destination.shutdown(socket.SHUT_WR)
+    def interfere(data):
+        if b"imported-value" in data:
+            server.quorate(*change)
 
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(60)
-        command = [QUORATE, "config", "import", "race", "-", "--request-timeout=60"]
-        command.append(f"--endpoints=127.0.0.1:{listener.getsockname()[1]}")
-        with subprocess.Popen(command, stdin=subprocess.PIPE, text=True) as importer:
-            importer.stdin.write('{"b": "imported-value"}')
-            importer.stdin.close()
-            host, port = server.client.split(":")
-            with listener.accept()[0] as near, socket.create_connection((host, int(port))) as far:
-                pumps = [threading.Thread(target=forward, args=pair) for pair in [(near, far), (far, near)]]
-                for pump in pumps:
-                    pump.start()
-                for pump in pumps:
-                    pump.join()
+    with proxy(server.client, on_data=interfere) as address:
+        command = [QUORATE, "config", "import", "race", "-", "--request-timeout=60", f"--endpoints={address}"]
+        importer = run(*command, stdin='{"b": "imported-value"}', check=False)
     assert importer.returncode == 8
     assert config(server, "export", "race")["b"] == "1"
 

@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import json
 import random
-import select
 import socket
 import struct
 import threading
@@ -15,6 +14,7 @@ import dns.rcode
 import quorate
 from ads_client import EDS, Ads, node
 from servers import TIMEOUT, fetch
+from tcp_proxy import connect, proxy
 
 PASSWORD = "password"
 #: Replaces the log's tail of 64 MiB, and with it the log's cache, every 12 minutes.
@@ -23,43 +23,10 @@ VALUE_BYTES = 192 << 10
 CATALOG_JOURNAL = 4096
 
 
-def connect(address):
-    host, port = address.split(":")
-    return socket.create_connection((host, int(port)), TIMEOUT)
-
-
 def reset(connection):
     """Closes with a TCP reset, as for a process that was killed with unread data."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
-
-
-@contextlib.contextmanager
-def relay(target):
-    """Yields an address that leads to `target`. On exit, all its connections are reset."""
-    listener, (stop, stopped), peers = socket.create_server(("127.0.0.1", 0)), socket.socketpair(), {}
-
-    def forward():
-        while stopped not in (ready := select.select([listener, stopped, *peers], [], [])[0]):
-            if ready[0] is listener:
-                near, far = listener.accept()[0], connect(target)
-                peers.update({near: far, far: near})
-            elif data := ready[0].recv(65536):
-                peers[ready[0]].sendall(data)
-            else:
-                peers.pop(far := peers.pop(ready[0])).close()
-                far.close()
-
-    thread = threading.Thread(target=forward)
-    thread.start()
-    with listener, stopped:
-        try:
-            yield f"127.0.0.1:{listener.getsockname()[1]}"
-        finally:
-            stop.close()
-            thread.join()
-            for connection in peers:
-                reset(connection)
 
 
 class Load(contextlib.ExitStack):
@@ -174,7 +141,7 @@ class Load(contextlib.ExitStack):
             next(events)
 
     def dropped_session(self):
-        with relay(self.member.client) as address:
+        with proxy(self.member.client, close=reset) as address:
             client = self.client(self.users[-1][0], address)
             client.register(service := self.name(), "127.0.0.1:1", ttl=5, keep=True)
             client.discover(service)
