@@ -37,7 +37,11 @@ DIES_WITH_PARENT = [setpriv, "--pdeathsig", "KILL", "--"] if (setpriv := shutil.
 SUBCOMMANDS = {"serve": ["serve"], "quorate-etcd": ["etcd"], "etcd": []}
 
 
-def until(what, check, timeout=TIMEOUT, ignoring=()):
+class TimedOut(AssertionError):
+    """Raised by `until`. Its cause is the ignored exception of the last check, if there was one."""
+
+
+def until(what, check, timeout=TIMEOUT, ignoring=(), max_pause=0.05):
     """Polls `check` and returns its first true result. An exception of a type in `ignoring` counts as false."""
     deadline, pause = time.monotonic() + timeout, 0.005
     while True:
@@ -48,9 +52,9 @@ def until(what, check, timeout=TIMEOUT, ignoring=()):
         except ignoring as error:
             cause = error
         if time.monotonic() > deadline:
-            raise AssertionError(f"timed out waiting until {what}") from cause
+            raise TimedOut(f"timed out waiting until {what}") from cause
         time.sleep(pause)
-        pause = min(2 * pause, 0.05)
+        pause = min(2 * pause, max_pause)
 
 
 def run(*command, stdin="", check=True, timeout=TIMEOUT, **options):

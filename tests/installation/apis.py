@@ -8,13 +8,13 @@ import os
 import select
 import socket
 import ssl
-import time
 
 import dns.message
 import dns.rcode
 from ads_client import ADS, EDS, encode, find
 from hosts import OPERATOR
 from model import Violation
+from servers import TimedOut, until
 
 CLIENT, PEER, PROBES, CONSUL, DNS, EUREKA, NACOS = 2379, 2380, 2381, 8500, 8600, 8761, 8848
 REQUEST_SECONDS = 3
@@ -32,15 +32,10 @@ class Failed(Exception):
 
 def retry(rule, action, seconds=HEALING_SECONDS):
     """Repeats `action` while it raises `Failed`. The rule is broken if it still does after `seconds`."""
-    started = time.monotonic()
-    while True:
-        try:
-            return action()
-        except Failed as error:
-            waited = time.monotonic() - started
-            if waited > seconds:
-                raise Violation(rule, f"after {seconds} s: {error}") from None
-            time.sleep(min(0.1 + waited / 4, 1))
+    try:
+        return until(rule, lambda: [action()], seconds, ignoring=Failed, max_pause=1)[0]
+    except TimedOut as error:
+        raise Violation(rule, f"after {seconds} s: {error.__cause__}") from None
 
 
 def expect(holds, why):

@@ -15,7 +15,7 @@ import pytest
 from migration_support import Nacos
 from nacos_grpc import Connection
 from nacos_peer import both  # noqa: F401
-from servers import TIMEOUT
+from servers import TIMEOUT, TimedOut, until
 
 #: Of an instance. Its other fields are ids, times and settings of the server that no client reads.
 COMPARED = ["ip", "port", "weight", "healthy", "enabled", "ephemeral", "clusterName", "serviceName", "metadata"]
@@ -163,10 +163,11 @@ def persistent_life(choose):
 
 
 def agree(sides, read, story):
-    deadline = time.monotonic() + TIMEOUT / 3
-    while (ours := read(sides[0])) != (theirs := read(sides[1])) and time.monotonic() < deadline:
-        time.sleep(0.1)
-    assert ours == theirs, "\n".join(map(str, story))
+    try:
+        until("both agree", lambda: read(sides[0]) == read(sides[1]), TIMEOUT / 3, max_pause=0.1)
+    except TimedOut:
+        assert read(sides[0]) == read(sides[1]), "\n".join(map(str, story))
+        raise
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import { createFetch } from 'quorate/fetch';
 import { registerResolver } from 'quorate/grpc';
 import { interceptor } from 'quorate/undici';
 import { Agent, interceptors, request } from 'undici';
-import { name, Program, server, within } from './server.mjs';
+import { name, Program, server, until, within } from './server.mjs';
 
 const { address } = await server();
 const client = new Client(address);
@@ -321,16 +321,11 @@ test('grpc: calls follow the instances', async () => {
     });
   assert.equal(await who(), 'first');
   const second = await start('second');
-  const until = async (answer) => {
-    while ((await who()) !== answer);
-  };
-  await within(until('second'), 'the second is called, too');
+  await within(until(async () => (await who()) === 'second'), 'the second is called, too');
   await first.deregister();
   await within(has(service, 1), 'the first is gone');
-  await within((async () => {
-    // In turn: two of the second in a row mean that the first is not called any more.
-    while (!((await who()) === 'second' && (await who()) === 'second'));
-  })(), 'only the second is called');
+  // In turn: two of the second in a row mean that the first is not called any more.
+  await within(until(async () => (await who()) === 'second' && (await who()) === 'second'), 'only the second is called');
   await start('third');
   await second.update({ weight: 0 });
   const end = Date.now() + 20_000;

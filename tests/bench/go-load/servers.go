@@ -115,13 +115,13 @@ func (m *member) await(key string, done func(*clientv3.GetResponse) bool, option
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(background, timeout)
 	defer cancel()
-	for {
-		if response, err := client.Get(ctx, key, options...); err == nil && done(response) {
-			return
+	poll(key, timeout, 10*time.Millisecond, func() error {
+		response, err := client.Get(ctx, key, options...)
+		if err == nil && !done(response) {
+			return errors.New("the member is behind")
 		}
-		check(ctx.Err())
-		time.Sleep(10 * time.Millisecond)
-	}
+		return err
+	})
 }
 
 func (m *member) status() *clientv3.StatusResponse {
@@ -152,12 +152,16 @@ func (c cluster) leaderClients() (clients []*clientv3.Client) {
 
 // until repeats `attempt` until it succeeds, for at most a minute.
 func until(awaited string, attempt func() error) {
+	poll(awaited, time.Minute, 50*time.Millisecond, attempt)
+}
+
+func poll(awaited string, limit, pause time.Duration, attempt func() error) {
 	begin := time.Now()
 	for err := attempt(); err != nil; err = attempt() {
-		if time.Since(begin) > time.Minute {
+		if time.Since(begin) > limit {
 			fail("timed out waiting for %s: %v", awaited, err)
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }
 
