@@ -106,6 +106,8 @@ pub struct LogLimits {
     pub kept_bytes: usize,
     /// Most such entries. Default 100,000.
     pub kept_entries: usize,
+    /// The leader keeps more log for a member that catches up, until it has made no progress for this long. Default 60 s.
+    pub stalled_after: Duration,
 }
 
 /// Bounds of applying, and when the state is made durable.
@@ -163,6 +165,7 @@ impl Default for Limits {
                 cache_bytes: 8 << 20,
                 kept_bytes: 64 << 20,
                 kept_entries: 100_000,
+                stalled_after: Duration::from_secs(60),
             },
             apply: ApplyLimits {
                 batch_entries: 4096,

@@ -105,9 +105,9 @@ impl LogStore {
             records_at_start: recovered.wal.flushed(),
             wal: recovered.wal,
             identity,
+            receivers: Receivers::new(limits.stalled_after),
             limits,
             state: Mutex::new(state),
-            receivers: Receivers::default(),
             leadership,
             fault,
         };

@@ -11,8 +11,6 @@ use parking_lot::Mutex;
 use quorate_proto::v1::CatchUp;
 use tokio::time::Instant;
 
-/// Without progress for this long, a member counts as absent.
-pub(super) const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// Keeps the log's index, with 32 bytes for each entry, within 512 MiB.
 pub(super) const MAX_ENTRIES: u64 = 16_000_000;
 /// The log gives way at this much spare space, before a full disk stops writes.
@@ -30,11 +28,13 @@ pub(super) struct Extent {
 }
 
 /// The members to which this one sends its log or a snapshot.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Receivers(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
+    /// Without progress for this long, a member counts as absent.
+    stalled_after: Duration,
     members: BTreeMap<u64, Receiver>,
     /// The entries before this index are purged, or about to be.
     first: u64,
@@ -61,6 +61,13 @@ pub(crate) struct Sending {
 }
 
 impl Receivers {
+    pub(crate) fn new(stalled_after: Duration) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            stalled_after,
+            ..State::default()
+        })))
+    }
+
     pub(super) fn set_room(&self, store_bytes: u64, spare_bytes: Option<u64>) {
         let mut state = self.0.lock();
         state.store_bytes = store_bytes;
@@ -124,7 +131,7 @@ impl Receivers {
             }
             let is_active = member
                 .progressed_at
-                .is_some_and(|at| at.elapsed() < STALLED_AFTER);
+                .is_some_and(|at| at.elapsed() < state.stalled_after);
             let fits =
                 spare >= MIN_SPARE_BYTES && log.durable.saturating_sub(member.next) < MAX_ENTRIES;
             if fits && (is_active || bytes_from(member.next) <= for_absent) {

@@ -1,9 +1,10 @@
 //! The rules of retention, on a log with entries of 1 MiB and a usual tail of 64.
 
-use tokio::time::advance;
+use tokio::time::{Duration, advance};
 
-use super::receivers::{Extent, MAX_ENTRIES, MIN_SPARE_BYTES, Receivers, STALLED_AFTER};
+use super::receivers::{Extent, MAX_ENTRIES, MIN_SPARE_BYTES, Receivers};
 
+const STALLED_AFTER: Duration = Duration::from_secs(60);
 const MEMBER: u64 = 7;
 
 fn keep_from(receivers: &Receivers, durable: u64, matched: Option<u64>) -> u64 {
@@ -20,7 +21,7 @@ fn keep_from(receivers: &Receivers, durable: u64, matched: Option<u64>) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn the_log_waits_through_a_snapshot_and_its_replay_and_no_longer() {
-    let receivers = Receivers::default();
+    let receivers = Receivers::new(STALLED_AFTER);
     let sending = receivers.send(MEMBER, 100, 50);
     for round in 1..=20 {
         sending.sent(2);
@@ -50,7 +51,7 @@ fn an_absent_member_gets_half_of_the_store_within_the_spare_space() {
         (32 << 30, Some((32 << 30) + (1000 << 20))),
     ] {
         for matched in [Some(0), None] {
-            let receivers = Receivers::default();
+            let receivers = Receivers::new(STALLED_AFTER);
             receivers.set_room(store, spare);
             assert_eq!(keep_from(&receivers, 1001, matched), 1);
             assert_eq!(keep_from(&receivers, 1064, matched), 1000);
@@ -63,7 +64,7 @@ fn an_absent_member_gets_half_of_the_store_within_the_spare_space() {
 #[tokio::test(start_paused = true)]
 async fn a_transfer_loses_its_log() {
     for cause in ["failure", "stall", "disk", "index"] {
-        let receivers = Receivers::default();
+        let receivers = Receivers::new(STALLED_AFTER);
         let sending = receivers.send(MEMBER, 100, 50);
         let mut durable = 1000;
         assert_eq!(keep_from(&receivers, durable, None), 101);

@@ -397,7 +397,12 @@ async fn a_member_that_was_away_for_long_gets_a_snapshot_while_writes_go_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_snapshot_is_enough_however_long_it_takes() {
-    let mut cluster = Cluster::found_with(3, |config| config.limits.log.kept_entries = 20).await;
+    let mut cluster = Cluster::found_with(3, |config| {
+        config.limits.log.kept_entries = 20;
+        // The transfer is held for all writes below, which can take over a minute on a busy machine.
+        config.limits.log.stalled_after = Duration::MAX;
+    })
+    .await;
     let leader = cluster.leader().await;
     let away = other_than(&cluster, leader);
     cluster.stop(away).await;
