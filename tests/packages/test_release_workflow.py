@@ -10,14 +10,17 @@ from native import run, unpack
 
 pytestmark = pytest.mark.full
 
+WORKFLOWS = [".github/workflows/release.yml", ".github/workflows/ci.yml"]
+
 
 def test_the_workflow_and_the_c_installer_pass_their_linters(tool, repository):
-    run(tool("actionlint"), "-shellcheck", tool("shellcheck"), ".github/workflows/release.yml", cwd=repository)
+    run(tool("actionlint"), "-shellcheck", tool("shellcheck"), *WORKFLOWS, cwd=repository)
     run(tool("shellcheck"), repository / "bindings/c/install.sh")
 
 
-def test_every_action_is_pinned_to_a_commit(repository):
-    for action in re.findall(r"uses: (.*)", (repository / ".github/workflows/release.yml").read_text()):
+@pytest.mark.parametrize("workflow", WORKFLOWS)
+def test_every_action_is_pinned_to_a_commit(repository, workflow):
+    for action in re.findall(r"uses: (.*)", (repository / workflow).read_text()):
         assert re.fullmatch(r"\S+@[0-9a-f]{40} # v[\d.]+", action)
 
 
