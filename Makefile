@@ -556,6 +556,7 @@ include tests/bench/calls/calls.mk
 include tests/deployments/deployments.mk
 include tests/toolchains/toolchains.mk
 include bindings/python/tests/verify.mk
+include tests/released/released.mk
 include tests/verify.mk
 
 clean: ## Remove everything that was built or installed

@@ -1,47 +1,6 @@
 # The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
 
-.PHONY: verify upgrade-test chaos installation-check holders-check simulation governance-simulation balancing-simulation registry-scale released-server released-sdk
-
-# The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
-RELEASES := a4b9d9ef b4f6019b b491792 6ea089f
-RELEASE ?= $(firstword $(RELEASES))
-RELEASED := target/$(RELEASE)
-# SERVER_b4f6019b=PATH names a server of that release, which is then not compiled.
-PREBUILT := $(abspath $(SERVER_$(RELEASE)))
-RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
-
-# The release gets copies of our compiled dependencies, which cargo uses if version, features and profile match. It must
-# not get our own crates, or share our directory: cargo tells two versions of those apart only by their files' times.
-$(RELEASED)/extracted: | debug
-	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
-	mkdir -p $(@D)/target/debug
-	git archive $(RELEASE) | tar -x -C $(@D)
-	mkdir -p $(@D)/.cargo && { echo '[profile.dev.package]'; grep '^"\*"' Cargo.toml; } >$(@D)/.cargo/config.toml
-	cd target/debug && find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name '*quorate*' \
-		\( -type d -o -name 'lib*' -o -name '*.d' \) -exec cp -a --reflink=auto --parents -t $(CURDIR)/$(@D)/target/debug {} +
-	touch $@
-
-released-server: $(if $(PREBUILT),,$(RELEASED)/extracted)
-ifeq ($(PREBUILT),)
-	$(STEP) "Compiling the server of release $(RELEASE), once"
-	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) $(RUST) --examples --bin quorate
-endif
-	$(RELEASED_SERVER) --version
-
-# Since b491792, `make python` takes the library from a build of the whole workspace, which includes the server.
-released-sdk: $(RELEASED)/extracted
-ifneq ($(PREBUILT),)
-	cd $(RELEASED) && if grep -q '^workspace:' Makefile; then MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
-endif
-	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(if $(PREBUILT),-o workspace) PROFILE=dev python
-	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/constraints.txt)
-
-# The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
-upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
-	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
-		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
-		$(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
-	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q --timeout=600 bindings/python/tests
+.PHONY: verify verify-all chaos installation-check holders-check simulation governance-simulation balancing-simulation registry-scale
 
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
 # One run is in plaintext and upgrades RELEASE; the other has TLS and authentication.
@@ -93,15 +52,28 @@ registry-scale:
 	REGISTRY_SCALE='$(REGISTRY_SCALE)' TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} $(CARGO_TEST) --no-default-features -p quorate-registry --lib \
 		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
 
-PARTS ?= properties conformance console languages spring debug-packages deployments toolchains python-servers python-free-threaded valgrind simulation governance balancing registry-scale alerts edge churn chaos-plain chaos-secured installation holders $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
+# Soaks, older releases, the optimized packages, and peers that are built from source or by hand.
+ON_REQUEST := churn alerts governance registry-scale packages musl python-free-threaded \
+	$(addprefix upgrade-,$(wordlist 2,99,$(RELEASES))) \
+	$(addprefix interop-,etcd etcd-e2e bridge nacos-differential consul-api coredns sso)
+ALL_PARTS := $(SHORTENED:%=suite-%) $(RELEASED_PARTS) properties conformance console languages spring debug-packages deployments \
+	toolchains python-servers python-free-threaded valgrind simulation governance balancing registry-scale alerts edge churn \
+	chaos-plain chaos-secured installation holders $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
+VERIFY = MAKE=$(MAKE_COMMAND) $(PYTHON) tests/verify.py $(if $(filter-out 0 no false,$(RESUME)),--resume)
+verify: ## Run the slower checks, and print a summary; RESUME=1 continues a run, and verify-released and so on run parts
+	@$(VERIFY) $(or $(PARTS),$(filter-out $(ON_REQUEST),$(ALL_PARTS)) --on-request $(ON_REQUEST))
+verify-all:
+	@$(VERIFY) $(ALL_PARTS)
 # `verify-NAME` runs the part NAME and all parts NAME-*.
-verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
-	@MAKE=$(MAKE_COMMAND) tests/verify.sh $(PARTS)
 verify-%:
-	@MAKE=$(MAKE_COMMAND) tests/verify.sh $(filter $* $*-%,$(PARTS))
+	@$(VERIFY) $(filter $* $*-%,$(or $(PARTS),$(ALL_PARTS)))
 
-# Each of the rest is one part. tests/verify.sh sets SEED.
+# Each of the rest is one part. tests/verify.py sets SEED.
+
+# The suites of which CI runs only a part.
+part-suite-%:
+	$(MAKE) test-$*
 
 part-properties: debug $(VENV)/etcdctl
 	PROPTEST_RNG_SEED=$(SEED) FUZZ_SEED=$(SEED) TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} \

@@ -39,6 +39,9 @@ struct Arguments {
     /// Only scenarios whose name contains this; may be repeated
     #[arg(long, value_name = "TEXT")]
     scenario: Vec<String>,
+    /// Leave out the scenario with this name, in one language or in all; may be repeated
+    #[arg(long, value_name = "NAME[:LANGUAGE]")]
+    skip: Vec<String>,
     /// List the scenarios and what each checks, without running them
     #[arg(long)]
     list: bool,
@@ -144,7 +147,11 @@ async fn run(arguments: Arguments) -> Result<bool> {
             }
             let name = language.name.clone();
             let lacking = why_not(&scenario, language, &lacks[&name], &run.languages);
-            if let Some(why) = lacking {
+            let is_skipped = arguments.skip.contains(&scenario.name)
+                || arguments
+                    .skip
+                    .contains(&format!("{}:{name}", scenario.name));
+            if let Some(why) = lacking.or_else(|| is_skipped.then(|| "--skip".to_owned())) {
                 report.set(&scenario.name, &name, Verdict::Lacking(why));
                 continue;
             }

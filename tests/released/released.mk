@@ -1,0 +1,95 @@
+# Checks against a release: the upgrade from it, and its own tests on today's server and SDKs.
+
+.PHONY: released-server released-sdk released-copy upgrade-test
+
+# The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
+RELEASES := a4b9d9ef b4f6019b b491792 6ea089f
+RELEASE ?= $(firstword $(RELEASES))
+RELEASED := target/$(RELEASE)
+# SERVER_a4b9d9ef=PATH names a server of that release, which is then not compiled.
+PREBUILT := $(abspath $(SERVER_$(RELEASE)))
+RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
+
+# The release gets copies of our compiled dependencies, which cargo uses if version, features and profile match. It must
+# not get our own crates, or share our directory: cargo tells two versions of those apart only by their files' times.
+$(RELEASED)/extracted: | debug
+	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	mkdir -p $(@D)/target/debug
+	git archive $(RELEASE) | tar -x -C $(@D)
+	mkdir -p $(@D)/.cargo && { echo '[profile.dev.package]'; grep '^"\*"' Cargo.toml; } >$(@D)/.cargo/config.toml
+	cd target/debug && find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name '*quorate*' \
+		\( -type d -o -name 'lib*' -o -name '*.d' \) -exec cp -a --reflink=auto --parents -t $(CURDIR)/$(@D)/target/debug {} +
+	touch $@
+
+released-server: $(if $(PREBUILT),,$(RELEASED)/extracted)
+ifeq ($(PREBUILT),)
+	$(STEP) "Compiling the server of release $(RELEASE), once"
+	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) $(RUST) --examples --bin quorate
+endif
+	$(RELEASED_SERVER) --version
+
+# Since b491792, `make python` takes the library from a build of the whole workspace, which includes the server.
+released-sdk: $(RELEASED)/extracted
+ifneq ($(PREBUILT),)
+	cd $(RELEASED) && if grep -q '^workspace:' Makefile; then MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
+endif
+	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(if $(PREBUILT),-o workspace) PROFILE=dev CLIPPY= python
+	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/constraints.txt)
+
+# The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
+upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
+	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
+		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
+		$(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
+	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q --timeout=600 bindings/python/tests
+
+# The parts of `make verify-released`.
+RELEASED_SUITES := $(addprefix released-server-,frontends etcd governance edge regions documents recipes installation console)
+RELEASED_PARTS := $(RELEASED_SUITES) released-server-rust $(addprefix released-sdk-,python node c rust go jvm conformance)
+
+# $(call excused,FLAG) has the flag before each test that the release's list names for the current part.
+excused = $(shell awk '"part-released-" $$1 == "$@" { printf "$(1) \047%s\047 ", $$2 }' \
+	/dev/null $(wildcard tests/released/$(RELEASE).txt))
+
+# The black-box tests run in the release's tree, with its harness, its protocol definitions and its SDK.
+WITH_NEW_SERVER := $(CURDIR)/tests/released/with-server $(abspath $(QUORATE) $(RELEASED))
+
+part-released-server-frontends: private RELEASED_NEEDS := $(NACOS_PYTHON)
+part-released-server-console: private RELEASED_NEEDS := chromium $(CONSOLE_MODULES)
+part-released-server-console: private RELEASED_TESTS += --quick
+# RELEASED_TESTS has more arguments for pytest.
+$(RELEASED_SUITES:%=part-%): part-released-server-%: debug released-sdk
+	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(VENV)/etcdctl $(RELEASED_NEEDS)
+	cd $(RELEASED) && $(WITH_NEW_SERVER) $(PYTEST) tests/$* $(call excused,--deselect) $(RELEASED_TESTS)
+
+part-released-server-rust: private TIME_LIMIT := $(WITH_NEW_SERVER) $(TIME_LIMIT)
+part-released-server-rust: private WITH_CLIPPY :=
+part-released-server-rust: debug $(RELEASED)/extracted
+	cd $(RELEASED) && MAKEFLAGS= $(CARGO_TEST) $(RUST) --no-fail-fast --test main -- $(call excused,--skip)
+
+# The SDKs' tests import by relative paths. They therefore replace today's tests in a copy of this checkout and its build.
+RELEASED_COPY := $(RELEASED)-sdks
+IN_COPY = MAKEFLAGS= $(MAKE) -C $(RELEASED_COPY) $(addprefix -o ,$(BASE) jvm-native)
+released-copy: debug c node python jvm $(VENV)/etcdctl
+	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	tests/released/copy-checkout $(RELEASE) $(RELEASED_COPY)
+
+$(filter part-released-sdk-%,$(RELEASED_PARTS:%=part-%)): released-copy
+
+part-released-sdk-python:
+	cd $(RELEASED_COPY) && $(PYTEST) bindings/python/tests $(call excused,--deselect)
+
+part-released-sdk-node part-released-sdk-go part-released-sdk-jvm: part-released-sdk-%:
+	$(IN_COPY) test-$*
+
+part-released-sdk-c:
+	cd $(RELEASED_COPY) && $(CARGO_TEST) $(WITH_BINDINGS) --test programs -- --include-ignored --exact \
+		--skip valgrind --skip example_libuv $(call excused,--skip)
+
+part-released-sdk-rust:
+	cd $(RELEASED_COPY) && QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --no-fail-fast \
+		--test adapters --test discovery --test failures --test etcd -- --include-ignored --skip at_any_point $(call excused,--skip)
+
+part-released-sdk-conformance:
+	cd $(RELEASED_COPY) && $(WITH_CLIPPY) $(CARGO_BUILD) $(RUST) --examples --bin quorate-performer
+	$(IN_COPY) test-conformance CONFORMANCE="--root . --quick $(call excused,--skip)"
