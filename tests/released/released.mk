@@ -47,8 +47,8 @@ upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
 RELEASED_SUITES := $(addprefix released-server-,frontends etcd governance edge regions documents recipes installation console)
 RELEASED_PARTS := $(RELEASED_SUITES) released-server-rust $(addprefix released-sdk-,python node c rust go jvm conformance)
 
-# $(call excused,FLAG) has the flag before each test that the release's list names for the current part.
-excused = $(shell awk '"part-released-" $$1 == "$@" { printf "$(1) \047%s\047 ", $$2 }' \
+# $(call excused,FLAG) has the flag before each test that the release's list names for the current part, with a valid reason.
+excused = $(shell awk '"part-released-" $$1 == "$@" && $$3 ~ /^(corrected|accepted):$$/ { printf "$(1) \047%s\047 ", $$2 }' \
 	/dev/null $(wildcard tests/released/$(RELEASE).txt))
 
 # The black-box tests run in the release's tree, with its harness, its protocol definitions and its SDK.
@@ -80,11 +80,16 @@ part-released-sdk-python:
 	cd $(RELEASED_COPY) && $(PYTEST) bindings/python/tests $(call excused,--deselect)
 
 part-released-sdk-node part-released-sdk-go part-released-sdk-jvm: part-released-sdk-%:
+	$(if $(call excused),$(error this part cannot leave out tests yet; pass them to its runner here))
 	$(IN_COPY) test-$*
 
+# Even if its test is listed for a new warning, the C++ program must compile and pass.
+RELEASED_C_TESTS = $(CARGO_TEST) $(WITH_BINDINGS) --test programs -- --include-ignored --exact
 part-released-sdk-c:
-	cd $(RELEASED_COPY) && $(CARGO_TEST) $(WITH_BINDINGS) --test programs -- --include-ignored --exact \
-		--skip valgrind --skip example_libuv $(call excused,--skip)
+	$(call need,hash cmake g++ pkg-config,install these programs)
+	cd $(RELEASED_COPY) && $(RELEASED_C_TESTS) --skip valgrind --skip example_libuv $(call excused,--skip)
+	cd $(RELEASED_COPY) && printf '#!/bin/sh\nexec %s "$$@" -Wno-error\n' "$$(command -v g++)" | install -D /dev/stdin target/bin/g++ && \
+		PATH=$$PWD/target/bin:$$PATH $(RELEASED_C_TESTS) wrapper_for_cpp | $(SOME_PASSED)
 
 part-released-sdk-rust:
 	cd $(RELEASED_COPY) && QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --no-fail-fast \
