@@ -12,13 +12,17 @@ endif
 PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-calls bench-console bench-huge bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
-# Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
+# Cargo resolves features per package selection, and recompiles a dependency whose features differ. These five
 # selections resolve to the same features (`make lint-features`), so they share one build; `-p CRATE` does not.
 # Default features are off because the server's allocator takes minutes to build.
 WORKSPACE := --workspace --no-default-features
 WITH_JVM := $(WORKSPACE) --exclude quorate-foreign
 WITH_BINDINGS := $(WITH_JVM) --exclude quorate-jvm --exclude quorate-jvm-bindgen
 RUST := $(WITH_BINDINGS) --exclude quorate-c --exclude quorate-node --exclude quorate-python
+# The core, the registry and storage. The last two packages only enable the same features.
+MAIN_CRATES := $(shell grep -hm1 '^name' core/*/Cargo.toml server/registry/Cargo.toml server/storage/*/Cargo.toml | cut -d'"' -f2) \
+	quorate-server quorate-tests
+MAIN_UNITS := --no-default-features $(MAIN_CRATES:%=-p %)
 CARGO_BUILD := cargo build --locked
 
 # For a lint, Clippy is the compiler of the workspace's crates, so that nothing is analysed twice; `lint-clippy` then fails
@@ -125,14 +129,18 @@ lint-rustfmt:
 lint-clippy: jvm-native test-programs
 	$(if $(CLIPPY),,$(error this build is without Clippy, because CLIPPY is empty))
 	@{ $(BUILD_WITH_JVM) -q --message-format json; $(BUILD_TESTS) -q --message-format json; } | $(PYTHON) tests/no_warnings.py
+	@# lint-features cannot see the features that only macros enable.
+	@! comm -23 <($(call libraries,$(BUILD_WORKSPACE))) <($(call libraries,$(BUILD_WITH_JVM))) | grep . || \
+		{ echo "These are compiled again for the JVM. Enable its features under [build-dependencies] in tests/Cargo.toml." >&2; exit 1; }
+libraries = $(1) -q --message-format json | grep -o 'deps/[^"]*\.rlib' | sort -u
 
 features = cargo tree --locked $(1) --prefix none --format '{p} [{f}]' | sed 's/ (\*)$$//' | sort -u
 lint-features:
 	$(call need,cargo --version,install Rust with rustup)
-	@tests=$$($(call features,$(RUST))); all=$$($(call features,$(WORKSPACE))); \
+	@tests=$$({ $(call features,$(RUST)); $(call features,$(MAIN_UNITS)); } | sort -u); all=$$($(call features,$(WORKSPACE))); \
 	differing=$$(comm -23 <(echo "$$tests") <(echo "$$all")); \
 	[ -z "$$differing" ] || { echo "$$differing"; \
-		echo "A binding or tests/foreign enables more features of these crates, so they would be compiled twice." \
+		echo "Another package of the workspace enables more features of these crates, so they would be compiled twice." \
 			"Enable the same features under [dev-dependencies] or [build-dependencies] in tests/Cargo.toml."; exit 1; } >&2
 
 # $(call sources,FIND EXPRESSION) finds the project's own files, with or without git.
@@ -200,10 +208,11 @@ test-c: debug c
 
 # The Rust and C tests that need a program which `make test` does not ask for. A few other tests are skipped without
 # openssl or gcc's sanitizers, so this target insists on those.
-test-tools: debug c
-	$(call need,hash curl g++ openssl pkg-config ps script,install these programs)
+test-tools: debug c $(VENV)/test-tools
+	$(call need,hash curl g++ git openssl pkg-config ps script,install these programs)
 	$(call need,ls $$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so),install gcc with libasan and libubsan)
 	$(CARGO_TEST) $(RUST) --lib --test main -- --ignored --skip differential:: --skip tests::scale | $(SOME_PASSED)
+	$(PYTEST) tests/harness
 	$(C_TESTS) -- --ignored --skip valgrind --skip cmake --skip libuv | $(SOME_PASSED)
 	if command -v cmake >/dev/null; then $(C_TESTS) -- --ignored cmake; else echo "NOT RUN: the CMake package, for want of cmake"; fi
 	if pkg-config --exists libuv; then $(C_TESTS) -- --ignored libuv; else echo "NOT RUN: the libuv example, for want of libuv"; fi

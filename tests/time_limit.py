@@ -4,6 +4,7 @@ Usage: time_limit.py PROGRAM [ARGUMENT...]
 
 TEST_TIMEOUT is the limit in seconds, for each test and for a program that reports none. When the program ends, for
 whatever reason, all processes that it has left are killed. With TEST_TIMES=1, libtest prints each test's duration.
+SKIP_UNITS_OF names crates whose unit tests have run already. Excluding them in cargo would change the features.
 """
 
 import contextlib
@@ -99,6 +100,10 @@ def relay(pipe: int, progress: Progress, lock: threading.Lock) -> None:
 
 def main() -> int:
     timeout = float(os.environ.get("TEST_TIMEOUT") or DEFAULT_TIMEOUT)
+    package = os.environ.get("CARGO_PKG_NAME", "")
+    is_unit_test = Path(sys.argv[1]).name.startswith(package.replace("-", "_") + "-")
+    if is_unit_test and package in os.environ.get("SKIP_UNITS_OF", "").split():
+        return 0
     # The terse format does not name the tests that have ended.
     command = [argument for argument in sys.argv[1:] if argument not in ("-q", "--quiet")]
     # Only on request, because the option is unstable. Cargo keeps test programs in deps/.

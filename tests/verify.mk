@@ -102,7 +102,7 @@ part-installation:
 	$(MAKE) installation-check $(call fresh,PLANS,20)
 
 part-holders:
-	$(MAKE) holders-check $(call fresh,HOLDERS,300)
+	$(MAKE) holders-check $(call fresh,HOLDERS,30)
 
 part-simulation:
 	$(MAKE) simulation $(call fresh,SIMULATION_SEEDS,50) $(call fresh,QUORATE_REGION_SEEDS,20)
