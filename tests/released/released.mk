@@ -1,6 +1,6 @@
 # Checks against a release: the upgrade from it, and its own tests on today's server and SDKs.
 
-.PHONY: released-server released-sdk released-copy upgrade-test
+.PHONY: released-server released-sdk released-reference released-copy upgrade-test
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
 RELEASES := a4b9d9ef b4f6019b b491792 6ea089f
@@ -13,7 +13,7 @@ RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
 # The release gets copies of our compiled dependencies, which cargo uses if version, features and profile match. It must
 # not get our own crates, or share our directory: cargo tells two versions of those apart only by their files' times.
 $(RELEASED)/extracted: | debug
-	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	$(call need,git cat-file -e $(RELEASE),name a commit with RELEASE or fetch the history with 'git fetch --unshallow')
 	mkdir -p $(@D)/target/debug
 	git archive $(RELEASE) | tar -x -C $(@D)
 	mkdir -p $(@D)/.cargo && { echo '[profile.dev.package]'; grep '^"\*"' Cargo.toml; } >$(@D)/.cargo/config.toml
@@ -26,6 +26,7 @@ ifeq ($(PREBUILT),)
 	$(STEP) "Compiling the server of release $(RELEASE), once"
 	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) $(RUST) --examples --bin quorate
 endif
+	$(call need,test ! $(RELEASED_SERVER) -ef $(QUORATE),name the server of the release and not that of this checkout)
 	$(RELEASED_SERVER) --version
 
 # Since b491792, `make python` takes the library from a build of the whole workspace, which includes the server.
@@ -56,11 +57,17 @@ WITH_NEW_SERVER := $(CURDIR)/tests/released/with-server $(abspath $(QUORATE) $(R
 
 part-released-server-frontends: private RELEASED_NEEDS := $(NACOS_PYTHON)
 part-released-server-console: private RELEASED_NEEDS := chromium $(CONSOLE_MODULES)
-part-released-server-console: private RELEASED_TESTS += --quick
+part-released-server-console: private override RELEASED_TESTS += --quick
 # RELEASED_TESTS has more arguments for pytest.
 $(RELEASED_SUITES:%=part-%): part-released-server-%: debug released-sdk
 	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(VENV)/etcdctl $(RELEASED_NEEDS)
 	cd $(RELEASED) && $(WITH_NEW_SERVER) $(PYTEST) tests/$* $(call excused,--deselect) $(RELEASED_TESTS)
+
+# The console's tests reject any field that the reference lacks. They get today's, once it is shown to contain the release's.
+part-released-server-console: released-reference
+released-reference: $(RELEASED)/extracted
+	git show $(RELEASE):docs/reference/openapi.json | $(PYTHON) tests/released/openapi.py docs/reference/openapi.json
+	cp docs/reference/{openapi.json,http-api.md} $(RELEASED)/docs/reference
 
 part-released-server-rust: private TIME_LIMIT := $(WITH_NEW_SERVER) $(TIME_LIMIT)
 part-released-server-rust: private WITH_CLIPPY :=
@@ -71,7 +78,7 @@ part-released-server-rust: debug $(RELEASED)/extracted
 RELEASED_COPY := $(RELEASED)-sdks
 IN_COPY = MAKEFLAGS= $(MAKE) -C $(RELEASED_COPY) $(addprefix -o ,$(BASE) jvm-native)
 released-copy: debug c node python jvm $(VENV)/etcdctl
-	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	$(call need,git cat-file -e $(RELEASE),name a commit with RELEASE or fetch the history with 'git fetch --unshallow')
 	tests/released/copy-checkout $(RELEASE) $(RELEASED_COPY)
 
 $(filter part-released-sdk-%,$(RELEASED_PARTS:%=part-%)): released-copy
