@@ -182,7 +182,7 @@ test-programs: debug
 
 # TEST selects tests by a part of their name, such as cluster::leases.
 test-rust: $(if $(TEST),debug,test-rustdoc) ## Run the Rust tests, or with TEST=NAME some of them; test-python, -node, -c, -jvm and -go test an SDK
-	MAKEFLAGS= $(CARGO_TEST) $(RUST) --no-fail-fast --tests $(TEST)
+	MAKEFLAGS= $(CARGO_TEST) $(RUST) --no-fail-fast --tests $(TEST) | $(SOME_PASSED)
 
 # A target of its own, because doc tests are compiled on each run.
 test-rustdoc: debug

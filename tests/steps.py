@@ -35,6 +35,15 @@ def counts(log: str) -> Counter[str]:
     return found
 
 
+def why_not_run(log: str) -> str | None:
+    """For commands that have succeeded. One run of pytest without a passed test is enough."""
+    total, runs = counts(log), [counts(line) for line in COUNTS.findall(log)]
+    if (total and not total["passed"]) or any(run["skipped"] and not run["passed"] for run in runs):
+        reason = re.search(r"^SKIPPED \[\d+\] \S+ (.*)", log, re.MULTILINE)
+        return "its tests were skipped" + (f": {reason[1]}" if reason else "")
+    return None
+
+
 def durations(log: str) -> list[tuple[float, str]]:
     return [
         (float(found["time"]) * unit, found["name"])
@@ -55,6 +64,9 @@ def run(name: str, command: list[str], show: bool) -> int:
         environment = os.environ | {"PYTEST_ADDOPTS": options}
         # close_fds would cut make off from its job server.
         code = subprocess.call(command, stdout=output, stderr=output, env=environment, close_fds=False)
+        if not code and (reason := why_not_run(path.read_text(errors="replace"))):
+            print(f"NOT RUN: {reason}", file=log)
+            code = 1
     seconds, used = time.monotonic() - began, os.times()
     result = {"code": code, "seconds": seconds, "cpu": used.children_user + used.children_system}
     path.with_suffix(".json").write_text(json.dumps(result))

@@ -30,8 +30,8 @@ holders-check: debug python node c
 SIMULATION_SEEDS ?= 0..50
 SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
 simulation:
-	$(SIMULATION) --test chaos -- --nocapture --include-ignored --test-threads=1 simulation
-	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges tests::regions::
+	$(SIMULATION) --test chaos -- --nocapture --include-ignored --test-threads=1 simulation | $(SOME_PASSED)
+	$(SIMULATION) --lib -- --nocapture divided::simulation simulation_of_edges tests::regions:: | $(SOME_PASSED)
 	QUIET_HOURS=168 $(SIMULATION) --test discovery --test failures -- week:: | $(SOME_PASSED)
 
 # As SIMULATION_SEEDS. It is optimized, because it makes a billion picks.

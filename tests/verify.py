@@ -14,11 +14,12 @@ import sys
 import time
 from pathlib import Path
 
-from steps import COUNTS, counts
+from steps import counts, why_not_run
 
 LOGS = Path("target/verify")
 #: The Makefile's `need` writes here what the machine lacks.
 MISSING = LOGS / "missing"
+PREFIXES = ("PROPTEST_", "PYTEST_", "QUORATE_")
 
 
 def git(*arguments: str) -> str:
@@ -39,18 +40,11 @@ def checkout() -> str | None:
 
 
 def conditions() -> list[str | None]:
-    """A result holds for this checkout, and for the variables on make's command line."""
-    variables = re.findall(r"(?<!\S)(\w+)=((?:\\.|\S)*)", os.environ.get("MAKEFLAGS", ""))
-    return [checkout(), *sorted(f"{name}={value}" for name, value in variables if name not in ("RESUME", "PARTS"))]
-
-
-def why_not_run(log: str) -> str | None:
-    """For a part whose commands have succeeded. One run of pytest without a passed test is enough."""
-    total, runs = counts(log), [counts(line) for line in COUNTS.findall(log)]
-    if (total and not total["passed"]) or any(run["skipped"] and not run["passed"] for run in runs):
-        reason = re.search(r"^SKIPPED \[\d+\] \S+ (.*)", log, re.MULTILINE)
-        return "its tests were skipped" + (f": {reason[1]}" if reason else "")
-    return None
+    """A result holds for this checkout, and for the variables that may select or size tests. Some hold passwords."""
+    named = os.environ.get("MAKEFLAGS", "") + git("grep", "-h", "", "Makefile", "*.mk", "docs/internals/testing.md")
+    names = set(re.findall(r"\w+", named)) - {"MAKEFLAGS", "PARTS", "PATH", "RESUME", "_"}
+    variables = sorted(pair for pair in os.environ.items() if pair[0] in names or pair[0].startswith(PREFIXES))
+    return [checkout(), hashlib.sha256(repr(variables).encode()).hexdigest()]
 
 
 def run(part: str, seed: str) -> str:
@@ -90,6 +84,8 @@ def main() -> int:
     if not arguments.parts:
         parser.exit(2, "no such part; docs/internals/testing.md lists them\n")
 
+    # A part does not inherit make's one-letter options: with -i, it would pass despite a failure.
+    os.environ["MAKEFLAGS"] = re.sub(r"^[A-Za-z]+(?= |$)", "", os.environ.get("MAKEFLAGS", ""))
     LOGS.mkdir(parents=True, exist_ok=True)
     seed, tested = os.environ.get("SEED") or str(random.randrange(1 << 30)), checkout()
     results, code = dict.fromkeys(arguments.parts, "NOT RUN  interrupted; RESUME=1 continues"), 0

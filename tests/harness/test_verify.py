@@ -26,20 +26,20 @@ def test_fails(): assert False
 def verify(tmp_path):
     environment = {"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 
-    def command(*words, **options):
-        return run(*words, cwd=tmp_path, env=environment, **options)
+    def command(*words, check=True, **exported):
+        return run(*words, cwd=tmp_path, env=environment | exported, check=check)
 
     for name, text in {"Makefile": MAKEFILE, "test_it.py": TESTS, ".gitignore": "target"}.items():
         (tmp_path / name).write_text(text)
     for line in ("init", "add .", "-c user.name=test -c user.email=test@example.com commit -m test"):
         command("git", *line.split())
 
-    def verify(parts, *variables):
-        done = command("make", "verify", f"PARTS={parts}", *variables, check=False)
+    def verify(parts, *variables, **exported):
+        done = command("make", "verify", f"PARTS={parts}", *variables, check=False, **exported)
         title, *lines = done.stdout.partition("\nmake verify, ")[2].splitlines()
         assert command("git", "rev-parse", "HEAD").stdout[:8] in title
         results = [line.split(maxsplit=1)[1] for line in lines]
-        assert (done.returncode == 0) == all(result.startswith("passed") for result in results)
+        assert "-i" in variables or (done.returncode == 0) == all(result.startswith("passed") for result in results)
         return results
 
     return verify
@@ -56,11 +56,20 @@ def test_only_passed_parts_of_the_same_checkout_are_resumed(verify, tmp_path):
     def is_kept(*variables):
         return "earlier" in verify("passes", *variables)[0]
 
-    assert verify("fails passes")[0].startswith("FAILED")
+    assert verify("fails passes", "-i")[0].startswith("FAILED")
     assert ["earlier" in result for result in verify("fails passes", "RESUME=1")] == [False, True]
     assert not is_kept()
     for name in ("test_it.py", "untracked", "untracked"):
         with (tmp_path / name).open("a") as file:
             file.write("\n")
         assert [is_kept("RESUME=1"), is_kept("RESUME=1")] == [False, True]
-    assert not is_kept("RESUME=1", "RELEASE=other")
+    assert not is_kept("RESUME=1", "RELEASE:=other")
+    verify("passes", PYTEST_ADDOPTS="--collect-only")
+    assert not is_kept("RESUME=1")
+
+
+@pytest.mark.parametrize(("summary", "code"), [("1 skipped in 0.1s", 1), ("1 passed, 1 skipped in 0.1s", 0)])
+def test_a_step_of_ci_fails_if_it_skipped_its_tests(tmp_path, summary, code):
+    steps = [sys.executable, ROOT / "tests/steps.py"]
+    run(*steps, "begin", cwd=tmp_path)
+    assert run(*steps, "run", "name", "echo", summary, cwd=tmp_path, check=False).returncode == code
