@@ -21,10 +21,13 @@ $(RELEASED)/extracted: | debug
 		\( -type d -o -name 'lib*' -o -name '*.d' \) -exec cp -a --reflink=auto --parents -t $(CURDIR)/$(@D)/target/debug {} +
 	touch $@
 
+# All commands in the release's tree share one build. To cargo, an empty wrapper differs from none.
+IN_RELEASE := cd $(RELEASED) && export MAKEFLAGS= CLIPPY= RUSTC_WORKSPACE_WRAPPER= CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false &&
+
 released-server: $(if $(PREBUILT),,$(RELEASED)/extracted)
 ifeq ($(PREBUILT),)
 	$(STEP) "Compiling the server of release $(RELEASE), once"
-	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) $(RUST) --examples --bin quorate
+	$(IN_RELEASE) $(CARGO_BUILD) $(RUST) --examples --bin quorate
 endif
 	$(call need,test ! $(RELEASED_SERVER) -ef $(QUORATE),name the server of the release and not that of this checkout)
 	$(RELEASED_SERVER) --version
@@ -32,9 +35,9 @@ endif
 # Since b491792, `make python` takes the library from a build of the whole workspace, which includes the server.
 released-sdk: $(RELEASED)/extracted
 ifneq ($(PREBUILT),)
-	cd $(RELEASED) && if grep -q '^workspace:' Makefile; then MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
+	$(IN_RELEASE) if grep -q '^workspace:' Makefile; then $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
 endif
-	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(if $(PREBUILT),-o workspace) PROFILE=dev CLIPPY= python
+	$(IN_RELEASE) $(MAKE) $(if $(PREBUILT),-o workspace) PROFILE=dev python
 	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/constraints.txt)
 
 # The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
@@ -60,7 +63,7 @@ part-released-server-console: private RELEASED_NEEDS := chromium $(CONSOLE_MODUL
 part-released-server-console: private override RELEASED_TESTS += --quick
 # RELEASED_TESTS has more arguments for pytest.
 $(RELEASED_SUITES:%=part-%): part-released-server-%: debug released-sdk
-	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(VENV)/etcdctl $(RELEASED_NEEDS)
+	$(IN_RELEASE) $(MAKE) $(VENV)/etcdctl $(RELEASED_NEEDS)
 	cd $(RELEASED) && $(WITH_NEW_SERVER) $(PYTEST) tests/$* $(call excused,--deselect) $(RELEASED_TESTS)
 
 # The console's tests reject any field that the reference lacks. They get today's, once it is shown to contain the release's.
@@ -71,8 +74,11 @@ released-reference: $(RELEASED)/extracted
 
 part-released-server-rust: private TIME_LIMIT := $(WITH_NEW_SERVER) $(TIME_LIMIT)
 part-released-server-rust: private WITH_CLIPPY :=
+# These tests expect the server to report the version of their own package.
 part-released-server-rust: debug $(RELEASED)/extracted
-	cd $(RELEASED) && MAKEFLAGS= $(CARGO_TEST) $(RUST) --no-fail-fast --test main -- $(call excused,--skip)
+	version="version = \"$$($(QUORATE) --version | cut -d' ' -f2)\""; \
+		sed -i "/^name = \"quorate-tests\"/,/^version/s/^version.*/$$version/" $(RELEASED)/{tests/Cargo.toml,Cargo.lock}
+	$(IN_RELEASE) $(CARGO_TEST) $(RUST) --no-fail-fast --test main -- $(call excused,--skip)
 
 # The SDKs' tests import by relative paths. They therefore replace today's tests in a copy of this checkout and its build.
 RELEASED_COPY := $(RELEASED)-sdks
