@@ -1,8 +1,9 @@
-"""A TCP proxy that a test can listen in on, and take away."""
+"""A TCP proxy that a test can listen in on, and take away. As a program, it takes TARGET and ADDRESS."""
 
 import contextlib
 import select
 import socket
+import sys
 import threading
 
 from servers import TIMEOUT
@@ -59,3 +60,8 @@ def proxy(target, address="127.0.0.1:0", *, on_data=lambda _: None, close=socket
         thread.join()
         for connection in peers:
             close(connection)
+
+
+if __name__ == "__main__":
+    with proxy(*sys.argv[1:]):
+        threading.Event().wait()

@@ -11,7 +11,7 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
-sys.path.extend(str(Path(__file__).resolve().parents[1] / name) for name in ("harness", "etcd"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
 from judge import judge
 from runner import compile_holder, execute

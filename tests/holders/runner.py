@@ -11,10 +11,10 @@ import time
 from functools import partial
 from pathlib import Path
 
+import tcp_proxy
 from judge import RECOVERY, parse, select
 from scenario import DISTURBANCES, FAULT_AT, FAULTS, TTL
 from servers import Program, run, temporary_servers, until
-from test_failover import PROXY
 
 PROGRAMS = Path(__file__).resolve().with_name("programs")
 CONTAINER = ["unshare", "--user", "--map-root-user", "--pid", "--kill-child"]
@@ -93,7 +93,7 @@ class Contest:
         if first.stop == "cut":
             endpoints = [self.servers.address() for _ in self.members]
             for address, target in zip(endpoints, self.endpoints, strict=True):
-                self.proxies.append(self.spawn("proxy", [sys.executable, "-c", PROXY, address, target]))
+                self.proxies.append(self.spawn("proxy", [sys.executable, tcp_proxy.__file__, target, address]))
                 self.connect(address).close()
         self.first = self.start("first", first, endpoints)
 
