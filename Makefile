@@ -213,7 +213,7 @@ test-tools: debug c $(VENV)/test-tools
 	$(call need,ls $$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so),install gcc with libasan and libubsan)
 	$(CARGO_TEST) $(RUST) --lib --test main -- --ignored --skip differential:: --skip tests::scale | $(SOME_PASSED)
 	$(PYTEST) tests/harness
-	$(C_TESTS) -- --ignored --skip valgrind --skip cmake --skip libuv | $(SOME_PASSED)
+	$(C_TESTS) -- --ignored --skip valgrind --skip cmake --skip libuv $(SKIP_TESTS:%=--skip %) | $(SOME_PASSED)
 	if command -v cmake >/dev/null; then $(C_TESTS) -- --ignored cmake; else echo "NOT RUN: the CMake package, for want of cmake"; fi
 	if pkg-config --exists libuv; then $(C_TESTS) -- --ignored libuv; else echo "NOT RUN: the libuv example, for want of libuv"; fi
 

@@ -5,18 +5,24 @@
 # tests/README.md says which test belongs where. The first list needs no program that `make demo` does not need.
 SUITES := main-python main-node stored main-units main-c
 MORE_SUITES := frontends etcd python node governance edge installation holders rust-clusters rust-others rust-units c demo regions \
-	documents recipes tools foreign conformance conformance-sample docs jvm console go parity x509
+	documents recipes tools foreign conformance conformance-sample docs jvm console go parity
 
-# SLOW_SUITE lists what CI leaves out: parts of the names of Rust tests, or the files test_NAME.py of tests/SUITE.
+# SLOW_SUITE lists what CI leaves out: parts of the names of Rust tests, or pytest's files test_NAME.py.
 # `make verify` runs these suites whole, as it does the console's and the conformance tests.
-SLOW_rust := under_fire promises_are_kept rollouts_reach_the_right_verdict cluster::backup_endpoints:: cluster::histories:: \
-	cluster::members:: a_member_that_missed_more security::secure::renewal::
+SLOW_rust := under_fire promises_are_kept reach_the_right_verdict traffic_below_a_fleet_limit overload_is_not_made_worse \
+	queues_stay_short a_member_that_missed_more unread_services_are_bounded \
+	$(patsubst %,cluster::%::,backup_endpoints disaster groups histories members operators recovery) \
+	$(patsubst %,security::secure::%::,certificates renewal)
+SLOW_tools := wrapper_for_cpp
+SLOW_python := green http_differential
+SLOW_regions := bridge recovery
 SLOW_frontends := catalog_sharing consul_pending kubernetes_mock quotas registry_sharing
 SLOW_etcd := backups_in_s3 catch_up certificates log_archive mirror near_quota space
 SLOW_governance := alert_lifetime sick_members
 SLOW_edge := agent handover recovery
 SHORTENED := $(sort $(foreach suite,rust $(MORE_SUITES),$(if $(SLOW_$(suite)),$(suite))))
-$(SHORTENED:%=step-test-%): private export PYTEST_ADDOPTS += $(patsubst %,--ignore=tests/$(@:step-test-%=%)/test_%.py,$(SLOW_$(@:step-test-%=%)))
+$(SHORTENED:%=step-test-%): private export PYTEST_ADDOPTS += $(patsubst %,--ignore-glob=*/test_%.py,$(SLOW_$(@:step-test-%=%)))
+step-test-tools: private export SKIP_TESTS := $(SLOW_tools)
 $(addprefix step-test-rust-,clusters units others): private export SKIP_TESTS := $(SLOW_rust)
 $(addprefix step-test-rust-,clusters units others): private export SKIP_UNITS_OF = $(MAIN_CRATES)
 
@@ -68,11 +74,11 @@ test-main-c: c
 test-main-units: workspace
 	$(CARGO_TEST) $(MAIN_UNITS) --lib --no-fail-fast
 
-# The JVM's driver starts slowly, and Python's two drivers share most of their code, so CI runs only a sample in these.
+# CI runs only a sample in these: the JVM starts slowly, Go calls the C library, and Python's two drivers share most code.
 .PHONY: test-conformance-sample
-step-test-conformance: private export LANGUAGES := rust,python-asyncio,node,c,go
-test-conformance-sample: debug python performer-jvm
-	$(RUN_CONFORMANCE) --languages python,jvm $(addprefix --scenario ,discovery/ breakers/ locks/ endings/)
+step-test-conformance: private export LANGUAGES := rust,python-asyncio,node,c
+test-conformance-sample: debug python performer-jvm performer-go
+	$(RUN_CONFORMANCE) --languages python,jvm,go $(addprefix --scenario ,discovery/ breakers/ locks/ endings/)
 
 .PHONY: test-holders
 test-holders: debug python node c

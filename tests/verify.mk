@@ -56,7 +56,7 @@ registry-scale:
 ON_REQUEST := churn alerts governance registry-scale packages musl python-free-threaded \
 	$(addprefix upgrade-,$(wordlist 2,99,$(RELEASES))) \
 	$(addprefix interop-,etcd etcd-e2e bridge nacos-differential consul-api coredns sso)
-ALL_PARTS := $(SHORTENED:%=suite-%) $(RELEASED_PARTS) properties conformance console languages spring debug-packages deployments \
+ALL_PARTS := $(SHORTENED:%=suite-%) suite-x509 $(RELEASED_PARTS) properties conformance console languages spring debug-packages deployments \
 	toolchains python-servers python-free-threaded valgrind simulation governance balancing registry-scale alerts edge churn \
 	chaos-plain chaos-secured installation holders $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
@@ -71,7 +71,7 @@ verify-%:
 
 # Each of the rest is one part. tests/verify.py sets SEED.
 
-# The suites of which CI runs only a part.
+# The suites of which CI runs only a part, or nothing.
 part-suite-%:
 	$(MAKE) test-$*
 

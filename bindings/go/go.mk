@@ -11,7 +11,7 @@ GO_CACHE_KEY := -I=$(TARGET)/$(firstword $(shell cksum bindings/c/include/quorat
 
 # Go caches a package once for each set of flags. These targets therefore share one set, and compile the standard library
 # and grpc-go once: with the race detector, and unoptimized. Our own packages are optimized, so that a missing KeepAlive shows.
-GO_CHECKS := lint-go test-go performer-go test-conformance test-docs test-languages
+GO_CHECKS := lint-go test-go performer-go test-conformance test-conformance-sample test-docs test-languages
 $(GO_CHECKS): export GOFLAGS := -buildvcs=false -race -ldflags=-w '-gcflags=all=-N -l -dwarf=false' \
 	'-gcflags=quorate.io/...=-dwarf=false $(GO_CACHE_KEY)'
 $(GO_CHECKS): export CGO_CFLAGS := -O0

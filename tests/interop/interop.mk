@@ -60,7 +60,7 @@ interop-x509: debug $(X509_DIR)/compare $(X509_DIR)/limbo.json
 	$(X509_DIR)/compare -verifier target/debug/examples/verdicts -goroot "$$(go env GOROOT)" \
 		-limbo $(X509_DIR)/limbo.json -out $(X509_DIR) $(X509)
 
-# A part of that comparison, for `make test-more`.
+# A part of that comparison, which needs no download.
 test-x509: debug $(X509_DIR)/compare
 	$(X509_DIR)/compare -verifier target/debug/examples/verdicts -out $(X509_DIR) -seed 1 -count 2000
 
