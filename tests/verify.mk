@@ -53,7 +53,7 @@ registry-scale:
 		--config profile.dev.package.quorate-registry.opt-level=2 -- --nocapture --ignored tests::scale
 
 # Soaks, older releases, the optimized packages, and peers that are built from source or by hand.
-ON_REQUEST := churn alerts governance registry-scale packages musl python-free-threaded \
+ON_REQUEST := churn alerts holders governance registry-scale packages musl python-free-threaded \
 	$(addprefix upgrade-,$(wordlist 2,99,$(RELEASES))) \
 	$(addprefix interop-,etcd etcd-e2e bridge nacos-differential consul-api coredns sso)
 ALL_PARTS := $(SHORTENED:%=suite-%) suite-x509 $(RELEASED_PARTS) properties conformance console languages spring debug-packages deployments \
@@ -102,7 +102,7 @@ part-installation:
 	$(MAKE) installation-check $(call fresh,PLANS,20)
 
 part-holders:
-	$(MAKE) holders-check $(call fresh,HOLDERS,30)
+	$(MAKE) holders-check $(call fresh,HOLDERS,300)
 
 part-simulation:
 	$(MAKE) simulation $(call fresh,SIMULATION_SEEDS,50) $(call fresh,QUORATE_REGION_SEEDS,20)
