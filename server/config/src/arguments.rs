@@ -376,7 +376,7 @@ settings! {
 
     /// Minimum interval between updates pushed to a service's subscribers, at most 10s. The first change is sent
     /// immediately and later ones are batched; under continuous change the interval doubles, up to 1s. 0 disables
-    /// batching [default: 50ms]
+    /// batching. Unless this is set, a service with few subscribers has shorter intervals [default: 50ms]
     #[arg(long, env = "QUORATE_PUSH_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     push_interval: Period,

@@ -146,6 +146,8 @@ pub struct Config {
     pub is_warm_up_default: bool,
     /// Zero: every change is told at once.
     pub push_interval: Duration,
+    /// The interval is then shorter for a service with few subscribers.
+    pub is_push_interval_default: bool,
     pub traffic_interval: Duration,
     /// `None`: whatever is silent goes.
     pub eviction_budget: Option<EvictionBudget>,
@@ -305,6 +307,7 @@ impl Config {
             registry_warm_up: settings
                 .registry_warm_up
                 .map_or(Duration::from_secs(15), |period| period.0),
+            is_push_interval_default: settings.push_interval.is_none(),
             push_interval: settings
                 .push_interval
                 .map_or(Duration::from_millis(50), |period| period.0),

@@ -28,6 +28,8 @@ pub struct RegistryOptions {
     /// Doubles while it changes without pause, up to a second. Zero: they are told of each change
     /// at once.
     pub push_interval: Duration,
+    /// Whether a push to few subscribers is followed by a shorter interval.
+    pub paces_by_cost: bool,
     /// How many instances may go for their silence at a time; `None`: all.
     pub eviction_budget: Option<EvictionBudget>,
     /// What this node is to the others.
@@ -131,6 +133,7 @@ impl RegistryOptions {
             min_session_ttl: Duration::from_secs(10),
             tombstone_retention: Duration::from_secs(600),
             push_interval: Duration::ZERO,
+            paces_by_cost: false,
             eviction_budget: None,
             node: NodeOptions {
                 zone: String::new(),

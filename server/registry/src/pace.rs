@@ -2,10 +2,12 @@
 //! interval that grows while the service changes without pause.
 //!
 //! So a single change is never late, and when a thousand instances restart, a thousand subscribers
-//! are not told a thousand times each.
+//! are not told a thousand times each. A push that costs little needs no such wait: the interval
+//! ends when its [`price`] has passed, unless the node is busy with the pushes of other services.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use quorate_types::ServiceKey;
@@ -17,6 +19,12 @@ use crate::subscription::Wake;
 
 /// The longest interval, in milliseconds, unless the shortest is longer.
 const LONGEST: u64 = 1_000;
+/// The price of a push to one subscriber, in milliseconds. From 200 subscribers on, no interval is shortened.
+const PER_SUBSCRIBER: u64 = 5;
+/// A subscriber's work grows with the service. This many instances cost as much as the push itself.
+const INSTANCES_PER_PUSH: u64 = 1_000;
+/// This many services can push as often as their prices allow: 5,000 small pushes a second.
+const BUSY_SERVICES: u64 = 25;
 
 /// When the subscribers of one service are told. In milliseconds of this process: a stall is no
 /// reason to tell them later still.
@@ -46,6 +54,8 @@ pub(crate) struct Behind {
     services: Mutex<BTreeSet<(u64, Arc<ServiceKey>)>>,
     /// One has come that is earlier than all others.
     earlier: Notify,
+    /// When the node's pushes so far are paid for, in microseconds.
+    busy_until: Mutex<u64>,
 }
 
 // === impl Pace ===
@@ -121,7 +131,7 @@ impl Plane {
             return Some(wake(service));
         }
         match service.pace.changed(now / 1_000, shortest) {
-            When::Now => Some(wake(service)),
+            When::Now => Some(self.begin_interval(service)),
             When::At(at) => {
                 self.behind.add(at, service.key());
                 None
@@ -139,13 +149,47 @@ impl Plane {
                 break;
             };
             let mut slot = self.slots.lock(&key);
-            let subscribers = slot
-                .get_mut(&key)
-                .and_then(|service| service.pace.is_due(now).then(|| wake(service)));
+            let subscribers = slot.get_mut(&key).and_then(|service| {
+                service
+                    .pace
+                    .is_due(now)
+                    .then(|| self.begin_interval(service))
+            });
             drop(slot);
             publish(subscribers);
         }
         self.behind.next().map(|at| at.saturating_sub(now))
+    }
+
+    /// Returns the subscribers to push to.
+    fn begin_interval(&self, service: &mut Service) -> Wake {
+        if self.options.paces_by_cost {
+            let (now, price) = (self.lease.elapsed_micros(), price(service) * 1_000);
+            let mut busy_until = self.behind.busy_until.lock();
+            *busy_until = (now.max(*busy_until) + price / BUSY_SERVICES).min(now + LONGEST * 1_000);
+            service.pace.next = service
+                .pace
+                .next
+                .min((now + price).max(*busy_until) / 1_000);
+        }
+        wake(service)
+    }
+}
+
+/// The milliseconds for which a push makes the service's next one wait.
+fn price(service: &Service) -> u64 {
+    let base = service.subscriber_count() as u64 * PER_SUBSCRIBER;
+    let price = base + base * service.len() as u64 / INSTANCES_PER_PUSH;
+    let has_feed = || {
+        service
+            .subscribers()
+            .iter()
+            .any(|one| one.is_feed.load(Relaxed))
+    };
+    if price >= LONGEST || has_feed() {
+        LONGEST
+    } else {
+        price
     }
 }
 

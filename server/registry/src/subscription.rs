@@ -45,6 +45,8 @@ pub(crate) struct Subscription {
     changed_at: AtomicU64,
     /// Cleared by unsubscribing: nothing is sent any more.
     active: AtomicBool,
+    /// A front end sends the whole service to an unknown number of clients at each push.
+    pub(crate) is_feed: AtomicBool,
     /// Its index among the service's subscribers. Used only under the slot's lock.
     pub(crate) index: AtomicUsize,
     /// Locked before a slot.
@@ -110,6 +112,7 @@ impl Subscription {
             queued: AtomicBool::new(false),
             changed_at: AtomicU64::new(u64::MAX),
             active: AtomicBool::new(true),
+            is_feed: AtomicBool::new(false),
             index: AtomicUsize::new(0),
             reading: Mutex::new(reading),
             _charge: charge,

@@ -35,7 +35,7 @@ pub struct ServiceWatch {
     plane: Arc<Plane>,
     number: u64,
     mailbox: Arc<Mailbox>,
-    subscription: Arc<Subscription>,
+    pub(crate) subscription: Arc<Subscription>,
 }
 
 // === impl Watches ===

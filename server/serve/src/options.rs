@@ -132,6 +132,7 @@ pub(super) fn session_options(config: &Config, client_urls: &[String]) -> Regist
     };
     options.limits = config.limits.for_registry();
     options.push_interval = config.push_interval;
+    options.paces_by_cost = config.is_push_interval_default;
     options.eviction_budget = config.eviction_budget;
     options
 }

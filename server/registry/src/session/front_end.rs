@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::net::IpAddr;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -54,6 +55,7 @@ impl Registry {
     ) -> Result<Feed, Error> {
         let reading = Reading::default().knowing_standby(knows_standby);
         let watch = ServiceWatch::reading(&self.plane, requester, service.clone(), reading)?;
+        watch.subscription.is_feed.store(true, Relaxed);
         let mut consumer = Consumer::new(&self.plane, "", None, watch.mailbox().clone());
         let service = Arc::new(service.clone());
         let roles = Roles {

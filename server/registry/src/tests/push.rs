@@ -340,6 +340,41 @@ fn the_first_change_is_told_at_once_and_what_trails_in_one() {
     assert!(matches!(watcher.take()[..], [Event::Delta(_)]));
 }
 
+/// The deltas that one subscriber gets, while each of its services changes 100 times, once in 30 ms.
+fn deltas_under_change(services: usize, subscribers: usize, paces_by_cost: bool) -> usize {
+    let world = World::with(|options| {
+        options.push_interval = Duration::from_millis(50);
+        options.paces_by_cost = paces_by_cost;
+    });
+    let names = Vec::from_iter((0..services).map(|n| format!("web{n}")));
+    let watchers = Vec::from_iter((0..subscribers).map(|n| world.open(&format!("w{n}"))));
+    for watcher in &watchers {
+        for name in &names {
+            watcher.ok(subscribe(name, None));
+        }
+    }
+    watchers[0].take();
+    let change = |n| {
+        for name in &names {
+            world.register(name, instance(&format!("i{n}"), 60));
+        }
+        world.pass(30);
+        watchers[0].take().len()
+    };
+    (0..100).map(change).sum()
+}
+
+#[test]
+fn only_cheap_pushes_are_more_frequent() {
+    let by_interval = deltas_under_change(1, 1, false);
+    assert!(by_interval < 10, "{by_interval}");
+    assert_eq!(deltas_under_change(1, 5, true), 100);
+    assert_eq!(deltas_under_change(1, 200, true), by_interval);
+    // Each of these would be pushed 100 times if it were alone.
+    let crowded = deltas_under_change(100, 5, true) / 100;
+    assert!((by_interval..40).contains(&crowded), "{crowded}");
+}
+
 #[tokio::test]
 async fn who_sweeps_is_told_that_somebody_waits() {
     let world = World::with(|options| options.push_interval = Duration::from_millis(50));
