@@ -18,6 +18,7 @@ use crate::stats::{Report, Shift};
 use crate::ticket::{PickHandle, Ticket, Tickets};
 use arc_swap::{ArcSwap, Guard};
 use fastrand::Rng;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -102,6 +103,22 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
     ) {
         let mut writer = self.writer();
         let members = writer.roster.update(endpoints, now).into();
+        self.rebuild(&mut writer, Layout::routed(config, members, route), now);
+    }
+
+    /// As [`update_routed`](Self::update_routed), from the endpoints that differ, by id. `None` removes one.
+    pub fn change_routed(
+        &self,
+        changes: BTreeMap<Arc<str>, Option<EndpointSpec<P>>>,
+        config: BalancerConfig,
+        now: Moment,
+        route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
+    ) {
+        let mut writer = self.writer();
+        let members = writer
+            .roster
+            .change(&self.current.load().all.members, changes, now)
+            .into();
         self.rebuild(&mut writer, Layout::routed(config, members, route), now);
     }
 

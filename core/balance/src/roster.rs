@@ -20,6 +20,8 @@ type Name = (Arc<str>, Arc<str>);
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     slots: Vec<Arc<EndpointStats>>,
+    /// The copy of `slots` that snapshots share, until a slot changes.
+    shared: Option<Arc<[Arc<EndpointStats>]>>,
     free: Vec<u32>,
     known: HashMap<Name, Known>,
 }
@@ -51,9 +53,38 @@ impl Roster {
         members
     }
 
+    /// As [`update`](Self::update), from the present members and the endpoints that differ. `None` removes one.
+    pub(crate) fn change<P>(
+        &mut self,
+        mut present: &[Member<P>],
+        changes: BTreeMap<Arc<str>, Option<EndpointSpec<P>>>,
+        now: Moment,
+    ) -> Vec<Member<P>> {
+        let mut members = Vec::with_capacity(present.len() + changes.len());
+        for (id, spec) in changes {
+            let same = present.partition_point(|m| m.endpoint.id < id);
+            members.extend_from_slice(&present[..same]);
+            present = &present[same..];
+            if let [old, rest @ ..] = present
+                && old.endpoint.id == id
+            {
+                present = rest;
+                let known = self.known.entry((id, old.endpoint.address.clone()));
+                known.and_modify(|known| known.left = Some(now));
+            }
+            members.extend(spec.and_then(|spec| self.member(spec, now)));
+        }
+        members.extend_from_slice(present);
+        self.forget(now);
+        members
+    }
+
     /// All statistics, by slot.
-    pub(crate) fn slots(&self) -> Arc<[Arc<EndpointStats>]> {
-        self.slots.as_slice().into()
+    pub(crate) fn slots(&mut self) -> Arc<[Arc<EndpointStats>]> {
+        Arc::clone(
+            self.shared
+                .get_or_insert_with(|| self.slots.as_slice().into()),
+        )
     }
 
     /// `None` beyond 16 million endpoints.
@@ -87,6 +118,7 @@ impl Roster {
     }
 
     fn take_slot(&mut self) -> Option<u32> {
+        self.shared = None;
         if let Some(slot) = self.free.pop() {
             self.slots[slot as usize] = Arc::default();
             return Some(slot);
@@ -106,7 +138,9 @@ impl Roster {
         } else {
             KEEP
         };
-        let Self { slots, free, known } = self;
+        let Self {
+            slots, free, known, ..
+        } = self;
         known.retain(|_, known| {
             let gone = known.left.is_some_and(|left| now.since(left) >= keep)
                 && slots[known.slot as usize].outstanding() == 0;

@@ -3,6 +3,7 @@
 //! No I/O, no async, no clock. Its parts:
 //! - [`service`]: a service's validated name and the slot it hashes to;
 //! - [`instance`]: what a service registers, its limits, and its content hash;
+//! - [`changes`]: the difference between two lists of instances;
 //! - [`worker`]: several processes behind one address;
 //! - [`origin`]: the marks on instances from other regions and registries;
 //! - [`selector`]: which instances of a service a consumer wants;
@@ -10,6 +11,7 @@
 //! - [`latency`]: the buckets of the latency histograms that clients report;
 //! - [`error`]: the one list of error codes, the same in every language.
 
+pub mod changes;
 pub mod error;
 pub mod input;
 pub mod instance;

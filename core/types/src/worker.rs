@@ -6,6 +6,7 @@
 
 use std::borrow::{Borrow, Cow};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::origin::STANDBY_METADATA;
 use crate::{Instance, InstanceStatus};
@@ -121,6 +122,23 @@ where
         })
     };
     by_endpoint.into_values().filter_map(merge).collect()
+}
+
+/// The result of [`endpoints`] for one endpoint, from instances that are sorted by id.
+#[must_use]
+pub fn endpoint(instances: &[Arc<Instance>], id: &str) -> Option<Arc<Instance>> {
+    let from = |start: &str| instances[instances.partition_point(|one| *one.id < *start)..].iter();
+    let prefix = [id.split_once('@').map_or(id, |parts| parts.0), "#"].concat();
+    let workers = from(&prefix).take_while(|one| one.id.starts_with(&prefix));
+    let own = from(id).next().filter(|one| one.id == id);
+    let mut all = Vec::from_iter(
+        workers
+            .chain(own)
+            .filter(|one| one.endpoint_id() == id)
+            .cloned(),
+    );
+    all.sort_by(|a, b| a.id.cmp(&b.id));
+    endpoints(all).first().cloned()
 }
 
 #[cfg(test)]

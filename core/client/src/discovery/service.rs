@@ -205,9 +205,16 @@ impl Service {
         let mut routing = self.routing.lock();
         published.instances = routing.leaders.filter(&published.instances);
         if !Arc::ptr_eq(&routing.instances, &published.instances) {
-            routing.instances = Arc::clone(&published.instances);
+            let before =
+                std::mem::replace(&mut routing.instances, Arc::clone(&published.instances));
             let now = self.clock.moment();
-            router::update(&self.balancer, self.inputs(&routing), self.series(), now);
+            router::update_from(
+                &before,
+                &self.balancer,
+                self.inputs(&routing),
+                self.series(),
+                now,
+            );
         }
         self.state.store(
             match published.state {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::{Stream, StreamExt, future, stream};
+use quorate_types::changes::changes;
 use quorate_types::{Error, Instance, RemovalReason};
 use tokio_stream::wrappers::WatchStream;
 
@@ -222,19 +223,9 @@ struct Difference {
 /// What it takes to get from one sorted list to another.
 fn difference(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Difference {
     let mut difference = Difference::default();
-    let mut old = before.iter().peekable();
-    let mut new = after.iter().peekable();
-    loop {
-        let order = match (old.peek(), new.peek()) {
-            (Some(a), Some(b)) => a.id.cmp(&b.id),
-            (Some(_), None) => std::cmp::Ordering::Less,
-            (None, Some(_)) => std::cmp::Ordering::Greater,
-            (None, None) => return difference,
-        };
-        let gone = if order.is_le() { old.next() } else { None };
-        let come = if order.is_ge() { new.next() } else { None };
-        match (gone, come) {
-            (Some(a), Some(b)) if Arc::ptr_eq(a, b) || a.same_content(b) => {}
+    for change in changes(before, after) {
+        match (change.old, change.new) {
+            (Some(a), Some(b)) if a.same_content(b) => {}
             (Some(_), Some(b)) => difference.updated.push(Arc::clone(b)),
             (Some(a), None) => difference.removed.push(Removed {
                 instance: Arc::clone(a),
@@ -244,6 +235,7 @@ fn difference(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Difference {
             (None, None) => {}
         }
     }
+    difference
 }
 
 #[cfg(test)]

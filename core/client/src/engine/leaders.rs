@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_types::Instance;
+use quorate_types::changes::changes;
 
 /// The metadata key that has a leader's fencing token, in decimal.
 pub const TOKEN_METADATA: &str = "quorate.leader.token";
@@ -31,8 +32,16 @@ impl Leaders {
     /// Returns `listed` without former leaders. The result changes its address only if `listed` does.
     pub(crate) fn filter(&mut self, listed: &Instances) -> Instances {
         if !Arc::ptr_eq(listed, &self.listed) {
+            // `shown` is `listed` itself exactly if that has no leader.
+            let has_leader = !Arc::ptr_eq(&self.shown, &self.listed)
+                || changes(&self.listed, listed)
+                    .any(|one| one.new.and_then(|new| term(new)).is_some());
             self.listed = Arc::clone(listed);
-            self.shown = without_former(listed);
+            self.shown = if has_leader {
+                without_former(listed)
+            } else {
+                Arc::clone(listed)
+            };
         }
         Arc::clone(&self.shown)
     }

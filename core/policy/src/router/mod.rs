@@ -27,6 +27,7 @@ mod table;
 mod tests;
 mod zones;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -34,6 +35,7 @@ use quorate_balance::{
     Balancer, BalancerConfig, Endpoint, EndpointSpec, Group, Moment, PanicRule, PickContext,
     Picked, Routed,
 };
+use quorate_types::changes::changes;
 use quorate_types::{Instance, InstanceStatus, ServiceKey, worker};
 
 use self::decision::{Draw, Request};
@@ -82,15 +84,53 @@ pub fn update<T: Copy>(
     tag: impl Fn(&str, &str) -> T,
     now: Moment,
 ) {
-    let endpoints = (worker::endpoints(inputs.instances).iter())
-        .filter(|instance| regions::is_endpoint(instance))
-        .map(|instance| {
-            let (id, address) = (instance.endpoint_id(), instance.address.as_str());
-            EndpointSpec::new(id, address, instance.weight, Arc::clone(instance))
-        })
+    let endpoints = worker::endpoints(inputs.instances)
+        .iter()
+        .filter_map(spec)
         .collect();
     let config = inputs.config(balancer.config());
     balancer.update_routed(endpoints, config, now, |up| inputs.compile(up, tag));
+}
+
+/// As [`update`], with little work for the instances that are the same as in the last update, `before`. Both lists are
+/// sorted by id.
+pub fn update_from<T: Copy>(
+    before: &[Arc<Instance>],
+    balancer: &RoutedBalancer<T>,
+    inputs: Inputs<'_>,
+    tag: impl Fn(&str, &str) -> T,
+    now: Moment,
+) {
+    let mut changed = BTreeMap::new();
+    for instance in changes(before, inputs.instances)
+        .flat_map(|one| [one.old, one.new])
+        .flatten()
+    {
+        let entry = changed.entry(Arc::<str>::from(instance.endpoint_id()));
+        entry.or_insert_with_key(|id| spec(&worker::endpoint(inputs.instances, id)?));
+    }
+    let has_routes = inputs.policy.is_some()
+        || balancer.routed().routes().is_some()
+        || changed
+            .values()
+            .flatten()
+            .any(|one| is_remote(&one.payload));
+    let config = inputs.config(balancer.config());
+    balancer.change_routed(changed, config, now, |up| match has_routes {
+        true => inputs.compile(up, tag),
+        false => (None, Vec::new()),
+    });
+}
+
+/// `None` if the instance takes no calls.
+fn spec(instance: &Arc<Instance>) -> Option<EndpointSpec<Arc<Instance>>> {
+    let (id, address) = (instance.endpoint_id(), instance.address.as_str());
+    regions::is_endpoint(instance)
+        .then(|| EndpointSpec::new(id, address, instance.weight, Arc::clone(instance)))
+}
+
+fn is_remote(instance: &Instance) -> bool {
+    regions::priority(instance, Some(0)) != Some(0)
 }
 
 /// As [`update`], if the instances are those of the last update.
@@ -118,16 +158,17 @@ impl Inputs<'_> {
         up: &[&Endpoint<Arc<Instance>>],
         tag: impl Fn(&str, &str) -> T,
     ) -> (Option<Arc<Table<T>>>, Vec<Group>) {
-        let has_regions = || {
-            up.iter()
-                .any(|one| regions::priority(&one.payload, Some(0)) != Some(0))
-        };
+        let has_regions = || up.iter().any(|one| is_remote(&one.payload));
         let default = (self.policy.is_none() && has_regions()).then(Policy::default);
         let Some(policy) = self.policy.or(default.as_ref()) else {
             return (None, Vec::new());
         };
         let up = up.iter().map(|endpoint| &*endpoint.payload);
-        let all = worker::endpoints(self.instances);
+        let has_down = self
+            .instances
+            .iter()
+            .any(|one| one.status == InstanceStatus::Down);
+        let all = worker::endpoints(if has_down { self.instances } else { &[] });
         let down = (all.iter().map(Arc::as_ref))
             .filter(|instance| instance.status == InstanceStatus::Down && instance.weight > 0);
         let instances: Vec<&Instance> = up.chain(down).collect();

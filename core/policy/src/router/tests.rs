@@ -1,6 +1,7 @@
 //! The router with a real balancer, on a clock and with chance held by the test.
 
 mod capacity;
+mod changes;
 mod empty;
 mod live;
 mod preview;

@@ -170,12 +170,13 @@ impl View {
     }
 
     /// Reads instances, sharing those that are as we have them; counts the unreadable.
-    fn read_instances(&self, wire: Vec<v1::Instance>) -> (Instances, usize) {
+    fn read_instances(&mut self, wire: Vec<v1::Instance>) -> (Instances, usize) {
         let mut unreadable = 0;
         let mut instances = Instances::new();
         for wire in wire {
             match convert::instance(Some(wire)) {
                 Ok(instance) => {
+                    self.may_hide |= self.has_removed(&instance);
                     let kept = || self.kept.get(&instance.id).map(|kept| &kept.instance);
                     let shared = match self.mirror.get(&instance.id).or_else(kept) {
                         Some(old) if **old == instance => Arc::clone(old),

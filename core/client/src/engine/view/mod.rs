@@ -115,6 +115,8 @@ pub(crate) struct View {
     /// Disjoint from the mirror.
     kept: BTreeMap<String, Kept>,
     tombstones: Tombstones,
+    /// Whether a tombstone may cover a record of the mirror. Saves a lookup per instance and message.
+    may_hide: bool,
     complete: bool,
     origin: Origin,
     hold: Option<Hold>,
@@ -145,6 +147,7 @@ impl View {
             version: None,
             kept,
             tombstones: Tombstones::default(),
+            may_hide: false,
             complete: false,
             origin: Origin::Nothing,
             hold: None,
@@ -290,22 +293,23 @@ impl View {
         if departed.is_empty() {
             return;
         }
+        let excess = (self.departures.len() + departed.len()).saturating_sub(DEPARTURES);
         let all = self.departures.iter().cloned().chain(departed);
-        let all: Vec<_> = all.collect();
-        let from = all.len().saturating_sub(DEPARTURES);
-        self.departures = all[from..].into();
+        self.departures = all.skip(excess).collect();
     }
 
     /// The mirrored instances that may be offered.
     pub(crate) fn visible(&self) -> impl Iterator<Item = &Arc<Instance>> {
         self.mirror
             .values()
-            .filter(|instance| self.tombstones.covers(instance).is_none())
+            .filter(|instance| !self.may_hide || self.tombstones.covers(instance).is_none())
     }
 
     /// Builds anew what callers see, if it changed.
     fn offer(&mut self) {
-        let mut offered: Vec<Arc<Instance>> = self.visible().cloned().collect();
+        let mut offered = Vec::with_capacity(self.mirror.len());
+        offered.extend(self.visible().cloned());
+        self.may_hide = offered.len() < self.mirror.len();
         if !self.kept.is_empty() {
             offered.extend(self.kept.values().map(|kept| Arc::clone(&kept.instance)));
             offered.sort_unstable_by(|a, b| a.id.cmp(&b.id));

@@ -1,7 +1,7 @@
 //! Instances known to be gone, each with its reason: an older record of one must not bring it
 //! back, whichever server it comes from.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quorate_types::{Instance, RemovalReason};
@@ -22,6 +22,7 @@ struct Tombstone {
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
     by_id: BTreeMap<String, Tombstone>,
+    by_age: BTreeSet<(Instant, String)>,
 }
 
 impl Tombstones {
@@ -32,13 +33,19 @@ impl Tombstones {
             reason,
             learned: now,
         };
-        match self.by_id.get_mut(id) {
-            Some(known) if known.revision > revision => {}
-            Some(known) => *known = tombstone,
-            None => {
-                self.by_id.insert(id.to_owned(), tombstone);
-                self.bound(now);
-            }
+        if self
+            .by_id
+            .get(id)
+            .is_some_and(|known| known.revision > revision)
+        {
+            return;
+        }
+        if let Some(old) = self.by_id.insert(id.to_owned(), tombstone) {
+            self.by_age.remove(&(old.learned, id.to_owned()));
+        }
+        self.by_age.insert((now, id.to_owned()));
+        if self.by_id.len() > MOST {
+            self.expire(now);
         }
     }
 
@@ -48,27 +55,13 @@ impl Tombstones {
         (tombstone.revision >= instance.revision).then_some(tombstone.reason)
     }
 
-    /// Forgets those that are too old.
+    /// Forgets those that are too old or too many.
     pub(crate) fn expire(&mut self, now: Instant) {
-        self.by_id
-            .retain(|_, t| now.saturating_duration_since(t.learned) < KEPT);
-    }
-
-    fn bound(&mut self, now: Instant) {
-        if self.by_id.len() <= MOST {
-            return;
-        }
-        self.expire(now);
-        while self.by_id.len() > MOST {
-            let oldest = self
-                .by_id
-                .iter()
-                .min_by_key(|(_, t)| t.learned)
-                .map(|(id, _)| id.clone());
-            match oldest {
-                Some(id) => self.by_id.remove(&id),
-                None => break,
-            };
+        while let Some((learned, id)) = self.by_age.first()
+            && (self.by_id.len() > MOST || now.saturating_duration_since(*learned) >= KEPT)
+        {
+            self.by_id.remove(id);
+            self.by_age.pop_first();
         }
     }
 }
