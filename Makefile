@@ -9,7 +9,7 @@ $(error make cannot build in "$(CURDIR)"; move the checkout to a path without sp
 endif
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-calls bench-console bench-huge bench-load,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-calls bench-console bench-embedding bench-huge bench-load,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These five
@@ -330,7 +330,7 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call 
 		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --rnacos $(RNACOS) --eureka $(INTEROP_DIR)/eureka-server --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load && $(MAKE) PROFILE=$(PROFILE) bench-aged))
-	$(if $(BENCH),,$(MAKE) PROFILE=$(PROFILE) bench-calls)
+	$(if $(BENCH),,$(MAKE) PROFILE=$(PROFILE) bench-calls && $(MAKE) PROFILE=$(PROFILE) bench-embedding)
 
 # More arguments for the load from etcd's Go client, such as -only large.
 LOAD ?=
@@ -562,6 +562,7 @@ target/etcd-%/e2e.test: | target/etcd-%/fixtures
 include packages/packages.mk
 include examples/shop.mk
 include tests/bench/calls/calls.mk
+include tests/bench/embedding/embedding.mk
 include tests/deployments/deployments.mk
 include tests/toolchains/toolchains.mk
 include bindings/python/tests/verify.mk
