@@ -52,7 +52,7 @@ RELEASED_SUITES := $(addprefix released-server-,frontends etcd governance edge r
 RELEASED_PARTS := $(RELEASED_SUITES) released-server-rust $(addprefix released-sdk-,python node c rust go jvm conformance)
 
 # $(call excused,FLAG) has the flag before each test that the release's list names for the current part, with a valid reason.
-excused = $(shell awk '"part-released-" $$1 == "$@" && $$3 ~ /^(corrected|accepted):$$/ { printf "$(1) \047%s\047 ", $$2 }' \
+excused = $(shell awk '"part-released-" $$1 == "$@" && $$3 ~ /^(corrected|accepted|private):$$/ { printf "$(1) \047%s\047 ", $$2 }' \
 	/dev/null $(wildcard tests/released/$(RELEASE).txt))
 
 # The black-box tests run in the release's tree, with its harness, its protocol definitions and its SDK.

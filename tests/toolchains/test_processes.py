@@ -54,6 +54,15 @@ def test_nest(project, nest, platform, hooks, number):
     project.assert_released()
 
 
+@pytest.mark.parametrize("delay", [0, 4000])
+def test_terminus(project, delay):
+    program = project.start("node", "terminus.cjs", delay)
+    project.listed(1)
+    assert program.stop() == -signal.SIGTERM
+    assert program.output() == "served\ncleaned up\n"
+    project.assert_released()
+
+
 def test_a_rolling_restart_of_two_hosts_fails_no_call(project):
     hosts = [project.start("node", "provider.cjs") for _ in range(2)]
     project.listed(2)

@@ -268,6 +268,11 @@ export class Client implements AsyncDisposable {
   }
 
   /** @internal */
+  get keeper(): Keeper {
+    return this.#keeper;
+  }
+
+  /** @internal */
   get core(): native.Core {
     return this.#core;
   }

@@ -61,7 +61,6 @@ export class Election {
     for (;;) {
       const leadership = await retry(() => this.campaign(value, { signal }), {
         signal,
-        ref: true,
         maxPauseMs: MAX_PAUSE_MS,
       });
       // This wait also keeps the process alive.

@@ -4,8 +4,11 @@ import * as native from '../native/index.js';
 import { CancelledError, fromNative } from './errors.js';
 import { serializable } from './json.js';
 import type { Duration } from './options.js';
+import { instanceList } from './views.js';
 
 export { native };
+
+native.setInstanceLists(instanceList);
 
 /** What every call that waits takes. */
 export interface Waiting {

@@ -22,7 +22,8 @@ export interface RegisterOptions extends Omit<InstanceDescription, 'address' | '
   ttlMs?: Duration | undefined;
 }
 
-const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
+/** @internal */
+export const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
 
 /** Registers an instance through a client or a leadership. */
 export async function register(
@@ -38,10 +39,11 @@ export async function register(
   return new Registration(registration, keeper);
 }
 
-/** Whether a health check succeeds in time. */
-export async function passes(healthy: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean> {
+/** Whether a health check succeeds in time; `null` if it returns nothing. */
+export async function passes(healthy: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean | null> {
   try {
-    return Boolean(await atMost(timeoutMs, Promise.resolve(healthy())));
+    const [result] = (await atMost(timeoutMs, Promise.all([healthy()]))) ?? [false];
+    return result === undefined ? null : Boolean(result);
   } catch {
     return false;
   }

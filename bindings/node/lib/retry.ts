@@ -4,15 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from './errors.js';
 
 const MIN_PAUSE_MS = 500;
-const MAX_PAUSE_MS = 10_000;
 
-/** Calls `attempt` again after each retryable error. It must fail for good once `signal` is aborted. With `ref`,
- * the pauses keep the process alive. */
+/** Calls `attempt` again after each retryable error. It must fail for good once `signal` is aborted. */
 export async function retry<T>(
   attempt: () => Promise<T>,
-  options: { signal: AbortSignal | undefined; ref: boolean; maxPauseMs?: number },
+  options: { signal: AbortSignal | undefined; maxPauseMs: number },
 ): Promise<T> {
-  for (let pause = MIN_PAUSE_MS; ; pause = Math.min(2 * pause, options.maxPauseMs ?? MAX_PAUSE_MS)) {
+  for (let pause = MIN_PAUSE_MS; ; pause = Math.min(2 * pause, options.maxPauseMs)) {
     try {
       return await attempt();
     } catch (error) {

@@ -62,7 +62,7 @@ export declare class Check {
   /** Milliseconds that the answer may take. */
   patienceMs(): number
   /** Answers it. */
-  report(healthy: boolean): void
+  report(healthy?: boolean | undefined | null): void
 }
 
 /** A live configuration. */
@@ -91,6 +91,8 @@ export declare class Config {
 export declare class Core {
   /** Registers an instance. */
   register(service: string, instance: InstanceDescription, cancel?: Cancel | undefined | null): Promise<Registration>
+  /** Registers a web server in the background, through outages; `null` if that server stops first. */
+  serve(serving: Serving, service: string, instance: InstanceDescription): Promise<Registration | undefined | null>
   /** The instances of a service. */
   discover(service: string, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<ServiceView>
   /** Follows a service. */
@@ -345,6 +347,16 @@ export declare class Service {
   matchHost(): string | null
   /** Searches for the service that this name means as a URL host. */
   findHost(cancel?: Cancel | undefined | null): Promise<string>
+}
+
+/** `Core.serve` registers it. */
+export declare class Serving {
+  /** A worker shares its port with other processes. */
+  constructor(isWorker: boolean)
+  /** Deregisters without draining. */
+  leave(): Promise<undefined>
+  /** One step of the drain, given the time since the last call; `true` when the port may close. */
+  drain(idleMs: number): Promise<boolean>
 }
 
 /** A stream that ends when it is closed or its client is. */
@@ -1019,6 +1031,9 @@ export interface ServiceView {
   freshness: Freshness
 }
 
+/** Sets the function that creates an empty list of instances. */
+export declare function setInstanceLists(create: () => (changes: [number, number, Instance[]][]) => Instance[]): void
+
 /** Hands records of this level and above to a function from now on, in batches; it must not throw. */
 export declare function setLogger(logger: (records: LogRecord[]) => void, level: LogLevel): void
 
@@ -1027,6 +1042,9 @@ export declare function setLogger(logger: (records: LogRecord[]) => void, level:
  * guards are released only in `exit(3)`, or when their environment ends.
  */
 export declare function shutDown(): void
+
+/** The longest that a shutdown waits for requests. */
+export declare const SHUTDOWN_TIMEOUT_MS: number
 
 /** If all comparisons hold, do `then`, otherwise `otherwise`. */
 export interface Transaction {

@@ -29,6 +29,7 @@ use quorate_bridge::{EventQueue, defect, ending};
 use tokio::task::AbortHandle;
 
 use crate::errors::{Raised, Result, of_node, raise};
+use crate::values::Lists;
 use crate::{logs, runtime};
 
 /// More results than this cannot wait: each belongs to a promise, so the bound only ends a
@@ -98,6 +99,7 @@ pub(crate) struct Deliveries {
     keeping: Cell<usize>,
     /// Who gets the log records; see [`logs`].
     pub(crate) logger: RefCell<Option<logs::Logger>>,
+    pub(crate) lists: Cell<Lists>,
 }
 
 struct Waiting {
@@ -264,6 +266,7 @@ impl Deliveries {
         }
         drop(self.queue.drain(usize::MAX));
         logs::forget(self);
+        drop(self.lists.take());
         runtime::RUNTIMES.close_environment(self.environment);
         if let Some(Function(function)) = function {
             // SAFETY: nobody else has it any more, and Node has not ended it yet: its own hook,
@@ -339,6 +342,7 @@ pub fn start(_exports: Object<'_>, env: Env) -> napi::Result<()> {
         next: Cell::new(0),
         keeping: Cell::new(0),
         logger: RefCell::default(),
+        lists: Cell::default(),
     });
     let function = wake_up(&env, &deliveries)?;
     *deliveries.bell.0.lock() = Some(function);

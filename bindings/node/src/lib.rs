@@ -37,6 +37,7 @@ mod policy;
 mod queue;
 mod registration;
 mod runtime;
+mod serving;
 mod signals;
 mod socket;
 mod stream;

@@ -341,8 +341,9 @@ impl Service {
 impl Service {
     /// The view of this moment, from memory; `null` while nothing is known.
     #[napi]
-    pub fn view(&self) -> Option<ServiceView> {
-        self.handle.view().as_ref().map(ServiceView::from)
+    pub fn view<'env>(&self, env: &'env Env) -> Result<Option<ServiceView<'env>>> {
+        let view = self.handle.view();
+        view.map(|view| ServiceView::new(env, &view)).transpose()
     }
 
     /// Chooses an instance for one call, from memory.

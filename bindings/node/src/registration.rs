@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::{FutureExt, StreamExt};
-use napi::bindgen_prelude::PromiseRaw;
+use napi::bindgen_prelude::{Null, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
-use quorate_bridge::Holding;
+use quorate_bridge::serving::{Listed, hold};
 
 use crate::arguments::{self, Text};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
@@ -38,25 +38,33 @@ pub struct Registration {
     service: String,
     address: String,
     warning: Option<String>,
-    holding: Holding<Registered>,
+    holding: Listed,
     deliveries: Rc<Deliveries>,
 }
 held!(Registration, deregister: Registered::deregister);
 
 impl IntoJs for Registered {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let registered = self;
-        let evicted = registered.eviction().map(drop);
-        let registration = Registration {
+        Some(Listed::new(hold(self))).into_js(env)
+    }
+}
+
+impl IntoJs for Option<Listed> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        let Some(listed) = self else {
+            return give(env, Null);
+        };
+        let deliveries = Deliveries::of(env)?;
+        let registration = listed.ask(|registered| Registration {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
             address: registered.address().to_owned(),
             warning: registered.warning().map(str::to_owned),
-            holding: Holding::new(registered, evicted),
-            deliveries: Deliveries::of(env)?,
-        };
-        give(env, registration)
+            holding: listed.clone(),
+            deliveries,
+        });
+        give(env, registration.map_err(|error| raise(&error))?)
     }
 }
 
@@ -184,9 +192,9 @@ impl Check {
 
     /// Answers it.
     #[napi]
-    pub fn report(&mut self, healthy: bool) {
+    pub fn report(&mut self, healthy: Option<bool>) {
         if let Some(question) = self.question.take() {
-            question.report(healthy);
+            question.report_result(healthy);
         }
     }
 }

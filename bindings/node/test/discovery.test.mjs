@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:http2';
 import { after, test } from 'node:test';
 import { Client, InvalidArgumentError, NoEndpointsError, TimeoutError } from 'quorate';
-import { name, server, within } from './server.mjs';
+import { name, server, until as eventually, within } from './server.mjs';
 
 const { address } = await server();
 const client = new Client(address);
@@ -290,4 +290,25 @@ test('a check sets the status', async () => {
   await until(watch, (event) => event.view.instances[0].status === 'down');
   watch.close();
   await registration.deregister();
+});
+
+test('views follow several changes at once, whatever the program does to earlier ones', async () => {
+  const service = name();
+  const held = new Map();
+  for (let weight = 1; weight < 20; weight++) {
+    for (const port of [weight % 7, (3 * weight) % 8, (5 * weight) % 9]) {
+      const id = `h:${port + 1}`;
+      if (held.has(id) && (weight + port) % 2) {
+        await held.get(id).registration.deregister();
+        held.delete(id);
+      } else held.set(id, { weight, registration: await client.register(service, id, { weight, metadata: { id } }) });
+    }
+    const expected = [...held].map(([id, { weight }]) => `${id} ${weight}`).sort();
+    await eventually(async () => {
+      const { instances } = await client.discover(service);
+      const seen = instances.map(({ metadata, weight }) => `${metadata.id} ${weight}`);
+      for (const instance of instances.splice(0)) [instance.weight, instance.metadata.id] = [0, ''];
+      return seen.join() === expected.join();
+    });
+  }
 });

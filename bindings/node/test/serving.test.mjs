@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { connect } from 'node:net';
 import { after, test } from 'node:test';
 import fastify from 'fastify';
 import { Client } from 'quorate';
@@ -91,6 +92,46 @@ test('a program that handles a signal decides when it ends', async () => {
   assert.equal(await program.line(), 'closed undefined 0');
   program.process.stdin.write('\n');
   assert.equal(await program.end(), 7);
+});
+
+test('a program that handles SIGTERM keeps its port, and ends when it has nothing left to do', async () => {
+  // The second server's close() shows when the drain is over.
+  const program = await provider(`
+    const [server, other] = [await start(), await start()];
+    server.on('close', () => console.log('closed'));
+    process.on('SIGTERM', () => other.close(() => setTimeout(() => console.log(server.address()?.port), 200)))`);
+  await listed(program.service, 2);
+  for (const { address } of await instances(program.service)) await (await fetch(`http://${address}/`)).text();
+  program.process.kill('SIGTERM');
+  await listed(program.service, 0);
+  const port = await program.line();
+  assert.equal(await (await fetch(`http://127.0.0.1:${port}/`, { method: 'POST', body: 'late' })).text(), 'late');
+  program.process.stdin.end();
+  assert.deepEqual([await program.line(), await program.end()], ['closed', 0]);
+});
+
+test('a signal waits for requests, and not for silent or upgraded connections', async () => {
+  const program = await provider(`(await start()).on('upgrade', (_, socket) => socket.write('upgraded'))`);
+  const response = await hold(program);
+  const [, upgraded] = [0, 1].map(() => connect(new URL(response.url).port, '127.0.0.1').unref());
+  upgraded.write('GET / HTTP/1.1\r\nHost: h\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n');
+  await once(upgraded, 'data');
+  program.process.kill('SIGTERM');
+  await until(() =>
+    fetch(new URL('/', response.url)).then(
+      () => false,
+      () => true,
+    ),
+  );
+  program.process.stdin.end('\n');
+  assert.deepEqual([await response.text(), await program.end()], ['done', 0]);
+});
+
+test('a check without a result and an address without a listener give warnings', async () => {
+  const program = await provider(`await start({ address: '127.0.0.2', check: async () => {} })`);
+  await until(
+    () => /returned nothing/.test(program.errors) && /127.0.0.2:\d+, but nothing listens/.test(program.errors),
+  );
 });
 
 test('app.close() serves a caller that has not learned of the deregistration', async () => {

@@ -15,6 +15,7 @@ use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
 use quorate::{Client, Closing, ConnectionState, Error, ErrorCode, Instance};
 use quorate_bridge::polling::on_capable_thread;
+use quorate_bridge::serving::hold;
 use quorate_types::Ttl;
 
 use crate::admission::Admission;
@@ -28,6 +29,7 @@ use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
 use crate::registration::Registration;
 use crate::security::Security;
+use crate::serving::Serving;
 use crate::stream::Stream;
 use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
@@ -235,7 +237,8 @@ impl Core {
 
     // Discovery
 
-    /// With the fence of a leadership, the instance is listed only while that is held.
+    /// With the fence of a leadership, the instance is listed only while that is held. For a web server, the call
+    /// outlasts an outage, and gives `None` if that server stops first.
     fn register(
         &self,
         service: String,
@@ -248,7 +251,9 @@ impl Core {
         status: &str,
         ttl: Seconds,
         leader: Option<&Fence>,
+        serving: Option<&Serving>,
     ) -> PyResult<Operation> {
+        let serving = serving.map(|serving| serving.0.cloned()).transpose()?;
         let leader = leader.map(|fence| fence.0.cloned()).transpose()?;
         let mut registration = quorate::Registration::new(service, address)
             .weight(arguments::weight(weight)?)
@@ -264,15 +269,14 @@ impl Core {
         }
         self.run(
             |client| async move {
-                match leader {
-                    Some(leader) => leader.register(registration).await,
-                    None => client.register(registration).await,
-                }
+                let registered = match (leader, serving) {
+                    (_, Some(serving)) => return serving.register(client, registration).await,
+                    (Some(leader), _) => leader.register(registration).await?,
+                    _ => client.register(registration).await?,
+                };
+                Ok(Some(hold(registered).into()))
             },
-            |py, registered| {
-                let address = registered.address().to_owned();
-                object(py, Registration::new(registered, address))
-            },
+            |py, listed| object(py, listed.as_ref().and_then(Registration::new)),
         )
     }
 

@@ -1,6 +1,7 @@
 //! What is held until it is given up: the bridge's [`Holding`] with operations for Python.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use pyo3::prelude::*;
@@ -12,11 +13,11 @@ use crate::errors::raise;
 use crate::operation::{Operation, object};
 
 /// A lock, leadership, a lease, a registration.
-pub(crate) struct Holding<T>(quorate_bridge::Holding<T>);
+pub(crate) struct Holding<T>(pub(crate) Arc<quorate_bridge::Holding<T>>);
 
 impl<T: Send + Sync + 'static> Holding<T> {
     pub(crate) fn new(held: T, lost: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self(quorate_bridge::Holding::new(held, lost))
+        Self(Arc::new(quorate_bridge::Holding::new(held, lost)))
     }
 
     /// Looks at it; `None` once it was given up, or while it is being.

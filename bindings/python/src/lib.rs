@@ -37,6 +37,7 @@ mod queue;
 mod registration;
 mod runtime;
 mod security;
+mod serving;
 mod signals;
 mod stream;
 mod txn;
@@ -81,6 +82,8 @@ mod _quorate {
     use crate::registration::{Check, Registration, bare_address};
     #[pymodule_export]
     use crate::runtime::{begin_exit, close_all, close_at_c_exit, end_with};
+    #[pymodule_export]
+    use crate::serving::Serving;
     #[pymodule_export]
     use crate::signals::{intercept_signal, is_unhandled, restore_signal, take_signal};
     #[pymodule_export]

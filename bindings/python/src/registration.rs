@@ -1,21 +1,18 @@
 //! A registration that is kept alive.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use pyo3::prelude::*;
 use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
 use quorate_bridge::Inherited;
+use quorate_bridge::serving::Listed;
 
 use crate::arguments::{self, Seconds};
 use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::Operation;
 use crate::stream::Stream;
-
-/// How long a stopping worker waits for the servers.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An address without the padding or the URL's parts that `register` also accepts.
 #[pyfunction]
@@ -41,16 +38,17 @@ pub(crate) struct Registration {
 }
 
 impl Registration {
-    pub(crate) fn new(registered: Registered, address: String) -> Self {
-        let evicted = registered.eviction().map(drop);
-        Self {
+    /// `None` if it is already deregistered.
+    pub(crate) fn new(listed: &Listed) -> Option<Self> {
+        let handle = listed.ask(|registered| Self {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
-            address,
+            address: registered.address().to_owned(),
             warning: registered.warning().map(str::to_owned),
-            holding: Holding::new(registered, evicted),
-        }
+            holding: Holding(listed.clone()),
+        });
+        handle.ok()?
     }
 }
 
@@ -115,21 +113,6 @@ impl Registration {
         Ok(Check::stream(checks))
     }
 
-    /// Deregisters a stopping worker. With `hand_over`, its address stays listed for its successor.
-    /// Failures are ignored, because the worker stops regardless and its record then expires.
-    fn leave(&self, hand_over: bool) -> PyResult<Operation> {
-        self.holding.give_up(move |registered| async move {
-            let leave = Box::pin(async {
-                if hand_over {
-                    let _ = registered.hand_over().await;
-                }
-                registered.deregister().await
-            });
-            let _ = tokio::time::timeout(LEAVE_TIMEOUT, leave).await;
-            Ok(())
-        })
-    }
-
     fn deregister(&self) -> PyResult<Operation> {
         self.holding.give_up(Registered::deregister)
     }
@@ -159,9 +142,9 @@ impl Check {
             .map_or(0.0, |check| check.patience().as_secs_f64()))
     }
 
-    fn report(&self, healthy: bool) -> PyResult<()> {
+    fn report(&self, healthy: Option<bool>) -> PyResult<()> {
         if let Some(check) = self.0.get().map_err(|error| raise(&error))?.lock().take() {
-            check.report(healthy);
+            check.report_result(healthy);
         }
         Ok(())
     }

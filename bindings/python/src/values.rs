@@ -1,5 +1,6 @@
 //! Making the frozen dataclasses of `quorate._values` of what the core gives.
 
+use antidote::Mutex;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
@@ -13,6 +14,8 @@ use quorate::{
     Freshness, Instance, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServiceEvent,
     ServicePolicy, ServiceSummary, ServiceView,
 };
+use quorate_bridge::views::Views;
+use quorate_types::changes::changes;
 
 use crate::errors::raise;
 
@@ -122,6 +125,40 @@ fn instances<'a>(
     tuple(py, some.into_iter().map(|one| instance(py, one)))
 }
 
+/// The instances of a view. Those that the service's previous view had are the same objects.
+fn all_instances(py: Python<'_>, view: &ServiceView) -> Object {
+    // Never waited for: a fork or a finalizer may find it locked.
+    static LATEST: Mutex<Views<Py<PyTuple>>> = Mutex::new(Views::EMPTY);
+    let latest = LATEST
+        .try_lock()
+        .ok()
+        .and_then(|mut all| all.take(&view.service));
+    let (before, mut all) = latest.unwrap_or_else(|| ([].into(), PyTuple::empty(py).unbind()));
+    let mut changes = changes(&before, &view.instances).peekable();
+    if changes.peek().is_some() {
+        let (mut old, mut new) = (
+            all.bind(py).iter(),
+            Vec::with_capacity(view.instances.len()),
+        );
+        for change in changes {
+            let same = change.position - (before.len() - old.len());
+            new.extend(old.by_ref().take(same));
+            if change.old.is_some() {
+                old.next();
+            }
+            if let Some(one) = change.new {
+                new.push(instance(py, one)?.into_bound(py));
+            }
+        }
+        new.extend(old);
+        all = PyTuple::new(py, new)?.unbind();
+    }
+    if let Ok(mut latest) = LATEST.try_lock() {
+        latest.put(view, all.clone_ref(py));
+    }
+    Ok(all.into_any())
+}
+
 fn freshness(py: Python<'_>, freshness: Freshness) -> Object {
     classes(py)?.freshness.call1(
         py,
@@ -136,7 +173,7 @@ fn freshness(py: Python<'_>, freshness: Freshness) -> Object {
 }
 
 pub(crate) fn service_view(py: Python<'_>, view: ServiceView) -> Object {
-    let all = instances(py, view.instances.iter())?;
+    let all = all_instances(py, &view)?;
     view_of(py, &view, &all)
 }
 
@@ -154,7 +191,7 @@ fn view_of(py: Python<'_>, view: &ServiceView, all: &Py<PyAny>) -> Object {
 
 /// An event, and the view after it.
 pub(crate) fn service_event(py: Python<'_>, (event, view): (ServiceEvent, ServiceView)) -> Object {
-    let all = instances(py, view.instances.iter())?;
+    let all = all_instances(py, &view)?;
     let none = || PyTuple::empty(py).into_any().unbind();
     let (kind, added, updated, removed) = match &event {
         ServiceEvent::Changed {

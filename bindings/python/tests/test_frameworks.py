@@ -7,14 +7,17 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import urllib.request
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 import quorate.flask
 import quorate.starlette
 from servers import Server
+from tcp_proxy import proxy
 from quorate import Client
 
 ASGI = """
@@ -224,31 +227,25 @@ def test_a_provider_deregisters_on_sigterm_before_its_requests_end(
     assert provider.wait(40) in (0, -signal.SIGTERM)
 
 
-#: The server has the instance, but `register` returns only after the signal has been handled.
-SIGTERM_DURING_REGISTRATION = """
-import signal, time
+def test_sigterm_waits_for_a_registration_in_flight(
+    run: Run, server: Server, client: Client, name: str, address: str
+) -> None:
+    """The signal arrives while the registration is on its way to the server."""
+    sent = threading.Event()
 
-register = quorate.Client.register
+    def stop_provider(data: bytes) -> None:
+        if name.encode() in data and not sent.is_set():
+            sent.set()
+            provider.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                provider.wait(0.4)
 
-def slow_register(*arguments, **options):
-    registered = register(*arguments, **options)
-    os.kill(os.getpid(), signal.SIGTERM)
-    while not registration._listing._records[os.getpid()]._is_leaving:
-        time.sleep(0.01)
-    time.sleep(0.1)
-    return registered
-
-quorate.Client.register = slow_register
-registration.start()
-while True:
-    time.sleep(0.01)
-"""
-
-
-def test_sigterm_waits_for_a_registration_in_flight(run: Run, client: Client, name: str) -> None:
-    provider = run(WSGI.replace("ttl=60", "ttl=3600") + SIGTERM_DURING_REGISTRATION, "app")
-    assert provider.wait(40) == -signal.SIGTERM
-    wait_for(client, name, 0)
+    source = WSGI.replace("ttl=60", "ttl=3600") + "import time\nregistration.start()\ntime.sleep(600)"
+    with proxy(server.client, on_data=stop_provider) as slow:
+        provider = run(source, "app", SERVER=slow)
+        assert provider.wait(40) == -signal.SIGTERM
+        wait_for(client, name, 0)
+    assert "deregistered" in server.quorate("why", f"{address}#{provider.pid}").stdout
 
 
 def test_importing_an_application_does_nothing(run: Run, name: str, client: Client) -> None:

@@ -17,6 +17,7 @@ GUNICORN = "python -m gunicorn web_program:application --no-control-socket --tim
 # Its parent waits out the health check if a worker exits during one.
 UVICORN = "python -m uvicorn web_program:application --timeout-worker-healthcheck 20 --port {port}"
 UWSGI = "uwsgi --module web_program --need-app --min-worker-lifetime 0 --die-on-term --http-socket {address}"
+HYPERCORN = "python -m hypercorn web_program:application --bind {address}"
 #: The kind of application, and the command. These have a master and one worker.
 MASTERS = {"gunicorn-preload": ("wsgi", f"{GUNICORN} --preload")}
 OTHERS = {"uvicorn": ("asgi", UVICORN), "wsgiref": ("wsgi", "python -m web_program {port}")}
@@ -37,6 +38,12 @@ if ALL_SERVERS:
     OTHERS |= {
         "uvicorn-django": ("django-asgi", UVICORN),
         "uvicorn-no-lifespan": ("asgi", f"{UVICORN} --lifespan off"),
+        "hypercorn": ("asgi", HYPERCORN),
+        "hypercorn-alone": ("asgi", f"{HYPERCORN} --workers 0"),
+        "fastapi-run": ("fastapi", "python -m fastapi run {program} --host 127.0.0.1 --port {port}"),
+        "fastapi-dev": ("fastapi", "python -m fastapi dev {program} --port {port}"),
+        "gunicorn-unknown": ("wsgi", f"{GUNICORN} -c python:other_gunicorn"),
+        "gunicorn-unknown-preload": ("wsgi", f"{GUNICORN} -c python:other_gunicorn --preload"),
         "gunicorn-asgi": ("asgi", f"{GUNICORN} -k asgi"),
         "uwsgi-alone": ("wsgi", UWSGI),
         "uwsgi-graceful": ("wsgi", f"{UWSGI} --master --hook-master-start 'unix_signal:15 gracefully_kill_them_all'"),
@@ -54,7 +61,8 @@ class Site:
         self.folder.chmod(0o755)
 
     def start(self, kind, command):
-        program, *arguments = shlex.split(command.format(address=self.address, port=self.address.rpartition(":")[2]))
+        port, path = self.address.rpartition(":")[2], Path(__file__).with_name("web_program.py")
+        program, *arguments = shlex.split(command.format(address=self.address, port=port, program=path))
         env = {"KIND": kind, "NAME": self.name, "SERVER": self.server.client, "ADDRESS": self.address}
         env |= {"FOLDER": str(self.folder), "QUORATE_TEST_CLOSE_TIMEOUT_SECONDS": "600"}
         env["PYTHONPATH"] = f"{Path(__file__).parent}:{Path(quorate.__file__).parents[1]}"
@@ -128,6 +136,27 @@ def test_the_address_stays_listed_between_a_worker_and_its_successor(site, how):
 
 
 @slow
+def test_hypercorn_workers(site):
+    site.start("asgi", f"{HYPERCORN} --workers 2")
+    workers = site.workers(2)
+    (site.folder / "slow-start").touch()
+    site.process.send_signal(signal.SIGHUP)
+    until("the old workers have left", lambda: not workers & site.listed().keys())
+    assert site.listed() == {0: "up"}
+    (site.folder / "slow-start").unlink()
+    site.workers(2)
+    site.stop()
+
+
+@slow
+def test_a_server_without_a_signal_handler_finishes_its_request(site):
+    site.start(*OTHERS["wsgiref"])
+    (worker,) = site.workers()
+    assert site.post("/stop") == worker
+    site.assert_gone()
+
+
+@slow
 def test_uvicorn_workers(site):
     site.start("asgi", f"{UVICORN} --workers 2")
     workers = site.workers(2)
@@ -154,7 +183,9 @@ def test_uvicorn_workers_at_their_request_limit(site):
 
 @slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-@pytest.mark.parametrize("how", [("wsgi", GUNICORN), ("asgi", UVICORN), ("wsgi", f"{UWSGI} --master")])
+@pytest.mark.parametrize(
+    "how", [("wsgi", GUNICORN), ("asgi", UVICORN), ("asgi", HYPERCORN), ("wsgi", f"{UWSGI} --master")]
+)
 def test_a_signal_to_every_process_is_a_stop(site, how, number):
     site.start(how[0], f"{how[1]} --workers 2")
     for pid in (site.process.pid, *site.workers(2)):

@@ -1,5 +1,7 @@
 """The results of `wsgi.register` and `asgi.register`, as an application's own code and tests use them."""
 
+import re
+
 import pytest
 
 START = """
@@ -20,9 +22,9 @@ site.test_client().get("/")
 app = quorate.asgi.register(fastapi.FastAPI(), client, name, 2, check=attempted.set)
 app.openapi = lambda: {"own": True}
 with fastapi.testclient.TestClient(app) as web:
-    print(list(web.get("/openapi.json").json()), attempted.wait(0.3))
+    print(list(web.get("/openapi.json").json()), attempted.wait(0.3), isinstance(app, fastapi.FastAPI))
 """
-    assert program(START + code, server.client, name).line() == "['own'] False"
+    assert program(START + code, server.client, name).line() == "['own'] False True"
 
 
 @pytest.mark.parametrize("form", ["http://127.0.0.1:{}/", " {} "])
@@ -48,3 +50,20 @@ while not (found := [*client.discover(name).instances, *client.discover(name + "
 print(found[0].address, len(client.discover(name).instances))
 """
     assert program(START + code, server.client, name).line() == "h:2 1"
+
+
+def test_a_check_without_a_result_and_a_port_without_a_listener_give_warnings(program, server, name):
+    code = """
+import logging
+logging.basicConfig(stream=sys.stdout, format="%(message)s")
+unused = socket.socket()
+unused.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+unused.bind(("127.0.0.1", 0))
+quorate.wsgi.register(None, client, name, listener.getsockname()[1], check=lambda: None).start()
+next(event for event in client.watch_service(name) if event.view.instances)
+quorate.wsgi.register(None, client, name + "-absent", unused.getsockname()[1]).start()
+threading.Event().wait()
+"""
+    started = program(START + code, server.client, name)
+    assert "a health check returned nothing" in started.line()
+    assert re.match(f"{name}-absent is registered at .*, but nothing listens", started.line())

@@ -1,7 +1,7 @@
 # The parts of `make verify` that run the Python SDK under every web server, and without the GIL.
 
 part-python-servers: debug python
-	$(VENV_PYTHON) -m pip install -q uwsgi -c tests/deployments/requirements.txt
+	$(VENV_PYTHON) -m pip install -q uwsgi hypercorn==0.18.0 fastapi-cli==0.0.35 -c tests/deployments/requirements.txt
 	PATH=$(CURDIR)/$(VENV)/bin:$$PATH ALL_SERVERS=1 $(VENV_PYTHON) -m pytest -q bindings/python/tests/test_workers.py
 
 FREE_THREADED_PYTHON ?= python3.14t

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -38,6 +39,10 @@ def respond(path):
         client.lock(NAME, ttl=3600).acquire(keep=True)
     if path == "/hang":
         client.lock(NAME).acquire()
+    if path == "/stop":
+        os.kill(os.getpid(), signal.SIGTERM)
+        # Longer than a drain lasts for new calls.
+        time.sleep(4)
     return str(os.getpid()).encode()
 
 
@@ -71,7 +76,15 @@ if "django" in KIND:
     wsgi, asgi = get_wsgi_application(), get_asgi_application()
 
 options = {"client": client, "service": NAME, "address": os.environ["ADDRESS"], "ttl": 3600, "check_interval": 0.1}
-if "asgi" in KIND:
+if KIND == "fastapi":
+    import fastapi
+
+    api = fastapi.FastAPI()
+    api.mount("", asgi)
+    api.add_middleware(quorate.asgi.Middleware, service=NAME)
+    options["client"] = quorate.AsyncClient(os.environ["SERVER"])
+    app = quorate.asgi.register(api, check=async_check, **options)
+elif "asgi" in KIND:
     application = quorate.asgi.register(asgi, check=async_check, **options)
 else:
     application = quorate.wsgi.register(wsgi, check=check, **options)

@@ -9,6 +9,8 @@
 //! - [`wait`]: blocking on a future with a deadline, while the host can still be interrupted;
 //! - [`polling`]: polling for a thread that has a small stack, or is exiting;
 //! - [`holding`]: what is held until it is given up, once;
+//! - [`serving`]: a web server's registration and drain;
+//! - [`views`]: the host's objects for each service's latest view;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
 //! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
 //! - [`events`]: handing events to a foreign event loop, bounded, one wake-up per batch;
@@ -23,10 +25,12 @@ pub mod holding;
 pub mod logs;
 pub mod polling;
 pub mod runtime;
+pub mod serving;
 mod signal_pipe;
 pub mod signals;
 pub mod stream;
 pub mod tickets;
+pub mod views;
 pub mod wait;
 
 pub use events::{EventQueue, Pushed};

@@ -1,6 +1,7 @@
 //! An instance's own health checks: the client asks the program now and then, and tells the servers when that changes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -11,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::Registered;
+use crate::notice::notice;
 
 /// How long a check may take, unless the interval is longer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -33,6 +35,18 @@ impl Check {
     pub fn report(self, healthy: bool) {
         // Nobody listens if the instance is gone.
         let _ = self.answer.send(healthy);
+    }
+
+    /// For languages in which a function can return nothing. That counts as `false`, and is usually a mistake.
+    #[doc(hidden)]
+    pub fn report_result(self, healthy: Option<bool>) {
+        static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+        if healthy.is_none() && !HAS_WARNED.swap(true, Ordering::Relaxed) {
+            notice!(
+                "a health check returned nothing, which counts as a failure; return true when the program is healthy"
+            );
+        }
+        self.report(healthy == Some(true));
     }
 }
 

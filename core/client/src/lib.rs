@@ -90,6 +90,8 @@ pub use health::Check;
 pub use holding::{Closing, Worker};
 pub use identity::caller_of_certificate_der;
 pub use metrics::{BackupMetrics, Metrics, ServiceCounts};
+#[doc(hidden)]
+pub use notice::print_notice;
 pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,

@@ -14,6 +14,11 @@ macro_rules! notice {
 }
 pub(crate) use notice;
 
+/// For the bindings: logs a warning that must be seen.
+pub fn print_notice(message: &str) {
+    notice!("{message}");
+}
+
 pub(crate) fn print_without_subscriber(message: Arguments<'_>) {
     if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
         // One write, so that the lines of several workers do not mix. Standard error may be closed.

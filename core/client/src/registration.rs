@@ -110,6 +110,13 @@ impl Registration {
         self
     }
 
+    /// For the bindings: the service's name as it was given.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service_name(&self) -> &str {
+        &self.service
+    }
+
     fn check(mut self, namespace: &str) -> Result<(ServiceKey, Instance), Error> {
         let service = ServiceKey::new(namespace, &self.service)?;
         if let Some(ttl) = self.ttl {

@@ -21,8 +21,8 @@ export interface ExpressOptions extends ServingOptions {}
  *     await serve(app.listen(0), client, 'shop');
  *
  * Rejects if it cannot listen. While no server of Quorate answers, the application works all the same,
- * and is registered later. `end()` only deregisters it. `server.close()` and a signal deregister it, wait
- * until calls stop arriving, and then close the port; requests in flight complete.
+ * and is registered later. `end()` only deregisters it. `server.close()` and a signal that the program does not
+ * handle deregister it, wait until calls stop arriving, and then close the port; requests in flight complete.
  */
 export async function serve(server: Server, client: Client, service: string, options?: ExpressOptions): Promise<Registering> {
   const parsed = checked(options);

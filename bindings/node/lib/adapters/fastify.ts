@@ -36,7 +36,7 @@ export async function quorate(app: FastifyInstance, options: FastifyOptions): Pr
       const serving = new Serving(app.server, client, service, checked(given), () => app.close());
       // Fastify responds with 503 before its `preClose` hook. Close handlers run last in, first out, and only
       // avvio's `onClose` can add one after Fastify's own.
-      (app as unknown as { onClose(handler: () => Promise<void>): void }).onClose(() => serving.drain());
+      (app as unknown as { onClose?(handler: () => Promise<void>): void }).onClose?.(() => serving.drain());
     } catch (error) {
       warn(`the server is not registered: ${String(error)}`);
     }

@@ -3,13 +3,11 @@
 import { isIPv6 } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import type { Client } from '../client.js';
-import { InvalidArgumentError, QuorateError } from '../errors.js';
+import { InvalidArgumentError } from '../errors.js';
 import { warn } from '../logs.js';
-import { native } from '../native.js';
-import type { Duration } from '../options.js';
-import { passes } from '../registration.js';
-import type { RegisterOptions, Registration } from '../registration.js';
-import { retry } from '../retry.js';
+import { native, run } from '../native.js';
+import { type Duration, known } from '../options.js';
+import { passes, REGISTER, type RegisterOptions, Registration } from '../registration.js';
 
 /** How a server is registered: what `Client.register` takes, and where it is reached. */
 export interface ServeOptions extends Omit<RegisterOptions, 'signal'> {
@@ -27,26 +25,29 @@ const FIRST_CHECK_MS = 1_000;
 
 /** A server that is registered as soon as a server of Quorate answers, until it is ended. */
 export class Registering implements AsyncDisposable {
-  readonly #ended = new AbortController();
+  /** @internal */
+  readonly core: native.Serving;
   readonly #registered: Promise<Registration | null>;
-  #ending: Promise<void> | undefined;
 
   /** `worker` tells the servers that share a port apart. */
   constructor(client: Client, service: string, listening: AddressInfo | string | null, options: ServeOptions, worker?: number) {
-    const { address, check, checkIntervalMs, ...register } = options;
+    const { address, check, checkIntervalMs, ...given } = options;
     const reached = reachedAt(address, listening);
-    if (worker !== undefined) register.id ??= `${reached}#${worker}`;
-    this.#registered = this.#register(client, service, async (signal) => {
+    if (worker !== undefined) given.id ??= `${reached}#${worker}`;
+    this.core = new native.Serving(worker !== undefined);
+    const register = async (): Promise<Registration | null> => {
       // Checked beforehand, so that a worker is up by the time it replaces another.
-      if (check) register.status = options.status ?? ((await passes(check, FIRST_CHECK_MS)) ? 'up' : 'starting');
-      const registration = await client.register(service, reached, { ...register, signal });
-      try {
-        if (check) registration.check(check, { intervalMs: checkIntervalMs });
-      } catch (error) {
-        await registration.deregister();
-        throw error;
-      }
+      if (check) given.status ??= (await passes(check, FIRST_CHECK_MS)) ? 'up' : 'starting';
+      const instance = { ...known<RegisterOptions>(given, REGISTER), address: reached };
+      const listed = await run(() => client.core.serve(this.core, service, instance), undefined);
+      const registration = listed ? new Registration(listed, client.keeper) : null;
+      if (check) registration?.check(check, { intervalMs: checkIntervalMs });
       return registration;
+    };
+    this.#registered = register().catch(async (error) => {
+      if (error?.code !== 'closed') warn(`the server is not registered: ${String(error)}`);
+      await this.core.leave();
+      return null;
     });
   }
 
@@ -56,45 +57,13 @@ export class Registering implements AsyncDisposable {
   }
 
   /** Deregisters it; a second call waits for the first. */
-  end(): Promise<void> {
-    this.#ending ??= this.#end();
-    return this.#ending;
-  }
-
-  async #end(): Promise<void> {
-    this.#ended.abort();
-    const registration = await this.#registered;
-    try {
-      await registration?.deregister();
-    } catch (error) {
-      // No server answers now: one is told as soon as it does, or the instance goes by its TTL.
-      if (!(error instanceof QuorateError)) throw error;
-    }
+  async end(): Promise<void> {
+    await this.core.leave();
+    void this.#registered.then((registration) => registration?.deregister()).catch(() => {});
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.end();
-  }
-
-  async #register(client: Client, service: string, register: (signal: AbortSignal) => Promise<Registration>): Promise<Registration | null> {
-    const { signal } = this.#ended;
-    let hasWarned = false;
-    const report = (error: unknown): never => {
-      // The core reports an outage itself.
-      if (!hasWarned && error instanceof QuorateError && error.retryable && client.connectionState === 'connected') {
-        hasWarned = true;
-        warn(`${service} is not registered yet, retrying: ${String(error)}`);
-      }
-      throw error;
-    };
-    try {
-      const registration = await retry(() => register(signal).catch(report), { signal, ref: false });
-      if (hasWarned) warn(`${service} is registered at ${registration.address}`);
-      return registration;
-    } catch (error) {
-      if (!signal.aborted) warn(`the server is not registered: ${String(error)}`);
-      return null;
-    }
   }
 }
 

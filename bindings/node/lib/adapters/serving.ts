@@ -1,16 +1,18 @@
 /** The life of a registered server, for every framework: register, deregister, drain, close. */
 
 import cluster from 'node:cluster';
-import type { Server as HttpServer, ServerResponse } from 'node:http';
+import type { Server as HttpServer } from 'node:http';
 import { Server } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { clearInterval, setInterval } from 'node:timers';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Client } from '../client.js';
 import { InvalidArgumentError } from '../errors.js';
 import { warn } from '../logs.js';
+import { native } from '../native.js';
 import { callable, type Duration, known, type Parsed } from '../options.js';
 import { atMost } from '../waiting.js';
+import { Connections } from './connections.js';
 import { Registering, type ServeOptions } from './registering.js';
 import { subscribe } from './signals.js';
 import { announceAfter, workerNumber } from './workers.js';
@@ -18,9 +20,9 @@ import { announceAfter, workerNumber } from './workers.js';
 /** How a server is registered, and when it ends. */
 export interface ServingOptions extends ServeOptions {
   /** Signals at which the server is drained and closed. Unless the program handles the signal, it then ends the
-   * process. By default SIGTERM, and SIGINT if the program does not handle it. */
+   * process. By default SIGTERM and SIGINT, unless the program handles them: SIGTERM then only deregisters. */
   signals?: NodeJS.Signals | readonly NodeJS.Signals[] | undefined;
-  /** How long such a signal waits for requests in flight; 20,000 ms by default. */
+  /** How long such a signal waits for requests in flight; 8,000 ms by default. */
   drainTimeoutMs?: Duration | undefined;
 }
 
@@ -39,13 +41,8 @@ export const OPTIONS = [
   'drainTimeoutMs',
 ] as const;
 
-/** Calls have stopped arriving when there has been none for this long. */
-const QUIET_MS = 250;
-/** The longest wait for the deregistration, and then for calls to stop. */
-const MAX_WAIT_MS = 3_000;
-/** Calls to a worker never stop while others keep its address listed. This is more than the second for which a push
- * can be throttled, and less than PM2's `kill_timeout`. */
-const MAX_WORKER_WAIT_MS = 1_100;
+/** The interval at which a stopping server looks for idle connections. */
+const SWEEP_MS = 100;
 
 /** Rejects bad options before the server listens. */
 export function checked(options: ServingOptions | undefined): Parsed<ServingOptions> {
@@ -59,10 +56,10 @@ export function checked(options: ServingOptions | undefined): Parsed<ServingOpti
 export class Serving {
   readonly registering: Registering;
   readonly #server: Server;
-  readonly #maxWaitMs: number;
-  readonly #isWorkerAtOnlyAddress: () => Promise<boolean | undefined>;
   #draining: Promise<void> | undefined;
   #isDrained = false;
+  /** Only calls during the drain count, so that a test can close its server quickly. */
+  #lastCall = -Infinity;
 
   /** Call it in the server's `listening` event at the latest, if possible: see `announceAfter`. At a signal,
    * `closeApplication` closes the server in the framework's way. */
@@ -73,26 +70,38 @@ export class Serving {
     options: Parsed<ServingOptions>,
     closeApplication: () => unknown = () => server.listening && server.close(),
   ) {
-    const { signals, drainTimeoutMs = 20_000, ...register } = options;
-    const worker = workerNumber(server);
+    const { signals, drainTimeoutMs = native.SHUTDOWN_TIMEOUT_MS, ...register } = options;
     this.#server = server;
-    this.#maxWaitMs = worker === undefined ? MAX_WAIT_MS : MAX_WORKER_WAIT_MS;
-    this.registering = new Registering(client, service, server.address(), register, worker);
-    this.#isWorkerAtOnlyAddress = async () =>
-      worker !== undefined && atMost(QUIET_MS, isOnlyAddress(client, this.registering));
+    this.registering = new Registering(client, service, server.address(), register, workerNumber(server));
     announceAfter(this.registering.registered);
     this.#deferClose();
+    const connections = new Connections(server, (response) => {
+      if (!this.#draining) return;
+      this.#lastCall = performance.now();
+      // Closing a connection without notice would race with the caller's next request on it.
+      if (response) response.shouldKeepAlive = false;
+      response?.req.socket.ref();
+    });
 
-    const closed = new Promise((resolve) => server.once('close', resolve));
-    const close = async (): Promise<void> => {
+    const closed = new Promise((resolve) => server.once('close', () => resolve(true)));
+    const report = (error: unknown) => warn(`closing ${service} failed: ${error}`);
+    const close = async (isFatal: boolean): Promise<unknown> => {
       await this.drain();
       // The program's own signal handler closes the server first, so that its callback gets no error.
       await nextTurn();
+      if (isFatal) untilClosed(server, () => connections.close());
       await closeApplication();
-      await closed;
+      return closed;
     };
-    const stop = () => atMost(drainTimeoutMs, close()).catch((error) => warn(`closing ${service} failed: ${error}`));
+    // A handler that never closes the server still ends the program, once that has nothing else to do.
+    const leave = async (): Promise<void> => {
+      await this.drain();
+      untilClosed(server, () => server.listening && connections.unref());
+      process.once('beforeExit', () => server.listening && close(false).catch(report));
+    };
     for (const signal of typeof signals === 'string' ? [signals] : (signals ?? (['SIGTERM', 'SIGINT'] as const))) {
+      const stop = (isFatal: boolean) =>
+        atMost<unknown>(drainTimeoutMs, isFatal || signals ? close(isFatal) : leave()).catch(report);
       server.once('close', subscribe(signal, { stop, onlyIfFatal: !signals && signal === 'SIGINT' }));
     }
     server.once('close', () => void this.registering.end());
@@ -105,36 +114,8 @@ export class Serving {
   }
 
   async #drain(): Promise<void> {
-    const server = this.#server;
-    let isQuiet = false;
-    const onCall = (): void => {
-      isQuiet = false;
-    };
-    const onRequest = (_: unknown, response: ServerResponse): void => {
-      onCall();
-      // Closing a connection without notice would race with the caller's next request on it.
-      response.shouldKeepAlive = false;
-    };
-    server.on('connection', onCall).on('stream', onCall);
-    // A first listener would switch an HTTP/2 server to its compatibility API.
-    if (server.listenerCount('request') > 0) server.prependListener('request', onRequest);
-    server.once('close', () => server.off('connection', onCall).off('stream', onCall).off('request', onRequest));
-
-    const untilQuiet = async (): Promise<void> => {
-      const deadline = performance.now() + this.#maxWaitMs;
-      isQuiet = false;
-      for (let left = this.#maxWaitMs; !isQuiet && left > 0; left = deadline - performance.now()) {
-        isQuiet = true;
-        await sleep(Math.min(QUIET_MS, left));
-        // After a stall, timers run before the requests that arrived meanwhile.
-        await nextTurn();
-      }
-    };
-    // Callers that have no other address would fail while this port still serves, so it stays listed to the end.
-    const staysListed = await this.#isWorkerAtOnlyAddress();
-    if (staysListed) await untilQuiet();
-    await atMost(this.#maxWaitMs, this.registering.end());
-    if (!staysListed || !(await this.#isWorkerAtOnlyAddress())) await untilQuiet();
+    // After a stall, the core's result can come before the requests that arrived meanwhile.
+    while (!(await this.registering.core.drain(performance.now() - this.#lastCall))) await nextTurn();
     this.#isDrained = true;
   }
 
@@ -161,15 +142,13 @@ export class Serving {
   }
 }
 
-async function isOnlyAddress(client: Client, { registered }: Registering): Promise<boolean> {
-  const own = await registered;
-  const view = own && (await client.discover(own.service).catch(() => null));
-  return view?.instances.every(({ address, status }) => address === own?.address || status !== 'up') ?? false;
-}
-
 /** Node closes only those that are idle when the port closes; the others would stay for their keep-alive timeout. */
 function closeConnectionsWhenIdle(server: Server): void {
-  const timer = setInterval(() => (server as Partial<HttpServer>).closeIdleConnections?.(), QUIET_MS).unref();
+  untilClosed(server, () => (server as Partial<HttpServer>).closeIdleConnections?.());
+}
+
+function untilClosed(server: Server, sweep: () => void): void {
+  const timer = setInterval(sweep, SWEEP_MS).unref();
   server.once('close', () => clearInterval(timer));
 }
 

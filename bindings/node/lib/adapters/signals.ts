@@ -11,8 +11,8 @@ const EXIT_GRACE_MS = 1_000;
 
 /** A server to close at a signal. */
 export interface Subscriber {
-  /** Drains and closes it, in bounded time. Never rejects. */
-  stop(): Promise<unknown>;
+  /** Whether the server has closed in time. Never rejects. */
+  stop(isFatal: boolean): Promise<unknown>;
   /** Whether it is left alone when the program handles the signal. */
   onlyIfFatal: boolean;
 }
@@ -45,7 +45,7 @@ function receive(signal: NodeJS.Signals, all: Subscriber[], isFatal: boolean): v
   if (!isFatal) {
     // The program's handler may count the listeners, or raise the signal again.
     stopListening(signal);
-    for (const { stop, onlyIfFatal } of all) if (!onlyIfFatal) void stop();
+    for (const { stop, onlyIfFatal } of all) if (!onlyIfFatal) void stop(false);
   } else if (endingSince === undefined) {
     endingSince = performance.now();
     void drainAndRaise(signal, all);
@@ -53,8 +53,9 @@ function receive(signal: NodeJS.Signals, all: Subscriber[], isFatal: boolean): v
 }
 
 async function drainAndRaise(signal: NodeJS.Signals, all: Subscriber[]): Promise<void> {
-  await Promise.all(all.map(({ stop }) => stop()));
-  if (all.some(({ onlyIfFatal }) => !onlyIfFatal)) await sleep(EXIT_GRACE_MS, undefined, { ref: false });
+  const closed = await Promise.all(all.map(({ stop }) => stop(true)));
+  if (closed.every(Boolean) && all.some(({ onlyIfFatal }) => !onlyIfFatal))
+    await sleep(EXIT_GRACE_MS, undefined, { ref: false });
   raise(signal);
 }
 

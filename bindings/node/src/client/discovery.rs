@@ -7,13 +7,14 @@ use quorate::exchange::OwnedCall;
 
 use super::Core;
 use crate::arguments::{Hash, Text, milliseconds};
-use crate::delivery::Cancel;
+use crate::delivery::{Cancel, Pending};
 use crate::errors::{Result, raise};
 use crate::options::InstanceDescription;
 use crate::pick::{Picker, Service, closure};
 use crate::policy::CallDescription;
 use crate::registration::Registration;
 use crate::runtime;
+use crate::serving::Serving;
 use crate::stream::Stream;
 use crate::values::{ServiceSummary, ServiceView};
 
@@ -35,6 +36,22 @@ impl Core {
         })
     }
 
+    /// Registers a web server in the background, through outages; `null` if that server stops first.
+    #[napi]
+    pub fn serve<'env>(
+        &self,
+        env: &'env Env,
+        serving: &Serving,
+        #[napi(ts_arg_type = "string")] service: Text,
+        instance: InstanceDescription,
+    ) -> Result<PromiseRaw<'env, Option<Registration>>> {
+        let registration = instance.registration(service.0)?.quiet();
+        let (serving, client) = (serving.core.clone(), self.client.clone());
+        let listed = async move { serving.register(client, registration).await };
+        self.deliveries
+            .start(env, Pending::Background, None, listed)
+    }
+
     /// The instances of a service.
     #[napi]
     pub fn discover<'env>(
@@ -43,7 +60,7 @@ impl Core {
         #[napi(ts_arg_type = "string")] service: Text,
         timeout_ms: Option<f64>,
         cancel: Option<&Cancel>,
-    ) -> Result<PromiseRaw<'env, ServiceView>> {
+    ) -> Result<PromiseRaw<'env, ServiceView<'env>>> {
         let timeout = timeout_ms.map(milliseconds).transpose()?;
         self.run(env, cancel, |client| async move {
             match timeout {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use napi::bindgen_prelude::{ToNapiValue, Unknown};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::ServiceEvent as Event;
 
-use super::{milliseconds, number};
+use super::{milliseconds, number, views};
 use crate::delivery::{IntoJs, give};
-use crate::errors::Result;
+use crate::errors::{Result, of_node};
 
 /// One address that serves a service.
 #[napi(object, object_from_js = false)]
@@ -50,7 +51,7 @@ impl From<&quorate::Instance> for Instance {
     }
 }
 
-fn instances<'a>(
+pub(super) fn instances<'a>(
     some: impl IntoIterator<Item = &'a std::sync::Arc<quorate::Instance>>,
 ) -> Vec<Instance> {
     some.into_iter().map(|one| Instance::from(&**one)).collect()
@@ -87,31 +88,32 @@ impl From<quorate::Freshness> for Freshness {
 
 /// The instances of a service, as this client knows them.
 #[napi(object, object_from_js = false)]
-pub struct ServiceView {
+pub struct ServiceView<'env> {
     /// The service's namespace.
     pub namespace: String,
     /// The service's name.
     pub service: String,
     /// All of them, by id, also those that are not up.
-    pub instances: Vec<Instance>,
+    #[napi(ts_type = "Array<Instance>")]
+    pub instances: Unknown<'env>,
     /// How much to trust it.
     pub freshness: Freshness,
 }
 
-impl From<&quorate::ServiceView> for ServiceView {
-    fn from(view: &quorate::ServiceView) -> Self {
-        Self {
+impl<'env> ServiceView<'env> {
+    pub(crate) fn new(env: &'env Env, view: &quorate::ServiceView) -> Result<Self> {
+        Ok(Self {
             namespace: view.service.namespace().to_owned(),
             service: view.service.name().to_owned(),
-            instances: instances(view.instances.iter()),
+            instances: views::all(env, view)?,
             freshness: view.freshness.into(),
-        }
+        })
     }
 }
 
 impl IntoJs for quorate::ServiceView {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, ServiceView::from(&self))
+        give(env, ServiceView::new(env, &self)?)
     }
 }
 
@@ -128,14 +130,15 @@ pub struct Removed {
 /// A change of a service. `snapshot` comes first and `resync` after a gap: there `added` holds
 /// everything. `state` tells that only the freshness changed.
 #[napi(object, object_from_js = false, use_nullable = true)]
-pub struct ServiceEvent {
+pub struct ServiceEvent<'env> {
     /// What happened.
     #[napi(ts_type = "'snapshot' | 'changed' | 'resync' | 'state'")]
     pub kind: &'static str,
     /// The view after it.
-    pub view: ServiceView,
+    pub view: ServiceView<'env>,
     /// New instances.
-    pub added: Vec<Instance>,
+    #[napi(ts_type = "Array<Instance>")]
+    pub added: Unknown<'env>,
     /// Changed instances, as they are now.
     pub updated: Vec<Instance>,
     /// Instances that went.
@@ -145,7 +148,8 @@ pub struct ServiceEvent {
 impl IntoJs for (Event, quorate::ServiceView) {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         let (event, view) = self;
-        let all = || instances(view.instances.iter());
+        let all = || views::all(env, &view);
+        let array = |some: Vec<Instance>| some.into_unknown(env).map_err(of_node);
         let (kind, added, updated, removed) = match &event {
             Event::Changed {
                 added,
@@ -158,13 +162,18 @@ impl IntoJs for (Event, quorate::ServiceView) {
                     reason: removed.reason.map(|reason| reason.name()),
                 });
                 let removed = removed.collect();
-                ("changed", instances(added), instances(updated), removed)
+                (
+                    "changed",
+                    array(instances(added))?,
+                    instances(updated),
+                    removed,
+                )
             }
-            Event::Resync { .. } => ("resync", all(), Vec::new(), Vec::new()),
-            Event::State { .. } => ("state", Vec::new(), Vec::new(), Vec::new()),
-            _ => ("snapshot", all(), Vec::new(), Vec::new()),
+            Event::Resync { .. } => ("resync", all()?, Vec::new(), Vec::new()),
+            Event::State { .. } => ("state", array(Vec::new())?, Vec::new(), Vec::new()),
+            _ => ("snapshot", all()?, Vec::new(), Vec::new()),
         };
-        let view = ServiceView::from(&view);
+        let view = ServiceView::new(env, &view)?;
         give(
             env,
             ServiceEvent {

@@ -4,6 +4,7 @@ mod discovery;
 mod holdings;
 mod keys;
 mod servers;
+mod views;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ pub(crate) use discovery::*;
 pub(crate) use holdings::*;
 pub(crate) use keys::*;
 pub(crate) use servers::*;
+pub(crate) use views::Lists;
 
 /// A count or a revision, exact up to 2^53.
 pub(crate) fn number(count: u64) -> f64 {

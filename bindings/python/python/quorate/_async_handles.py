@@ -504,11 +504,11 @@ async def _answer(questions: AsyncStream[_quorate.Check], healthy: Callable[[], 
             (answer,) = await asyncio.gather(_within(question, healthy), return_exceptions=True)
             if isinstance(answer, BaseException):
                 logger.error("a health check raised an exception", exc_info=answer)
-            question.report(answer is True)
+            question.report(None if answer is None else answer is True)
 
 
-async def _within(question: _quorate.Check, healthy: Callable[[], object]) -> bool:
+async def _within(question: _quorate.Check, healthy: Callable[[], object]) -> bool | None:
     result = healthy()
     if inspect.isawaitable(result):
         result = await asyncio.wait_for(result, question.patience())
-    return bool(result)
+    return None if result is None else bool(result)

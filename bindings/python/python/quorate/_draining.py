@@ -6,23 +6,20 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from contextlib import suppress
 
 from quorate import _exit, _quorate, _servers
+from quorate._errors import QuorateError
 
 #: Seconds between two looks for a signal.
 _POLL = 0.1
-#: Seconds without a call that end the drain. The registry may delay a push to the callers for this long.
-_QUIET = 1.0
-#: Calls by address and health probes never stop.
-_MAX_DRAIN = 3.0
 #: After a signal to the whole process group, the parent's own follows within this time. uvicorn's polls every 0.5 s.
 _PARENT_DELAY = 1.5
 
-#: Leaves the registry. The argument says whether to hand the address over to a successor.
-Leave = Callable[[bool], None]
-
 _last_call = float("-inf")
+#: An item for each WSGI call that is running.
+calls: list[None] = []
 
 
 def note_call(*_: object, **__: object) -> None:
@@ -37,27 +34,31 @@ class Worker:
         self._pid = os.getpid()
         #: Never held while waiting.
         self._lock = threading.RLock()
-        self._registrations: list[Leave] = []
+        self.registrations: list[_quorate.Serving] = []
         self._intercepted: set[int] = set()
         #: The signals held back, each with whether the parent sent it.
         self._received: list[tuple[int, bool]] = []
         self._is_watching = False
         _exit.before_closing.append(self._at_exit)
+        _servers.current().delay_stop(lambda: bool(self.registrations))
 
-    def add(self, leave: Leave, signals: Iterable[int]) -> None:
+    def add(self, serving: _quorate.Serving, signals: Iterable[int]) -> None:
         with self._lock:
-            self._registrations.append(leave)
+            self.registrations.append(serving)
             self._intercepted.update(signals)
             self.poll()
             was_watching, self._is_watching = self._is_watching, True
         if not was_watching:
             threading.Thread(target=self._watch, name="quorate-signals", daemon=True).start()
 
-    def remove(self, leave: Leave) -> None:
+    def remove(self, serving: _quorate.Serving, is_exiting: bool) -> None:
+        """Deregisters without draining. ``is_exiting``: the server ends this worker, and may replace it."""
+        if serving in self.registrations:
+            with suppress(QuorateError):
+                serving.leave(is_exiting and self._is_replaced()).wait()
         with self._lock:
-            if leave in self._registrations:
-                self._registrations.remove(leave)
-            if not self._registrations:
+            self.registrations = [other for other in self.registrations if other is not serving]
+            if not self.registrations:
                 self._restore()
 
     def poll(self) -> None:
@@ -67,7 +68,7 @@ class Worker:
                 _quorate.intercept_signal(number)
                 self._take(number)
 
-    def is_replaced(self) -> bool:
+    def _is_replaced(self) -> bool | None:
         self.poll()
         return _servers.current().is_replacing(self._sent_by_parent())
 
@@ -87,7 +88,7 @@ class Worker:
                 self._take(number)
 
     def _watch(self) -> None:
-        while not self._received:
+        while not self._received and not _servers.current().is_asked_to_stop():
             time.sleep(_POLL)
             # A greenlet survives a fork.
             if os.getpid() != self._pid:
@@ -98,46 +99,45 @@ class Worker:
                     self._is_watching = False
                     return
         try:
-            self._drain()
+            with suppress(QuorateError):
+                self._drain()
         finally:
             self._forward()
 
     def _drain(self) -> None:
         server = _servers.current()
-        if server.parent is not None and not self._sent_by_parent():
-            self._wait(lambda: bool(self._sent_by_parent()), _PARENT_DELAY)
-        if not self._leave():
-            self._wait(lambda: time.monotonic() - _last_call >= _QUIET and not server.would_abort_request(), _MAX_DRAIN)
-
-    def _wait(self, is_done: Callable[[], bool], timeout: float) -> None:
-        deadline = time.monotonic() + timeout
-        # A second Ctrl-C means "now".
-        while time.monotonic() < deadline and self._received.count((signal.SIGINT, False)) < 2:
+        deadline = time.monotonic() + _PARENT_DELAY
+        while (
+            server.parent and time.monotonic() < deadline and not (self._sent_by_parent() or server.is_asked_to_stop())
+        ):
             time.sleep(_POLL)
             self.poll()
-            if is_done():
+        is_replaced, draining = self._is_replaced(), self.registrations
+        while draining:
+            is_fatal = any(_quorate.is_unhandled(number) for number, _ in self._received)
+            traffic = time.monotonic() - _last_call, server.would_abort_request() or (is_fatal and bool(calls))
+            draining = [serving for serving in draining if not serving.drain(is_replaced, *traffic).wait()]
+            self.poll()
+            # A second Ctrl-C means "now".
+            if self._received.count((signal.SIGINT, False)) > 1:
                 return
-
-    def _leave(self) -> bool:
-        """Returns whether the address was handed over."""
-        hand_over = self.is_replaced()
-        for leave in self._registrations.copy():
-            leave(hand_over)
-        return hand_over
+            if is_fatal and not draining:
+                # The server still has to send the last response.
+                time.sleep(_POLL)
 
     def _forward(self) -> None:
         with self._lock:
             self._restore()
-            self._registrations.clear()
+            self.registrations.clear()
             received, self._received, self._is_watching = self._received, [], False
         for number in _servers.current().to_forward(list(dict(received))):
-            _exit.before_signal(number)
+            _exit.before_signal(number, ends_init=True)
             os.kill(self._pid, number)
 
     def _at_exit(self) -> None:
-        if os.getpid() == self._pid and self._registrations:
-            self._leave()
-            self._restore()
+        if os.getpid() == self._pid:
+            for serving in self.registrations:
+                self.remove(serving, is_exiting=True)
 
 
 #: By process id.

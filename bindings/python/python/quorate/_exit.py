@@ -47,12 +47,15 @@ def close_on_sigterm() -> None:
     signal.signal(signal.SIGTERM, handle)
 
 
-def before_signal(number: int) -> None:
-    """Closes the clients and ends the process, if a signal that it is about to send itself would end it."""
+def before_signal(number: int, *, ends_init: bool = False) -> None:
+    """Closes the clients and ends the process, if a signal that it is about to send itself would end it.
+    ``ends_init``: also a container's first process, whose unhandled signals the kernel drops."""
     ends = number in _TERMINATING and _quorate.is_unhandled(number)
-    # The kernel drops the unhandled signals of a container's first process.
-    if ends and os.getpid() != 1 and number not in signal.pthread_sigmask(signal.SIG_BLOCK, ()):
-        _end_with(os.kill, os.getpid(), number)
+    if ends and number not in signal.pthread_sigmask(signal.SIG_BLOCK, ()):
+        if os.getpid() != 1:
+            _end_with(os.kill, os.getpid(), number)
+        elif ends_init:
+            _end_with(os._exit, 128 + number)
 
 
 def install_hooks() -> None:

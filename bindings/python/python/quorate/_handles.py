@@ -117,11 +117,12 @@ def registering(
     status: InstanceStatus,
     ttl: Duration,
     leader: _quorate.Fence | None = None,
+    serving: _quorate.Serving | None = None,
 ) -> _quorate.Operation[_quorate.Registration]:
     """The operation of ``Client.register`` and ``Leadership.register``."""
     text = str(address) if isinstance(address, int) else address
     return core.register(
-        service, text, id, weight, zone, version, dict(metadata or {}), status, ttl, leader
+        service, text, id, weight, zone, version, dict(metadata or {}), status, ttl, leader, serving
     )
 
 

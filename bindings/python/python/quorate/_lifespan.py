@@ -32,6 +32,12 @@ class Registered(Wrapper):
         super().__init__(app, client, listing)
         _serving.when_serving(listing.address, self._expect_lifespan)
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """``fastapi run`` serves only an instance of ``FastAPI``."""
+        app = vars(self).get("_app")
+        return app.__class__ if hasattr(app, "openapi") else Registered
+
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if isinstance(self._client, AsyncClient):
             scope.setdefault("state", {}).setdefault("quorate", self._client)
@@ -46,7 +52,7 @@ class Registered(Wrapper):
     def _expect_lifespan(self) -> None:
         def start() -> None:
             # The parent of uvicorn's or Hypercorn's workers may have imported the application too.
-            is_parent = getattr(sys.modules.get("multiprocessing.process"), "_children", None)
+            is_parent = "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children()
             if not Registered._server_has_lifespan and not is_parent:
                 self._listing.start(self._client, is_asgi=True)
 

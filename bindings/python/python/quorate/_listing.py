@@ -10,20 +10,20 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import Any, cast
+from typing import Any
 
 from quorate import _draining, _quorate, _servers, _serving
-from quorate._backoff import pauses
 from quorate._base import BaseClient
-from quorate._errors import ClosedError, QuorateError
+from quorate._errors import ClosedError, NotFoundError
+from quorate._handles import registering
 from quorate._logging import notices
 from quorate._sync import Client
-from quorate._sync_handles import Registration
+from quorate._sync_handles import check_on_thread
 
 #: Seconds after which a worker registers even if it does not seem ready: the address may be a proxy's.
 _READY_TIMEOUT = 2.0
-#: Seconds for which a worker's start or stop waits for a registration in flight.
-_IN_FLIGHT_TIMEOUT = 1.0
+#: Seconds for which a worker's start waits for its registration.
+_START_TIMEOUT = 1.0
 
 
 class Listing:
@@ -36,7 +36,9 @@ class Listing:
         self.check = self.options.pop("check", None)
         self.check_interval = self.options.pop("check_interval", 3.0)
         # A wrong option fails when the application is created, not when its workers start.
-        inspect.signature(Client.register).bind(None, service, address, **self.options)
+        bound = inspect.signature(Client.register).bind(None, service, address, **self.options)
+        bound.apply_defaults()
+        self.defaults = bound.kwargs
         if self.check is not None and not callable(self.check):
             raise TypeError("check must be a function that returns whether the application is healthy")
         #: The application's event loop, for an async check.
@@ -59,9 +61,7 @@ class Listing:
     def stop(self, *, is_exiting: bool) -> None:
         """``is_exiting``: the server ends this worker, and may replace it."""
         if record := self._records.pop(os.getpid(), None):
-            worker = _draining.worker()
-            record.leave(is_exiting and worker.is_replaced())
-            worker.remove(record.leave)
+            _draining.worker().remove(record.serving, is_exiting)
 
     def note_call(self, client: BaseClient, port: object) -> None:
         """The first request registers a server that was not recognized. A framework's test client differs in that the
@@ -81,7 +81,7 @@ class Listing:
         # uvicorn stops a worker as soon as its successor's startup is complete.
         if isinstance(_servers.current(), _servers.Uvicorn) and _serving.is_listening():
             record.is_ready = True
-            await asyncio.to_thread(record.attempted.wait, _IN_FLIGHT_TIMEOUT)
+            await asyncio.to_thread(record.attempted.wait, _START_TIMEOUT)
 
     async def stop_lifespan(self) -> None:
         if self.loop is None:
@@ -95,9 +95,7 @@ class _Record:
         self._is_server = is_server
         self._listing = listing
         self._client = client
-        self._pid = os.getpid()
-        self._registration: Registration | None = None
-        self._is_leaving = False
+        self.serving = _quorate.Serving()
         self._has_check_raised = False
         self.is_ready = False
         self.attempted = threading.Event()
@@ -108,22 +106,14 @@ class _Record:
         # ASGI servers stop gracefully on Ctrl-C. A KeyboardInterrupt need not end the program.
         if is_asgi and signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
             signals.add(signal.SIGINT)
-        _draining.worker().add(self.leave, signals)
+        _draining.worker().add(self.serving, signals)
         # An ASGI server opens its port after the lifespan's startup.
         ready = (lambda: _serving.is_listening(self._listing.address)) if is_asgi else server.has_set_handlers
         threading.Thread(target=self._run, args=(ready,), name="quorate-register", daemon=True).start()
 
-    def leave(self, hand_over: bool) -> None:
-        self._is_leaving = True
-        # The registry may already have a record whose registration has not returned yet.
-        self.attempted.wait(_IN_FLIGHT_TIMEOUT)
-        if self._registration is not None:
-            with suppress(QuorateError):
-                self._registration._registration.leave(hand_over).wait()
-
     def _is_wanted(self) -> bool:
-        # A greenlet survives a fork.
-        return not self._is_leaving and os.getpid() == self._pid
+        # A greenlet survives a fork, after which the worker is another.
+        return self.serving in _draining.worker().registrations
 
     def _run(self, is_ready: Callable[[], bool]) -> None:
         deadline = time.monotonic() + _READY_TIMEOUT
@@ -133,56 +123,33 @@ class _Record:
                 break
             time.sleep(0.2 if is_late else 0.02)
         try:
-            self._keep_trying()
-        except ClosedError:
+            if self._is_wanted():
+                self._register()
+        except (ClosedError, NotFoundError):
+            # The worker is stopping.
             pass
         except Exception as error:
-            notices.error("%s is not registered as %r: %s", self._listing.address, self._listing.service, error)
+            if self._is_wanted():
+                notices.error("%s is not registered as %r: %s", self._listing.address, self._listing.service, error)
+                self.serving.leave(False).wait()
         finally:
             self.attempted.set()
-
-    def _keep_trying(self) -> None:
-        names = self._listing.address, self._listing.service
-        has_warned = False
-        for pause in pauses():
-            if not self._is_wanted():
-                return
-            try:
-                self._register()
-                break
-            except QuorateError as error:
-                if not error.retryable:
-                    raise
-                # The core reports an outage itself.
-                if not has_warned and self._client.connection_state == "connected":
-                    has_warned = True
-                    notices.warning("%s is not registered as %r yet, retrying: %s", *names, error)
-            time.sleep(pause)
-        if has_warned and self._registration:
-            notices.warning("%s is registered as %r", *names)
 
     def _register(self) -> None:
         listing = self._listing
         # The core replaces a wildcard host in this id too.
-        options = {"id": f"{listing.address}#{self._pid}", "status": "up", **listing.options}
+        options = {**listing.defaults, "id": f"{listing.address}#{os.getpid()}", **listing.options}
+        del options["keep"]
         if listing.check and options["status"] == "up" and not self._is_healthy():
             options["status"] = "down"
-        if self._is_leaving:
-            return
         _draining.worker().poll()
-        # This thread may block, and the method needs only what both clients have.
-        registration = Client.register(cast(Client, self._client), listing.service, listing.address, **options)
-        try:
-            if listing.check:
-                registration.check(self._is_healthy, interval=listing.check_interval)
-        except Exception:
-            registration.deregister()
-            raise
-        self._registration = registration
-        if self._is_leaving:
-            registration._registration.leave(_draining.worker().is_replaced()).wait()
+        listed = registering(
+            self._client._core, listing.service, listing.address, **options, serving=self.serving
+        ).wait()
+        if listed and listing.check:
+            check_on_thread(listed.checks(listing.check_interval), self._is_healthy)
 
-    def _is_healthy(self) -> bool:
+    def _is_healthy(self) -> object:
         try:
             result = self._listing.check()
             if inspect.isawaitable(result):
@@ -194,7 +161,7 @@ class _Record:
             self._has_check_raised = True
             return False
         self._has_check_raised = False
-        return bool(result)
+        return result
 
 
 async def _awaited(result: Awaitable[object]) -> object:

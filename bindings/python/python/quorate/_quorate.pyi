@@ -68,6 +68,7 @@ __all__ = [
     "Operation",
     "Pick",
     "Service",
+    "Serving",
     "Registration",
     "bare_address",
     "close_all",
@@ -291,7 +292,12 @@ class Config:
 @final
 class Check:
     def patience(self) -> float: ...
-    def report(self, healthy: bool) -> None: ...
+    def report(self, healthy: bool | None) -> None: ...
+
+@final
+class Serving:
+    def leave(self, is_replaced: bool | None) -> Operation[None]: ...
+    def drain(self, is_replaced: bool | None, idle: float, is_busy: bool) -> Operation[bool]: ...
 
 @final
 class Registration:
@@ -316,7 +322,6 @@ class Registration:
         weight: int | str | None,
         metadata: dict[str, str] | None,
     ) -> Operation[None]: ...
-    def leave(self, hand_over: bool) -> Operation[None]: ...
     def deregister(self) -> Operation[None]: ...
 
 @final
@@ -544,6 +549,7 @@ class Core:
         status: str,
         ttl: Duration,
         leader: Fence | None,
+        serving: Serving | None,
     ) -> Operation[Registration]: ...
     def discover(self, service: str, timeout: Duration | None) -> Operation[ServiceView]: ...
     def watch_service(self, service: str) -> Stream[ServiceEvent]: ...

@@ -5,6 +5,7 @@ from __future__ import annotations
 import _socket
 import importlib
 import os
+import signal
 import threading
 import time
 from collections.abc import Callable
@@ -22,11 +23,20 @@ def when_serving(address: str, start: Callable[[], None]) -> None:
     if _uwsgi.api():
         _in_uwsgi_workers(start)
         return
-    os.register_at_fork(after_in_child=lambda: _in_gunicorn_worker(start))
-    _in_gunicorn_worker(start)
-    if not _is_under_gunicorn():
-        arguments = address, start, os.getpid()
+    importer = os.getpid()
+
+    def await_port() -> None:
+        arguments = address, start, os.getpid(), _is_under_gunicorn()
         threading.Thread(target=_await_port, args=arguments, name="quorate-listening", daemon=True).start()
+
+    def after_fork() -> None:
+        # A gunicorn with other internals has forked a worker.
+        if not _in_gunicorn_worker(start) and _is_gunicorn_master() and os.getppid() == importer:
+            await_port()
+
+    os.register_at_fork(after_in_child=after_fork)
+    if not _in_gunicorn_worker(start) and not _is_gunicorn_master():
+        await_port()
 
 
 def _in_uwsgi_workers(start: Callable[[], None]) -> None:
@@ -52,10 +62,10 @@ def _in_uwsgi_workers(start: Callable[[], None]) -> None:
     uwsgi.post_fork_hook = after_fork
 
 
-def _in_gunicorn_worker(start: Callable[[], None]) -> None:
+def _in_gunicorn_worker(start: Callable[[], None]) -> bool:
     server = _servers.current()
-    if not isinstance(server, _servers.Gunicorn):
-        return
+    if not isinstance(server, _servers.Gunicorn) or not hasattr(server.worker, "run"):
+        return False
     serve = server.worker.run
 
     # By then the worker has dropped its privileges, applied gevent's patches and loaded the application.
@@ -64,17 +74,23 @@ def _in_gunicorn_worker(start: Callable[[], None]) -> None:
         serve()
 
     server.worker.run = run
+    return True
 
 
 def _is_under_gunicorn() -> bool:
     return os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn")
 
 
-def _await_port(address: str, start: Callable[[], None], pid: int) -> None:
+def _is_gunicorn_master() -> bool:
+    """Also its child, until that has become a worker and handles SIGABRT."""
+    return _is_under_gunicorn() and not callable(signal.getsignal(signal.SIGABRT))
+
+
+def _await_port(address: str, start: Callable[[], None], pid: int, was_under_gunicorn: bool) -> None:
     deadline = time.monotonic() + _LISTEN_TIMEOUT
     # A greenlet survives a fork, and a program may start gunicorn after creating its application.
-    while time.monotonic() < deadline and os.getpid() == pid and not _is_under_gunicorn():
-        if is_listening(address):
+    while time.monotonic() < deadline and os.getpid() == pid and _is_under_gunicorn() == was_under_gunicorn:
+        if not _is_gunicorn_master() and is_listening(address):
             start()
             return
         time.sleep(0.1)

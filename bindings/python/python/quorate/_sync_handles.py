@@ -341,7 +341,7 @@ def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], object]) ->
                 answer = healthy()
                 if inspect.isawaitable(answer):
                     raise TypeError("an async health check requires an AsyncClient")
-                question.report(bool(answer))
+                question.report(None if answer is None else bool(answer))
             except Exception:
                 logger.exception("a health check raised an exception")
                 question.report(False)

@@ -26,7 +26,7 @@ from typing import Any
 
 import flask
 
-from quorate import _draining, _quorate
+from quorate import _draining, _quorate, _servers
 from quorate._listing import Listing
 from quorate._sync import Client
 
@@ -90,6 +90,7 @@ _declared: weakref.WeakSet[Registration] = weakref.WeakSet()
 
 def post_worker_init(worker: object) -> None:
     """Hook of gunicorn: registers what was declared in this worker."""
+    _servers.current(worker)
     for registration in _declared:
         registration.start()
 

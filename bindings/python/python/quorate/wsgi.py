@@ -14,7 +14,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from quorate import _context, _provider, _serving
+from quorate import _context, _draining, _provider, _serving
 from quorate._errors import QuorateError
 from quorate._listing import Listing, Wrapper
 from quorate._sync import Client
@@ -36,7 +36,11 @@ class Registered(Wrapper):
 
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
         self._listing.note_call(self._client, None if "SERVER_SOFTWARE" in environ else environ.get("SERVER_PORT"))
-        body: Iterable[bytes] = self._app(environ, start_response)
+        _draining.calls.append(None)
+        try:
+            body: Iterable[bytes] = self._app(environ, start_response)
+        finally:
+            _draining.calls.pop()
         return body
 
 
