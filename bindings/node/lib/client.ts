@@ -24,7 +24,7 @@ import { Config } from './config.js';
 import type { ConfigOptions } from './config.js';
 import { Election } from './election.js';
 import { fromNative } from './errors.js';
-import { closed, opened } from './exit.js';
+import { closed, open, opened } from './exit.js';
 import { LockGuard } from './guards.js';
 import { Lease } from './held.js';
 import { Keeper } from './keeper.js';
@@ -43,6 +43,7 @@ import type { QueueOptions } from './queue.js';
 import { register } from './registration.js';
 import type { RegisterOptions, Registration } from './registration.js';
 import { Stream } from './stream.js';
+import { testing } from './testing.js';
 import { leaseId, RANGE, transaction, writing } from './txn.js';
 import type { Bytes, LeaseLike, PutOptions, RangeOptions, Txn } from './txn.js';
 
@@ -196,10 +197,17 @@ export class Client implements AsyncDisposable {
       throw new TypeError("the option backupEndpoints must be a string or an array, such as 'a:2379,b:2379'");
     }
     const backupEndpoints = typeof backups === 'string' ? [backups] : [...backups];
-    this.#core = call(() => new native.Core({ ...given, endpoints, backupEndpoints }));
+    const redirected = testing()?.redirect(endpoints, given.namespace);
+    this.#core = call(() => new native.Core({ ...given, endpoints, backupEndpoints, ...redirected }));
     this.#picks = new Picks(this.#core);
     this.#pick = this.#core.pickFunction();
     opened(this);
+    if (redirected) testing()?.track(this);
+  }
+
+  /** @internal A sandbox does not start while a client that it cannot redirect is open. */
+  static get openCount(): number {
+    return open.size;
   }
 
   /** Waits until a server answers. No other call needs it. */

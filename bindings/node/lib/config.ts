@@ -7,6 +7,7 @@ import { ClosedError, fromNative, type QuorateError } from './errors.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, known } from './options.js';
 import { Stream } from './stream.js';
+import { testing } from './testing.js';
 
 /** The options of a configuration. `timeoutMs` and `signal` apply only to opening it. */
 export interface ConfigOptions<Values> extends Timeout {
@@ -126,6 +127,7 @@ export class Config<Values = Record<string, Buffer>> implements Disposable {
       throw error;
     }
     void config.#update();
+    testing()?.track(config);
     return config;
   }
 

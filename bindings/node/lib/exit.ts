@@ -5,7 +5,7 @@ import { isMainThread } from 'node:worker_threads';
 import { native } from './native.js';
 
 /** What must stay although nobody refers to it: a registration without a variable is one still. */
-const open = new Set<object>();
+export const open = new Set<object>();
 
 /** Keeps a client, and with it what it holds, until it is closed or the process ends. */
 export function opened(client: object): void {

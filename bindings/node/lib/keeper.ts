@@ -1,5 +1,7 @@
 /** The handles that a client holds, and their owners. */
 
+import { testing } from './testing.js';
+
 type Method = (...parameters: never[]) => unknown;
 
 /** A handle that a keeper keeps. */
@@ -47,6 +49,7 @@ export class Keeper {
 
   keep(handle: Handle): void {
     this.#handles.set(handle, this.#owner);
+    testing()?.track(handle);
   }
 
   release(handle: Handle): void {

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Literal
 
-from quorate import _exit, _logging, _quorate
+from quorate import _exit, _logging, _quorate, _testing
 from quorate._errors import UnavailableError
 from quorate._values import ConnectionState, Duration, Instance, Labels, Policy
 
@@ -107,9 +107,16 @@ class BaseClient:
         ``ignore_policies``: pick and admit as if no service had a policy; also
         ``QUORATE_IGNORE_POLICIES``.
         """
+        servers = _addresses(servers)
+        if redirected := _testing.hook and _testing.hook.redirect(servers, namespace):
+            servers, namespace = [redirected[0]], redirected[1]
+            cache_dir = static_instances = backup_endpoints = None
+            # An empty option also overrides its variable.
+            tls_ca = tls_cert = tls_key = tls_server_name = credentials = backup_credentials = ""
+            user = password = password_file = token = ""
         static = static_instances or {}
         self._core = _quorate.Core(
-            _addresses(servers),
+            servers,
             namespace,
             cache_dir,
             request_timeout,
@@ -140,6 +147,8 @@ class BaseClient:
             zone,
             ignore_policies,
         )
+        if redirected:
+            _testing.track(self)
 
     @property
     def connection_state(self) -> ConnectionState:

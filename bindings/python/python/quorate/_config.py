@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from quorate import _loop, _quorate, _uwsgi
+from quorate import _loop, _quorate, _testing, _uwsgi
 from quorate._async_handles import AsyncStream, _AsyncHeld
 from quorate._errors import ClosedError, FailedPreconditionError, ForkedClientError, QuorateError
 from quorate._logging import notices
@@ -167,6 +167,7 @@ class _BaseConfig:
         self.prefix = self._native.prefix
         # At exit, closing the client stops it.
         weakref.finalize(self, updater.stop).atexit = False
+        _testing.track(self)
 
     def get(self, key: str, default: Any = None) -> Any:
         """The current value of a key relative to the prefix, from memory."""

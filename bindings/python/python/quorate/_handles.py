@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Mapping
 from typing import Protocol
 
-from quorate import _quorate
+from quorate import _quorate, _testing
 from quorate._closing import Workers
 from quorate._errors import (
     ClosedError,
@@ -53,6 +53,7 @@ class Fenced(Renewed):
         #: The fencing token: greater than that of every earlier holder. What is written under a
         #: lock should carry it, since ``is_lost`` may be late.
         self.token = held.token
+        _testing.track(self)
 
     def _add_worker(self) -> None:
         self._workers.add()
@@ -88,6 +89,7 @@ class Registered(Handle):
         self.namespace = registration.namespace
         self.service = registration.service
         self.address = registration.address
+        _testing.track(self)
         if registration.warning is not None:
             warnings.warn_explicit(
                 registration.warning, RuntimeWarning, site.filename, site.line, site.module
