@@ -90,6 +90,7 @@ class Server:
             with contextlib.suppress(FileNotFoundError):
                 ready = json.loads(ready_file.read_bytes())
                 self.endpoint, self.pid = ready["client"][0], ready["pid"]
+                _endpoints.add(self.endpoint)
                 return
             if (status := self._supervisor.poll()) is not None:
                 raise ServerStartError(f"quorate serve exited with status {status}:\n{self.log()}")
@@ -121,6 +122,8 @@ class Server:
 
 
 _running: set[Server] = set()
+#: The addresses of all throwaway servers, whose clients a sandbox leaves alone.
+_endpoints: set[str] = set()
 
 
 def _disown_servers() -> None:

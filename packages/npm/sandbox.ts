@@ -1,0 +1,294 @@
+// A throwaway server that stands in for an application's cluster.
+import { randomUUID } from 'node:crypto';
+import { createServer, type RequestListener } from 'node:http';
+import timers from 'node:timers/promises';
+import { Hook, rejectOpenClients } from './hook.js';
+import { listen, type Relay, startRelay } from './network.js';
+import { type Client, type Config, type Guard, type KeyValue, type Registration, sdk } from './sdk.js';
+import { checked, type Server, type ServerOptions, startServer } from './server.js';
+
+// Taken before a test installs fake timers.
+const sleep = timers.setTimeout;
+const now = performance.now.bind(performance);
+
+/** A global, because a test runner may load this module once for a setup file and again for the tests. */
+const RUNNING = Symbol.for('quorate.sandbox');
+/** After this time a client counts its session as stable, and resets its backoff. */
+const STABLE_SESSION_MS = 3400;
+
+/** The fields of a stub's instance, for selectors and policies. */
+export interface StubOptions {
+  zone?: string | undefined;
+  version?: string | undefined;
+  metadata?: Record<string, string> | undefined;
+}
+
+interface Stub {
+  id: string;
+  resources: { close(): unknown }[];
+  startAgain(): Promise<void>;
+}
+
+/**
+ * Starts a server, and redirects every client that this thread makes from then on to it. Rejects if a client is already
+ * open. While a sandbox runs, resolves to that one. Needs the package `quorate`.
+ */
+export async function startSandbox(options: ServerOptions = {}): Promise<Sandbox> {
+  const given = checked(options);
+  const start = async () => {
+    const server = await startServer({ ...given, flags: ['--push-interval=0', ...given.flags] });
+    const relay = await startRelay(server.endpoint);
+    try {
+      // After the last wait, during which the application may have been imported.
+      rejectOpenClients();
+      return new Sandbox(server, relay, given.timeoutMs);
+    } catch (error) {
+      relay.close();
+      await server.stop();
+      throw error;
+    }
+  };
+  if (!(RUNNING in globalThis)) Reflect.set(globalThis, RUNNING, start());
+  return Reflect.get(globalThis, RUNNING).catch((error: unknown) => {
+    Reflect.deleteProperty(globalThis, RUNNING);
+    throw error;
+  });
+}
+
+/** Each method resolves when all redirected clients have seen its effect, or rejects after `timeoutMs`. */
+export class Sandbox implements AsyncDisposable {
+  timeoutMs: number;
+  readonly #server: Server;
+  readonly #relay: Relay;
+  readonly #hook: Hook;
+  readonly #direct: Client;
+  readonly #stubs = new Map<string, Stub>();
+  #kept = { keys: new Map<string, KeyValue>(), stubs: [] as Stub[], registrations: [] as Registration[] };
+  #cuts = 0;
+
+  /** @internal */
+  constructor(server: Server, relay: Relay, timeoutMs: number) {
+    this.timeoutMs = timeoutMs;
+    this.#server = server;
+    this.#relay = relay;
+    this.#hook = new Hook(server.endpoint, relay.address);
+    this.#direct = this.#hook.directClient();
+  }
+
+  /**
+   * Lists `target` as an instance of `service`, in place of an earlier stub, in each client's namespace. `target` is
+   * `HOST:PORT`, a port on 127.0.0.1, or a request listener such as an Express app, which then runs on a free port.
+   */
+  async stub(service: string, target: string | number | RequestListener, options?: StubOptions): Promise<void> {
+    this.#rejectCut();
+    await this.#removeStub(service);
+    // A new id has a new circuit breaker.
+    const id = `stub-${randomUUID()}`;
+    const listener = typeof target === 'function' ? await listen(createServer(target)) : undefined;
+    const address = listener?.address ?? (typeof target === 'number' ? `127.0.0.1:${target}` : (target as string));
+    const resources: Stub['resources'] = listener ? [listener] : [];
+    try {
+      for (const namespace of this.#hook.namespaces) {
+        const owner = this.#hook.directClient(namespace);
+        resources.push(owner);
+        await owner.register(service, address, { ...options, id });
+      }
+    } catch (error) {
+      await closeAll(resources);
+      throw error;
+    }
+    this.#stubs.set(service, { id, resources, startAgain: () => this.stub(service, target, options) });
+    const action = `list the stub of '${service}', which must match its selector`;
+    await this.#untilEach(action, (client) => lists(client, service, id));
+  }
+
+  /** Makes the application lose the lock, leadership or permits of that name. Waits until it holds one. */
+  async takeAway(name: string): Promise<void> {
+    this.#rejectCut();
+    await this.#until(`the application to hold a lock, leadership or permit named '${name}'`, async () => {
+      const guards = this.#hook.created<Guard>('key').filter((guard) => guard.name === name && !guard.isLost);
+      return (await Promise.all(guards.map((guard) => this.#take(guard)))).includes(true);
+    });
+  }
+
+  /** Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`. */
+  async cut(): Promise<void> {
+    // Each short session doubles a client's pause before the next, up to 30 s.
+    if (++this.#cuts % 5 === 0) await sleep(STABLE_SESSION_MS);
+    this.#relay.isCut = true;
+    this.#relay.disconnect();
+    const clients = this.#hook.clients();
+    // An idle client would notice nothing.
+    const watches = clients.map((client) => client.watch('sandbox'));
+    try {
+      await this.#untilEach('notice the cut', (client) => !clients.includes(client) || isCutOff(client));
+    } finally {
+      await closeAll(watches);
+    }
+  }
+
+  /** Ends a cut. Each client is then `connected`, and its views are `live`. */
+  async restore(): Promise<void> {
+    if (!this.#relay.isCut) return;
+    this.#relay.isCut = false;
+    await this.#untilEach('reconnect', reconnects);
+    const configs = this.#hook.created<Config>('snapshot');
+    await this.#until('each configuration to reconnect', () => !configs.some(isInterrupted));
+  }
+
+  /** Records the keys, stubs and registrations that `reset` keeps. */
+  async checkpoint(): Promise<void> {
+    const keys = await this.#keys();
+    this.#kept = { keys, stubs: [...this.#stubs.values()], registrations: this.#hook.created('deregister') };
+  }
+
+  /** Ends a cut, and returns to the last checkpoint. Guards that were acquired since then are lost. */
+  async reset(): Promise<void> {
+    await this.restore();
+    for (const service of this.#stubs.keys()) await this.#removeStub(service);
+    await this.#resetRegistrations();
+    await this.#resetKeys();
+    for (const stub of this.#kept.stubs) await stub.startAgain();
+  }
+
+  /** The last 64 KiB of the server's log. */
+  log(): string {
+    return this.#server.log();
+  }
+
+  /** Closes the clients, and stops the stubs and the server. Later clients reach no server. */
+  async stop(): Promise<void> {
+    if (this.#direct.connectionState === 'closed') return;
+    Reflect.deleteProperty(globalThis, RUNNING);
+    this.#relay.isCut = false;
+    const stubs = [...this.#stubs.values()].flatMap((stub) => stub.resources);
+    await closeAll([...this.#hook.clients(), ...stubs, this.#direct]);
+    this.#relay.close();
+    await this.#server.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #removeStub(service: string): Promise<void> {
+    const stub = this.#stubs.get(service);
+    if (!stub) return;
+    this.#stubs.delete(service);
+    await closeAll(stub.resources);
+    await this.#awaitRemoval(service, stub.id);
+  }
+
+  #awaitRemoval(service: string, id: string): Promise<void> {
+    return this.#untilEach(`drop ${id} from '${service}'`, (client) => !lists(client, service, id));
+  }
+
+  async #resetRegistrations(): Promise<void> {
+    const kept = this.#kept.registrations;
+    const added = this.#hook.created<Registration>('deregister').filter((each) => !kept.includes(each));
+    // It fails for a closed client, which has deregistered it.
+    await Promise.allSettled(added.map((each) => each.deregister()));
+    for (const { service, id } of added) {
+      // A registration in another namespace, or on another server, can have the same id.
+      const stays = kept.some((each) => each.service === service && each.id === id && each.revision > 0);
+      if (!stays) await this.#awaitRemoval(service, id);
+    }
+  }
+
+  /** Newest first, so that a waiter's key is deleted before its holder's. */
+  async #keys(): Promise<Map<string, KeyValue>> {
+    const { kvs } = await this.#direct.range({ prefix: '', sort: 'create_revision', descending: true });
+    return new Map(kvs.map((kv) => [kv.key.toString('hex'), kv]));
+  }
+
+  async #resetKeys(): Promise<void> {
+    const { Op } = sdk();
+    const keys = await this.#keys();
+    const undo = new Map<Buffer, object>();
+    for (const [name, { key }] of keys) if (!this.#kept.keys.has(name)) undo.set(key, Op.delete(key));
+    for (const [name, { key, value, lease, modRevision }] of this.#kept.keys) {
+      // A leased key belongs to its holder, who may have released it.
+      if (!lease && keys.get(name)?.modRevision !== modRevision) undo.set(key, Op.put(key, value));
+    }
+    const configs = this.#hook.created<Config>('snapshot');
+    const revisions = new Map<Config, number>();
+    for (const [key, op] of undo) {
+      // biome-ignore lint/suspicious/noThenProperty: the branch of a transaction
+      const { revision } = await this.#direct.txn({ then: [op] });
+      for (const config of configs) if (String(key).startsWith(config.prefix)) revisions.set(config, revision);
+    }
+    for (const guard of this.#hook.created<Guard>('key')) {
+      const name = guard.key.toString('hex');
+      if (keys.has(name) && !this.#kept.keys.has(name)) await this.#awaitLoss(guard);
+    }
+    for (const [config, revision] of revisions) {
+      await this.#until(`the configuration ${config.prefix} to be reset`, () => hasReached(config, revision));
+    }
+  }
+
+  /** Resolves to whether the guard was still held. */
+  async #take(guard: Guard): Promise<boolean> {
+    let hasEmitted = false;
+    const listener = () => {
+      hasEmitted = true;
+    };
+    guard.on('lost', listener);
+    const wasHeld = (await this.#direct.delete(guard.key)) > 0;
+    // The event may follow the end of the wait.
+    if (wasHeld && (await this.#awaitLoss(guard))) await this.#until("the event 'lost'", () => hasEmitted);
+    guard.off('lost', listener);
+    return wasHeld;
+  }
+
+  /** Resolves to `false` if the application releases the guard first. */
+  #awaitLoss(guard: Guard): Promise<boolean> {
+    return guard.waitLost({ signal: AbortSignal.timeout(this.timeoutMs) });
+  }
+
+  #rejectCut(): void {
+    if (this.#relay.isCut) {
+      throw new Error('no client can see this change during a cut; make it before cut() or after restore()');
+    }
+  }
+
+  #untilEach(action: string, isDone: (client: Client) => boolean | Promise<boolean>): Promise<void> {
+    const areDone = async () => (await Promise.all(this.#hook.clients().map(isDone))).every(Boolean);
+    return this.#until(`each client to ${action}`, areDone);
+  }
+
+  async #until(event: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
+    const deadline = now() + this.timeoutMs;
+    while (!(await isDone())) {
+      if (now() > deadline) throw new Error(`waited ${this.timeoutMs} ms for ${event}`);
+      await sleep(5);
+    }
+  }
+}
+
+async function closeAll(resources: Stub['resources']): Promise<void> {
+  await Promise.all(resources.map((each) => each.close()));
+}
+
+function lists(client: Client, service: string, id: string): boolean {
+  return client.service(service).view?.instances.some((instance) => instance.id === id) ?? false;
+}
+
+function isCutOff(client: Client): boolean {
+  return client.connectionState === 'disconnected' && !client.metrics().services_live;
+}
+
+async function reconnects(client: Client): Promise<boolean> {
+  // A response ends the client's backoff.
+  await client.connected();
+  const counts = client.metrics();
+  const lacksSession = counts.sessions_opened && counts.sessions_opened === counts.sessions_broken;
+  return !(lacksSession || counts.services_stale || counts.services_unknown);
+}
+
+function isInterrupted({ freshness: { error } }: Config): boolean {
+  return error?.code === 'unavailable' || error?.code === 'timeout';
+}
+
+function hasReached(config: Config, revision: number): boolean {
+  return config.freshness.error?.code === 'closed' || (config.rejection ?? config.snapshot()).revision >= revision;
+}

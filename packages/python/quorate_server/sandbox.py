@@ -1,0 +1,232 @@
+"""A throwaway server that stands in for an application's cluster. Needs the distribution quorate-sdk."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import partial
+from time import monotonic, sleep
+
+from quorate import ClosedError, KeyValue, Op, QuorateTimeoutError, UnavailableError
+from quorate._base import BaseClient
+from quorate._config import _BaseConfig
+from quorate._handles import Fenced, Registered
+
+from . import Server
+from ._hook import Hook, reject_open_clients
+from ._network import Application, Relay, serving, stub_server
+
+__all__ = ["Sandbox"]
+
+#: Seconds after which a client counts its session as stable, and resets its backoff.
+_STABLE_SESSION = 3.4
+
+
+@dataclass
+class _Stub:
+    id: str
+    resources: ExitStack
+    start_again: Callable[[], None]
+
+
+class Sandbox:
+    """Starts a server, and redirects every client that this process makes from now on to it.
+
+    Each method returns when all those clients have seen its effect, or raises `TimeoutError` after `timeout` seconds.
+    `flags` are those of `Server`. Raises `RuntimeError` if a client is already open.
+    """
+
+    def __init__(self, *flags: str, timeout: float = 30) -> None:
+        reject_open_clients()
+        self.timeout = timeout
+        self._resources = ExitStack()
+        self._server = self._resources.enter_context(Server("--push-interval=0", *flags, timeout=timeout))
+        self._relay = Relay(self._server.endpoint)
+        self._hook = Hook(self._server.endpoint, self._resources.enter_context(serving(self._relay)))
+        self._direct = self._resources.enter_context(self._hook.direct_client())
+        self._stubs: dict[str, _Stub] = {}
+        self._cuts = 0
+        self.checkpoint()
+
+    def stub(
+        self,
+        service: str,
+        target: str | int | Application,
+        *,
+        zone: str = "",
+        version: str = "",
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
+        """Lists `target` as an instance of `service`, in place of an earlier stub, in each client's namespace.
+
+        `target` is `HOST:PORT`, a port on 127.0.0.1, or a WSGI application, which then runs on a free port.
+        """
+        self._reject_cut()
+        self._remove_stub(service)
+        # A new id has a new circuit breaker.
+        id = f"stub-{uuid.uuid4()}"
+        with ExitStack() as resources:
+            if callable(target):
+                address = resources.enter_context(serving(stub_server(target)))
+            else:
+                address = f"127.0.0.1:{target}" if isinstance(target, int) else target
+            for namespace in self._hook.namespaces.copy():
+                owner = resources.enter_context(self._hook.direct_client(namespace))
+                listed = owner.register(service, address, id=id, zone=zone, version=version, metadata=metadata)
+                resources.enter_context(listed)
+            again = partial(self.stub, service, target, zone=zone, version=version, metadata=metadata)
+            self._stubs[service] = _Stub(id, resources.pop_all(), again)
+        self._until_each(f"list the stub of {service!r}, which must match its selector", partial(_lists, service, id))
+
+    def take_away(self, name: str) -> None:
+        """Makes this process lose the lock, leadership or permits of that name. Waits until it holds one."""
+        self._reject_cut()
+
+        def take() -> bool:
+            held = [guard.key for guard in self._guards() if getattr(guard, "name", None) == name]
+            taken = {key for key in held if self._direct.delete(key)}
+            self._await_loss(taken)
+            return bool(taken)
+
+        self._until(f"this process to hold a lock, leadership or permit named {name!r}", take)
+
+    def cut(self) -> None:
+        """Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`."""
+        self._cuts += 1
+        # Each short session doubles a client's pause before the next, up to 30 s.
+        if self._cuts % 5 == 0:
+            sleep(_STABLE_SESSION)
+        self._relay.cut()
+        clients = self._hook.clients()
+        with ExitStack() as watches:
+            # An idle client would notice nothing.
+            for client in clients:
+                watches.enter_context(closing(client._core.watch("sandbox", False, 0, False)))
+            self._until_each("notice the cut", lambda client: client not in clients or _is_cut_off(client))
+
+    def restore(self) -> None:
+        """Ends a cut. Each client is then `connected`, and its views are `live`."""
+        if self._relay.is_cut:
+            self._relay.is_cut = False
+            self._until_each("reconnect", _reconnects)
+            configs = self._hook.created(_BaseConfig)
+            self._until("each configuration to reconnect", lambda: not any(map(_is_interrupted, configs)))
+
+    def checkpoint(self) -> None:
+        """Records the keys, stubs and registrations that `reset` keeps."""
+        self._kept_keys = self._keys()
+        self._kept_stubs = list(self._stubs.values())
+        self._kept_registrations = self._hook.created(Registered)
+
+    def reset(self) -> None:
+        """Ends a cut, and returns to the last checkpoint. Guards that were acquired since then are lost."""
+        self.restore()
+        for service in list(self._stubs):
+            self._remove_stub(service)
+        self._reset_registrations()
+        self._reset_keys()
+        for stub in self._kept_stubs:
+            stub.start_again()
+
+    def log(self) -> str:
+        """The last 64 KiB of the server's log."""
+        return self._server.log()
+
+    def stop(self) -> None:
+        """Closes the clients, and stops the stubs and the server. Later clients reach no server."""
+        self._relay.is_cut = False
+        with self._resources:
+            for client in self._hook.clients():
+                client._core.close().wait()
+            for stub in self._stubs.values():
+                stub.resources.close()
+
+    def __enter__(self) -> Sandbox:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.stop()
+
+    def _remove_stub(self, service: str) -> None:
+        if stub := self._stubs.pop(service, None):
+            stub.resources.close()
+            self._await_removal(service, stub.id)
+
+    def _await_removal(self, service: str, id: str) -> None:
+        self._until_each(f"drop {id} from {service!r}", lambda client: not _lists(service, id, client))
+
+    def _reset_registrations(self) -> None:
+        added = set(self._hook.created(Registered)).difference(self._kept_registrations)
+        for each in added:
+            if each._native.is_active():
+                each._registration.deregister().wait()
+        # A registration in another namespace, or on another server, can have the same id.
+        staying = {(kept.service, kept.id) for kept in self._kept_registrations if kept._native.is_active()}
+        for service, id in {(each.service, each.id) for each in added} - staying:
+            self._await_removal(service, id)
+
+    def _keys(self) -> dict[bytes, KeyValue]:
+        """Newest first, so that a waiter's key is deleted before its holder's."""
+        return {kv.key: kv for kv in self._direct.range("", sort="create_revision", descending=True).kvs}
+
+    def _reset_keys(self) -> None:
+        keys = self._keys()
+        undo = {key: Op.delete(key) for key in keys if key not in self._kept_keys}
+        for key, kept in self._kept_keys.items():
+            # A leased key belongs to its holder, who may have released it.
+            if not kept.lease and keys.get(key) != kept:
+                undo[key] = Op.put(key, kept.value)
+        revisions = {key: self._direct.txn(then=[op]).revision for key, op in undo.items()}
+        self._await_loss(set(undo))
+        for config in self._hook.created(_BaseConfig):
+            last = max((at for key, at in revisions.items() if key.startswith(config.prefix.encode())), default=0)
+            self._until(f"the configuration {config.prefix} to be reset", partial(_has_reached, config, last))
+
+    def _guards(self) -> list[Fenced]:
+        # `is_lost` would count this thread as one that works under the guard.
+        return [guard for guard in self._hook.created(Fenced) if guard._native.is_active()]
+
+    def _await_loss(self, keys: set[bytes]) -> None:
+        self._until("the guards to be lost", lambda: not any(guard.key in keys for guard in self._guards()))
+
+    def _reject_cut(self) -> None:
+        if self._relay.is_cut:
+            raise RuntimeError("no client can see this change during a cut; make it before cut() or after restore()")
+
+    def _until_each(self, action: str, is_done: Callable[[BaseClient], bool]) -> None:
+        self._until(f"each client to {action}", lambda: all(map(is_done, self._hook.clients())))
+
+    def _until(self, event: str, is_done: Callable[[], bool]) -> None:
+        deadline = monotonic() + self.timeout
+        while not is_done():
+            if monotonic() > deadline:
+                raise TimeoutError(f"waited {self.timeout} s for {event}")
+            sleep(0.005)
+
+
+def _lists(service: str, id: str, client: BaseClient) -> bool:
+    view = client.service(service).view
+    return view is not None and any(instance.id == id for instance in view.instances)
+
+
+def _is_cut_off(client: BaseClient) -> bool:
+    return client.connection_state == "disconnected" and not client.metrics()["services_live"]
+
+
+def _reconnects(client: BaseClient) -> bool:
+    # A response ends the client's backoff.
+    client._core.connected().wait()
+    counts = client.metrics()
+    lacks_session = 0 < counts["sessions_opened"] == counts["sessions_broken"]
+    return not (lacks_session or counts["services_stale"] or counts["services_unknown"])
+
+
+def _is_interrupted(config: _BaseConfig) -> bool:
+    return isinstance(config.freshness.error, UnavailableError | QuorateTimeoutError)
+
+
+def _has_reached(config: _BaseConfig, revision: int) -> bool:
+    is_closed = isinstance(config.freshness.error, ClosedError)
+    return is_closed or (config.rejection or config.snapshot()).revision >= revision
