@@ -18,6 +18,6 @@ shop-installed: package-binaries-dev $(NODE_MODULES) $(VENV)/created
 	test -x $(SHOP)/venv/bin/pip || $(PYTHON) -m venv $(SHOP)/venv
 	$(SHOP_PYTHON) -m pip install -q -r $(SHOP)/requirements.txt -c tests/constraints.txt
 	$(SHOP_PYTHON) -m pip install -q --force-reinstall --no-deps $(SHOP)/dist/*.whl
-	cd $(SHOP) && rm -rf node_modules/quorate && $(NPM_INSTALL) ./dist/quorate-[0-9]*.tgz
+	cd $(SHOP) && rm -rf node_modules/quorate* && $(NPM_INSTALL) ./dist/quorate-*.tgz
 	cd $(SHOP) && rm -rf c && mkdir c && tar -xf dist/libquorate-*.tar.gz -C c --strip-components=1
 	cd $(SHOP) && $(CC) -Wall -Wextra -Werror -o ledger ledger.c $$(PKG_CONFIG_PATH=$$PWD/c/lib/pkgconfig pkg-config --cflags --libs quorate)

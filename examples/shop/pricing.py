@@ -27,6 +27,17 @@ async def quote(order: Order) -> dict[str, str | int]:
     return order.model_dump() | {"total": prices[order.item] * order.quantity}
 
 
+@api.post("/catalog", status_code=204)
+async def publish_catalog() -> None:
+    """Stores the price list. The lock keeps a slow replica from overwriting a newer list."""
+    try:
+        async with client.lock("publishing-catalog") as guard:
+            prices = (await http.get("http://storefront/prices")).raise_for_status()
+            await guard.put("catalog", prices.content)
+    except quorate.LockLostError:
+        raise HTTPException(409, "another replica has taken over") from None
+
+
 @api.api_route("/echo", methods=["GET", "POST"], include_in_schema=False)
 async def echo(request: Request) -> Response:
     return Response(await request.body() or b"{}", media_type="application/json")

@@ -1,7 +1,7 @@
 // The storefront, in Express: it has the price list, and passes orders on.
 import axios from 'axios';
 import express from 'express';
-import { Client } from 'quorate';
+import { Client, LockLostError } from 'quorate';
 import { createAdapter } from 'quorate/axios';
 import { serve } from 'quorate/express';
 
@@ -17,7 +17,22 @@ app.post('/orders', async (request, response) => {
   response.status(order.status).json(order.data);
 });
 
+// Stores a quote as today's offer. The lock keeps a slow replica from overwriting a newer offer.
+app.post('/offer', async (request, response) => {
+  try {
+    await client.withLock('publishing-offer', async (guard) => {
+      const quote = await http.post('http://pricing/quotes', request.body, { timeout: 30_000 });
+      await guard.put('offer', JSON.stringify(quote.data));
+    });
+    response.sendStatus(204);
+  } catch (error) {
+    if (!(error instanceof LockLostError)) throw error;
+    response.sendStatus(409);
+  }
+});
+
 app.all('/echo', (request, response) => response.json(request.body ?? {}));
 
 const [host, port] = process.env.ADDRESS.split(':');
-await serve(app.listen(port, host), client, 'storefront'); // Quorate
+export const server = app.listen(port, host);
+await serve(server, client, 'storefront'); // Quorate
