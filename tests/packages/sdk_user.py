@@ -3,6 +3,8 @@
 import contextlib
 import os
 import select
+import shutil
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +17,7 @@ import pages  # noqa: E402
 
 PYTHON_README = REPOSITORY / "bindings/python/README.md"
 NODE_README = REPOSITORY / "bindings/node/README.md"
+TESTING_GUIDE = REPOSITORY / "docs/guides/testing.md"
 #: Seconds for one step, on a busy machine.
 TIMEOUT = 120
 
@@ -96,6 +99,25 @@ class User:
         """Saves the block that a page marks with `test: file NAME`."""
         (code,) = (each.code for each in pages.examples(page) if each.directive == "file" and each.argument == name)
         (self.directory / name).write_text(code)
+
+    @contextlib.contextmanager
+    def sandbox_suite(self):
+        """Saves the testing guide's files and the sandbox's tests in `suite`. Yields the variables of a "real"
+        cluster, which is a port that nothing may connect to."""
+        suite = shutil.copytree(Path(__file__).parent / "sandbox", self.directory / "suite", dirs_exist_ok=True)
+        with socket.create_server(("127.0.0.1", 0)) as real:
+            address = f"127.0.0.1:{real.getsockname()[1]}"
+            for each in pages.examples(TESTING_GUIDE):
+                (suite / each.argument).write_text(each.code.replace("127.0.0.1:2379", address))
+            yield {
+                "REAL_CLUSTER": address,
+                "QUORATE_ENDPOINTS": address,
+                "QUORATE_CREDENTIALS": "missing.pem",
+                "QUORATE_NAMESPACE": "shop",
+            }
+            assert not select.select([real], [], [], 0)[0], "a test has contacted the real cluster"
+        assert not (self.directory / "real-cache").exists()
+        assert not self.leftovers()
 
     def check_server_ends_with(self, kill, *command):
         """Runs a program that prints its throwaway server's process ID, and kills it with `kill(pid)`."""

@@ -121,6 +121,18 @@ def test_the_server_ends_with_the_test_run(user, kill):
     user.check_server_ends_with(kill, *node(program))
 
 
+def test_the_sandbox_reaches_clients_that_are_made_at_import(user):
+    with user.sandbox_suite() as variables:
+        user.run("node", "--test", "suite/app.test.mjs", "suite/cases.mjs", **variables)
+
+
+def test_the_sandbox_does_not_start_after_a_client(user):
+    program = "require('quorate-server').startSandbox(); new (require('quorate').Client)()"
+    with user.sandbox_suite() as variables:
+        output = user.run("node", "--eval", program, status=1, QUORATE_ENDPOINTS=variables["REAL_CLUSTER"])
+    assert "client is already open" in output
+
+
 def test_the_packages_have_types(user):
     (user.directory / "typed.mts").write_text("""
         import { Client } from 'quorate';

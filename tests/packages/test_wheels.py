@@ -50,6 +50,18 @@ def test_the_fixtures_give_each_test_an_empty_server(user):
     assert not user.leftovers()
 
 
+def test_the_sandbox_reaches_clients_that_are_made_at_import(user):
+    with user.sandbox_suite() as variables:
+        run_pytest(user, "suite/test_app.py", "suite/cases.py", **variables)
+
+
+def test_the_sandbox_does_not_start_after_a_client(user):
+    program = "import quorate, quorate_server.sandbox as late; client = quorate.Client(); late.Sandbox()"
+    with user.sandbox_suite() as variables:
+        output = user.run("python", "-c", program, status=1, QUORATE_ENDPOINTS=variables["REAL_CLUSTER"])
+    assert "client is already open" in output
+
+
 def test_the_plugin_leaves_other_tests_alone(user):
     (user.directory / "test_other.py").write_text(
         "import sys\n"

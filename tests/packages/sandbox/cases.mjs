@@ -1,0 +1,106 @@
+// A user's suite in the sandbox, which test_npm.py runs. Nothing here waits after a call of the sandbox.
+import assert from 'node:assert/strict';
+import { after, afterEach, beforeEach, test } from 'node:test';
+import { Client } from 'quorate';
+import { startSandbox, startServer } from 'quorate-server';
+
+const sandbox = await startSandbox();
+const REAL = process.env.REAL_CLUSTER;
+const client = new Client(`https://${REAL}`, {
+  backupEndpoints: REAL,
+  tlsCa: 'missing.pem',
+  user: 'shop',
+  passwordFile: 'missing',
+  cacheDir: 'real-cache',
+  staticInstances: { pricing: [{ address: REAL }] },
+});
+const unnamed = new Client();
+const idle = new Client(process.env.QUORATE_ENDPOINTS);
+await client.put('flags/color', 'red');
+const flags = await client.config('flags');
+export const closedFlags = await client.config('flags');
+closedFlags.close();
+await client.register('web', REAL);
+const leadership = await client.election('scheduler', { ttlMs: '10m' }).campaign('me');
+const leaked = [];
+
+const addresses = async (service) => (await client.discover(service)).instances.map(({ address }) => address);
+
+beforeEach(() => sandbox.checkpoint());
+afterEach(() => sandbox.reset());
+after(() => sandbox.stop());
+
+test('every client sees a cut and its end, also under fake timers', async (t) => {
+  t.mock.timers.enable();
+  await client.discover('web');
+  for (const [change, ...states] of [
+    ['cut', 'disconnected', 'stale'],
+    ['restore', 'connected', 'live'],
+  ]) {
+    await sandbox[change]();
+    for (const each of [client, unnamed, idle]) {
+      assert.deepEqual([each.connectionState, client.service('web').view.freshness.state], states);
+    }
+  }
+  assert.equal(flags.freshness.state, 'live');
+});
+
+for (const endsCut of [false, true, false]) {
+  test('a test gets the state of the import', async () => {
+    assert.deepEqual([...flags.snapshot()].map(String), ['color,red']);
+    assert.deepEqual(await Promise.all(['web', 'pricing', 'leaked'].map(addresses)), [[REAL], [], []]);
+    assert.ok(leaked.every((guard) => guard.isLost) && !leadership.isLost);
+
+    leaked.push(await client.tryLock('ledger'));
+    await client.put('flags/color', 'blue');
+    await client.put('flags/size', '9');
+    await client.register('leaked', REAL);
+    await sandbox.stub('pricing', REAL);
+    if (!endsCut) return;
+    await sandbox.cut();
+    await assert.rejects(sandbox.takeAway('ledger'), /during a cut/);
+  });
+}
+
+test('a stub replaces the last in each namespace', async () => {
+  for (const port of [1, 2]) {
+    await sandbox.stub('pricing', port);
+    for (const [namespace, each] of Object.entries({ default: client, shop: unnamed })) {
+      const { view } = each.service('pricing');
+      assert.deepEqual([view.namespace, view.instances.length], [namespace, 1]);
+      assert.equal(each.pick('pricing').address, `127.0.0.1:${port}`);
+    }
+  }
+});
+
+test('each kind of guard is taken away', async (t) => {
+  for (const guard of [
+    await client.lock('lock'),
+    await client.lock('reader', { shared: true }),
+    await client.semaphore('permit', 2),
+    await client.election('leader').campaign('me'),
+  ]) {
+    const onLost = t.mock.fn();
+    const { signal } = guard.on('lost', onLost);
+    assert.ok(!signal.aborted);
+    await sandbox.takeAway(guard.name);
+    assert.deepEqual([guard.isLost, signal.aborted, onLost.mock.callCount()], [true, true, 1]);
+  }
+});
+
+test('a guard that nobody holds is an error', async () => {
+  await (await client.lock('released')).unlock();
+  const { timeoutMs } = sandbox;
+  sandbox.timeoutMs = 1;
+  await assert.rejects(sandbox.takeAway('released'), /named 'released'/);
+  sandbox.timeoutMs = timeoutMs;
+});
+
+test('a throwaway server stays separate', async () => {
+  const server = await startServer();
+  const other = new Client(server.endpoint);
+  assert.equal(await other.get('flags/color'), null);
+  await other.register('web', REAL);
+  await other.close();
+  await server.stop();
+});

@@ -1,0 +1,111 @@
+"""A user's suite in the sandbox, which test_wheels.py runs. Nothing here waits after a call of the sandbox."""
+
+import asyncio
+import os
+
+import pytest
+import quorate
+
+REAL = os.environ["REAL_CLUSTER"]
+client = quorate.Client(
+    f"https://{REAL}",
+    backup_endpoints=REAL,
+    tls_ca="missing.pem",
+    user="shop",
+    password_file="missing",
+    cache_dir="real-cache",
+    static_instances={"pricing": [quorate.Instance(REAL)]},
+)
+async_client = quorate.AsyncClient()
+idle = quorate.Client(REAL)
+client.put("flags/color", "red")
+flags = client.config("flags")
+closed_flags = client.config("flags")
+closed_flags.close()
+queue = client.queue("jobs")
+registration = client.register("web", REAL)
+leadership = client.election("scheduler", ttl=600).campaign("me")
+leaked = []
+
+
+def addresses(service):
+    return [instance.address for instance in client.discover(service).instances]
+
+
+def test_every_client_sees_a_cut_and_its_end(quorate_sandbox):
+    client.discover("web")
+    for change, *states in (
+        (quorate_sandbox.cut, "disconnected", "stale"),
+        (quorate_sandbox.restore, "connected", "live"),
+    ):
+        change()
+        for each in (client, async_client, idle):
+            assert [each.connection_state, client.service("web").view.freshness.state] == states
+    assert flags.freshness.state == "live"
+
+
+@pytest.mark.parametrize("ends_cut", [False, True, False])
+def test_a_test_gets_the_state_of_the_import(quorate_sandbox, ends_cut):
+    assert dict(flags.snapshot()) == {"color": b"red"}
+    assert (addresses("web"), addresses("pricing"), addresses("leaked")) == ([REAL], [], [])
+    assert all(guard.is_lost for guard in leaked) and not leadership.is_lost
+    queue.put("first")
+    with queue.claim(timeout=0) as claim:
+        assert claim.value == b"first"
+
+    queue.put("left over")
+    leaked.append(client.try_lock("ledger"))
+    client.put("flags/color", "blue")
+    client.put("flags/size", "9")
+    client.register("leaked", REAL, keep=True)
+    quorate_sandbox.stub("pricing", REAL)
+    if ends_cut:
+        quorate_sandbox.cut()
+        with pytest.raises(RuntimeError, match="during a cut"):
+            quorate_sandbox.take_away("ledger")
+
+
+def test_a_stub_replaces_the_last_in_each_namespace(quorate_sandbox):
+    for port in (1, 2):
+        quorate_sandbox.stub("pricing", port)
+        for each, namespace in ((client, "default"), (async_client, "shop")):
+            view = each.service("pricing").view
+            assert (view.namespace, len(view.instances)) == (namespace, 1)
+            with each.pick("pricing") as pick:
+                assert pick.address == f"127.0.0.1:{port}"
+
+
+def test_each_kind_of_guard_is_taken_away(quorate_sandbox):
+    for guard in (
+        client.try_lock("lock"),
+        client.try_lock("reader", shared=True),
+        client.semaphore("permit", 2).acquire(),
+        client.election("leader").campaign("me"),
+    ):
+        assert not guard.is_lost
+        quorate_sandbox.take_away(guard.name)
+        assert guard.is_lost and guard.lost.is_set()
+
+
+def test_an_async_leader_is_cancelled_and_leads_again(quorate_sandbox):
+    turns = []
+
+    async def lead(leadership):
+        turns.append(leadership.token)
+        if len(turns) == 1:
+            quorate_sandbox.take_away("billing")
+            await asyncio.Event().wait()
+
+    asyncio.run(async_client.election("billing").run(lead))
+    assert len(turns) == 2
+
+
+def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
+    monkeypatch.setattr(quorate_sandbox, "timeout", 0)
+    with pytest.raises(TimeoutError, match="named 'typo'"):
+        quorate_sandbox.take_away("typo")
+
+
+def test_a_throwaway_server_stays_separate(quorate_client):
+    assert quorate_client.get("flags/color") is None
+    quorate_client.register("web", REAL, keep=True)
