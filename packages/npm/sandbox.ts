@@ -13,8 +13,6 @@ const now = performance.now.bind(performance);
 
 /** A global, because a test runner may load this module once for a setup file and again for the tests. */
 const RUNNING = Symbol.for('quorate.sandbox');
-/** After this time a client counts its session as stable, and resets its backoff. */
-const STABLE_SESSION_MS = 3400;
 
 /** The fields of a stub's instance, for selectors and policies. */
 export interface StubOptions {
@@ -64,7 +62,6 @@ export class Sandbox implements AsyncDisposable {
   readonly #direct: Client;
   readonly #stubs = new Map<string, Stub>();
   #kept = { keys: new Map<string, KeyValue>(), stubs: [] as Stub[], registrations: [] as Registration[] };
-  #cuts = 0;
 
   /** @internal */
   constructor(server: Server, relay: Relay, timeoutMs: number) {
@@ -113,8 +110,6 @@ export class Sandbox implements AsyncDisposable {
 
   /** Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`. */
   async cut(): Promise<void> {
-    // Each short session doubles a client's pause before the next, up to 30 s.
-    if (++this.#cuts % 5 === 0) await sleep(STABLE_SESSION_MS);
     this.#relay.isCut = true;
     this.#relay.disconnect();
     const clients = this.#hook.clients();

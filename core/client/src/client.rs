@@ -185,7 +185,9 @@ impl Client {
                 _ => Ok(()),
             }
         })
-        .await
+        .await?;
+        self.inner.session.reset_backoff();
+        Ok(())
     }
 
     /// Whether a server is reachable, from memory. A client that holds and watches nothing learns of an outage at its

@@ -20,9 +20,6 @@ from ._network import Application, Relay, serving, stub_server
 
 __all__ = ["Sandbox"]
 
-#: Seconds after which a client counts its session as stable, and resets its backoff.
-_STABLE_SESSION = 3.4
-
 
 @dataclass
 class _Stub:
@@ -47,7 +44,6 @@ class Sandbox:
         self._hook = Hook(self._server.endpoint, self._resources.enter_context(serving(self._relay)))
         self._direct = self._resources.enter_context(self._hook.direct_client())
         self._stubs: dict[str, _Stub] = {}
-        self._cuts = 0
         self.checkpoint()
 
     def stub(
@@ -94,10 +90,6 @@ class Sandbox:
 
     def cut(self) -> None:
         """Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`."""
-        self._cuts += 1
-        # Each short session doubles a client's pause before the next, up to 30 s.
-        if self._cuts % 5 == 0:
-            sleep(_STABLE_SESSION)
         self._relay.cut()
         clients = self._hook.clients()
         with ExitStack() as watches:

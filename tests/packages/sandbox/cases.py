@@ -109,3 +109,13 @@ def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
 def test_a_throwaway_server_stays_separate(quorate_client):
     assert quorate_client.get("flags/color") is None
     quorate_client.register("web", REAL, keep=True)
+
+
+def test_restoring_does_not_get_slower_with_each_cut(quorate_sandbox, monkeypatch):
+    """A backoff that kept doubling would reach 30 s."""
+    monkeypatch.setattr(quorate_sandbox, "timeout", 10)
+    quorate_sandbox.stub("pricing", 1)
+    for _ in range(12):
+        quorate_sandbox.cut()
+        quorate_sandbox.restore()
+    assert client.discover("pricing").freshness.state == "live"

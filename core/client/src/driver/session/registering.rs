@@ -114,6 +114,11 @@ impl SessionDriver {
         self.shared.wake.notify_one();
     }
 
+    /// After the next break, the session reconnects as promptly as after the first.
+    pub(crate) fn reset_backoff(&self) {
+        self.shared.core.lock().engine.primary.reset_backoff();
+    }
+
     /// Ends a registration without waiting.
     pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
         let mut core = self.shared.core.lock();

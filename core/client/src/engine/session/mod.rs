@@ -423,6 +423,11 @@ impl Session {
         self.outputs.push(Output::Connect);
     }
 
+    /// Forgets the sessions that broke soon after they opened.
+    pub(crate) fn reset_backoff(&mut self) {
+        self.flapping.reset();
+    }
+
     /// Leaves the stream and decides when to come back.
     fn part(&mut self, now: Instant, parting: Parting, why: &str) {
         let lasted = matches!(&self.phase, Phase::Live(live) if live.lasted(now));
