@@ -83,6 +83,8 @@ def application(framework: str, service: str) -> Iterator[Callable[[], float]]:
         return (float(get("/cpu")) - began) / (REQUESTS + 1)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
+        # gunicorn does not set this on a socket that it inherits.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         fd, address = listener.fileno(), f"127.0.0.1:{listener.getsockname()[1]}"
         with (
             python(__file__, framework, str(fd), address, service, pass_fds=[fd]),
