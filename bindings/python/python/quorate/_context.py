@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
@@ -28,8 +28,10 @@ class Refusals:
     seen: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class CallContext:
+    """Shared between tasks, so never changed. A frozen class would be slow to create for each request."""
+
     baggage: str = ""
     labels: Labels = field(default_factory=dict)
     #: The trace headers of the request that is being served.
@@ -77,28 +79,39 @@ def call_context(
         yield
 
 
-def enter(context: CallContext) -> ExitStack:
-    """Replaces the current context, and OpenTelemetry's baggage, until the result is closed."""
-    undo = ExitStack()
-    if "opentelemetry.baggage" in sys.modules and (context.baggage or _opentelemetry_entries()):
-        from opentelemetry import baggage
-        from opentelemetry.baggage.propagation import W3CBaggagePropagator
-        from opentelemetry.context import attach, detach
+class enter:
+    """Replaces the current context, and OpenTelemetry's baggage, in a ``with`` block."""
 
-        undo.callback(detach, attach(W3CBaggagePropagator().extract({BAGGAGE: context.baggage}, baggage.clear())))
-    undo.callback(_current.reset, _current.set(replace(context, copied=_opentelemetry_entries())))
-    return undo
+    __slots__ = ("_attached", "_context", "_token")
+
+    def __init__(self, context: CallContext) -> None:
+        self._context = context
+
+    def __enter__(self) -> None:
+        context, self._attached = self._context, None
+        if "opentelemetry.baggage" in sys.modules and (context.baggage or context.copied or _opentelemetry_entries()):
+            from opentelemetry import baggage
+            from opentelemetry.baggage.propagation import W3CBaggagePropagator
+            from opentelemetry.context import attach
+
+            self._attached = attach(W3CBaggagePropagator().extract({BAGGAGE: context.baggage}, baggage.clear()))
+            context = replace(context, copied=dict(baggage.get_all()))
+        self._token = _current.set(context)
+
+    def __exit__(self, *_: object) -> None:
+        if self._attached is not None:
+            sys.modules["opentelemetry.context"].detach(self._attached)
+        _current.reset(self._token)
 
 
 def opentelemetry_baggage(known: Mapping[str, object]) -> str:
     """The entries of OpenTelemetry's baggage that are not in ``known``, as header text."""
-    entries = _opentelemetry_entries().items()
-    return ",".join(
-        f"{quote(key, safe='')}={quote(str(value), safe='')}" for key, value in entries if known.get(key) != value
-    )
+    if not (entries := _opentelemetry_entries()):
+        return ""
+    newer = ((key, str(value)) for key, value in entries.items() if known.get(key) != value)
+    return ",".join(f"{quote(key, safe='')}={quote(value, safe='')}" for key, value in newer)
 
 
 def _opentelemetry_entries() -> Mapping[str, object]:
     # A program that has not imported the module has no entries, and need not pay for the import.
-    get_all = getattr(sys.modules.get("opentelemetry.baggage"), "get_all", dict)
-    return dict(get_all())
+    return getattr(sys.modules.get("opentelemetry.baggage"), "get_all", dict)()

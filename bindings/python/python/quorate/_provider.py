@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import ssl
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import Enum
 from http import HTTPStatus
-from typing import Any, Generic, TypeVar
-from urllib.parse import quote, unquote
+from typing import Generic, TypeVar
+from urllib.parse import unquote
 
 from quorate import _quorate
 from quorate._base import BaseClient
@@ -21,6 +21,7 @@ from quorate._values import Labels
 
 #: The request headers that the middleware rewrites.
 HEADERS = (BAGGAGE, CALLER, *TRACE_HEADERS)
+_UNSAFE_IN_PATH = re.compile(rb"[^\w.~/:@!$&'()*+,;=-]")
 
 Request = TypeVar("Request")
 
@@ -35,38 +36,30 @@ class Hidden(Enum):
 Certificate = bytes | Hidden | None
 
 
-@dataclass(frozen=True, slots=True)
-class Received:
-    #: ``HEADERS`` as the application is to see them: with the established caller, and the lane in force.
-    headers: dict[str, str]
-    #: For the calls that the request causes.
-    context: CallContext
-    #: Arguments of ``admit``.
-    call: dict[str, Any]
-
-
 class Provider(Generic[Request]):
     """The options of a middleware."""
 
     def __init__(
         self,
         service: str,
+        client: Callable[[Request], BaseClient],
+        header: Callable[[Request, str], str],
         labels: Callable[[Request], Labels] | None,
         lane: str | Callable[[Request], str | None] | None,
         entry: bool,
         trust_caller_header: bool | None,
         exempt: str | Iterable[str],
     ) -> None:
+        """``header``: returns ``""`` for an absent one."""
         self.service = service
-        self._labels = labels
+        self._client = client
+        self._header = header
+        self.labels = labels
         self._lane = lane
         self._entry = entry
         self._trust_caller_header = trust_caller_header
         self._has_warned = False
         self.exempt = frozenset([exempt] if isinstance(exempt, str) else exempt)
-
-    def labels(self, request: Request) -> Labels | None:
-        return self._labels(request) if self._labels else None
 
     def waiting(self, client: BaseClient) -> _quorate.Operation[None] | None:
         """The wait for the policy, unless it is known."""
@@ -74,34 +67,38 @@ class Provider(Generic[Request]):
         return None if known else client._core.policy_known(self.service)
 
     def receive(
-        self,
-        client: Callable[[], BaseClient],
-        request: Request,
-        header: Callable[[str], str],
-        certificate: Certificate,
-    ) -> Received:
-        """``header``: returns ``""`` for an absent one."""
-        core, names = None, None
-        # An exempt request needs no client.
-        with suppress(Exception):
-            core = client()._core
+        self, client: BaseClient | None, request: Request, headers: dict[str, str], certificate: Certificate
+    ) -> tuple[CallContext, str, bool, Labels]:
+        """Returns the context for the calls that the request causes, and ``admit``'s caller, verified and headers.
+
+        ``headers``: the request's ``HEADERS``, which get the established caller and the lane in force. The application
+        is to see those that are not empty."""
+        core: _quorate.Core | None
+        try:
+            core = (client or self._client(request))._core
             names = core.incoming_headers(self.service)
-        named = {name: _quorate.header_text(header(name)) for name in names or ()}
-        headers = {name: header(name) for name in HEADERS}
-        caller, verified, propagated = _quorate.receive(
+        except Exception:
+            # An exempt request needs no client.
+            core = names = None
+        named = {name: _quorate.header_text(self._header(request, name)) for name in names} if names else {}
+        claimed = headers.get(CALLER, "")
+        headers[CALLER], verified, propagated = _quorate.receive(
             core,
             self.service,
-            headers[CALLER],
+            claimed,
             named,
             certificate if isinstance(certificate, bytes) else None,
-            bool(headers[CALLER]) and self._trusts_header(certificate),
+            bool(claimed) and self._trusts_header(certificate),
         )
+        baggage = headers.get(BAGGAGE, "")
         lane = self._lane(request) if callable(self._lane) else self._lane
         if lane is not None or self._entry:
-            headers[BAGGAGE] = _quorate.with_lane(headers[BAGGAGE], lane)
-        headers = {name: value for name, value in {**headers, CALLER: caller}.items() if value}
-        call = {"caller": caller, "verified": verified, "headers": named}
-        return Received(headers, _context_of(headers, dict(propagated)), call)
+            baggage = headers[BAGGAGE] = _quorate.with_lane(baggage, lane)
+        if (outer := opentelemetry_baggage({})) or baggage:
+            # An instrumentation around the middleware has read the original header, so its lane does not count.
+            baggage = _quorate.merge_baggage(baggage, _quorate.with_lane(outer, None))
+        trace = {name: headers[name] for name in TRACE_HEADERS if headers.get(name) and headers[name].isascii()}
+        return CallContext(baggage, {}, trace, dict(propagated), {}, Refusals()), headers[CALLER], verified, named
 
     def _trusts_header(self, certificate: Certificate) -> bool:
         if self._entry or self._trust_caller_header is not None:
@@ -116,14 +113,6 @@ class Provider(Generic[Request]):
         return certificate is None
 
 
-def _context_of(headers: Mapping[str, str], propagated: Mapping[str, str]) -> CallContext:
-    # An instrumentation around the middleware has read the original header, so its lane does not count.
-    outer = _quorate.with_lane(opentelemetry_baggage({}), None)
-    trace = {name: headers[name] for name in TRACE_HEADERS if name in headers and headers[name].isascii()}
-    baggage = _quorate.merge_baggage(headers.get(BAGGAGE, ""), outer)
-    return CallContext(baggage, trace=trace, propagated=propagated, refusals=Refusals())
-
-
 def was_refused(context: CallContext) -> bool:
     return context.refusals is not None and context.refusals.seen
 
@@ -136,7 +125,7 @@ def marks(status: int, names: Iterable[str]) -> list[tuple[str, str]]:
 
 def encoded_path(path: bytes) -> str:
     """The path that the application routes on, in one spelling, so that ``/%61`` does not evade a limit on ``/a``."""
-    return quote(path, safe="/:@!$&'()*+,;=")
+    return _UNSAFE_IN_PATH.sub(lambda unsafe: b"%%%02X" % ord(unsafe[0]), path).decode()
 
 
 def certificate_of(connection: ssl.SSLSocket | ssl.SSLObject) -> bytes | None:

@@ -10,7 +10,6 @@ baggage and trace context for the calls that the application makes through the H
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from typing import Any
 
 from quorate import _context, _loop, _provider
@@ -29,7 +28,8 @@ from quorate._values import Labels
 
 __all__ = ["Middleware", "register"]
 
-_NAMES = {name.encode() for name in _provider.HEADERS}
+_NAMES = {name.encode(): name for name in _provider.HEADERS}
+_BODY = ("http.response.body", "http.response.pathsend")
 
 
 def register(app: Any, client: Client | AsyncClient, service: str, address: str | int, **options: Any) -> Registered:
@@ -59,7 +59,9 @@ class Middleware:
         ``quorate.wsgi.Middleware``; their functions get the request's scope."""
         self._app = app
         self._client = client
-        self._provider = _provider.Provider(service, labels, lane, entry, trust_caller_header, exempt)
+        self._provider = _provider.Provider(
+            service, self._client_of, _header, labels, lane, entry, trust_caller_header, exempt
+        )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
@@ -71,29 +73,36 @@ class Middleware:
                 await _loop.run(waiting)
         except QuorateError as error:
             return await _reject(scope, send, _provider.rejection(error))
-        received = provider.receive(
-            lambda: client or self._client_of(scope), scope, partial(_header, scope), _certificate(scope, receive)
-        )
+        own: dict[str, str] = {}
+        others = []
+        for header in scope["headers"]:
+            if name := _NAMES.get(header[0]):
+                value = header[1].decode("latin-1")
+                own[name] = f"{own[name]},{value}" if name in own else value
+            else:
+                others.append(header)
+        context, caller, verified, named = provider.receive(client, scope, own, _certificate(scope, receive))
         # In place, because the middleware around this one reads what the router adds to the scope.
-        scope["headers"] = [header for header in scope["headers"] if header[0] not in _NAMES] + _encoded(
-            received.headers.items()
-        )
-        marking = _marking(received.context, send)
-        with _context.enter(received.context):
+        scope["headers"] = others + _encoded(own.items())
+        with _context.enter(context):
             if client is None:
-                return await self._app(scope, receive, marking)
+                return await self._app(scope, receive, _responding(send, context, None))
             try:
                 admission = await client.admit(
                     provider.service,
+                    caller=caller,
                     method=scope.get("method", "GET"),
                     path=_provider.encoded_path(path.encode(errors="replace")),
-                    labels=provider.labels(scope),
-                    **received.call,
+                    labels=provider.labels(scope) if provider.labels else None,
+                    headers=named or None,
+                    verified=verified,
                 )
             except QuorateError as error:
                 return await _reject(scope, send, _provider.rejection(error))
-            with admission:
-                await self._app(scope, receive, _releasing(admission, marking))
+            try:
+                await self._app(scope, receive, _responding(send, context, admission))
+            finally:
+                admission.release()
 
     def _client_of(self, scope: Scope) -> AsyncClient:
         client = self._client or scope.get("state", {}).get("quorate")
@@ -102,28 +111,19 @@ class Middleware:
         return client() if callable(client) else client
 
 
-def _marking(context: _context.CallContext, send: Send) -> Send:
-    """Marks a response that passes a refusal on."""
+def _responding(send: Send, context: _context.CallContext, admission: Admission | None) -> Send:
+    """Marks a response that passes a refusal on, and releases the admission at its end, before any background task."""
 
-    async def marking(message: Message) -> None:
+    async def responding(message: Message) -> None:
         if _provider.was_refused(context) and message["type"].endswith("http.response.start"):
             headers = list(message.get("headers", ()))
             marks = _provider.marks(message["status"], (name.decode("latin-1") for name, _ in headers))
             message = {**message, "headers": headers + _encoded(marks)}
         await send(message)
-
-    return marking
-
-
-def _releasing(admission: Admission, send: Send) -> Send:
-    """Releases an admission at the end of the response, before any background task."""
-
-    async def releasing(message: Message) -> None:
-        await send(message)
-        if message["type"] in ("http.response.body", "http.response.pathsend") and not message.get("more_body"):
+        if admission and message["type"] in _BODY and not message.get("more_body"):
             admission.release()
 
-    return releasing
+    return responding
 
 
 def _path(scope: Scope) -> str:
@@ -140,7 +140,7 @@ def _header(scope: Scope, name: str) -> str:
 
 
 def _encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
-    return [(name.encode(), value.encode("latin-1", "replace")) for name, value in headers]
+    return [(name.encode(), value.encode("latin-1", "replace")) for name, value in headers if value]
 
 
 def _certificate(scope: Scope, receive: Receive) -> _provider.Certificate:

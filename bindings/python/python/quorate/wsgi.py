@@ -10,13 +10,15 @@ baggage and trace context for the calls that the application makes through the H
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from typing import Any, TypeVar
 
 from quorate import _context, _draining, _provider, _serving
 from quorate._errors import QuorateError
 from quorate._listing import Listing, Wrapper
+from quorate._quorate import Admission
 from quorate._sync import Client
 from quorate._values import Labels
 
@@ -83,55 +85,57 @@ class Middleware:
         """
         self._app = app
         self._client = client
-        self._provider = _provider.Provider(service, labels, lane, entry, trust_caller_header, exempt)
+        self._provider = _provider.Provider(
+            service, self._client_of, _header, labels, lane, entry, trust_caller_header, exempt
+        )
 
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
-        with ExitStack() as request:
-            try:
-                admitted = self._admit(environ, request)
-            except QuorateError as error:
-                rejection = _provider.rejection(error)
-                start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
-                return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
-            context = _RequestContext(admitted)
-            body = context.run(self._app, environ, _marking(admitted, start_response))
-            if hasattr(body, "close"):
-                request.callback(context.run, body.close)
-            close = request.pop_all().close
+        try:
+            context, admission = self._admit(environ)
+        except QuorateError as error:
+            rejection = _provider.rejection(error)
+            start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
+            return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
+        response = _Response(context, admission)
+        try:
+            body = response.start(self._app, environ, _marking(context, start_response))
+        except BaseException:
+            response.close()
+            raise
         # The server uses sendfile only if it gets its own file wrapper back.
         if type(body) is environ.get("wsgi.file_wrapper"):
             with suppress(AttributeError):
-                body.close = close  # type: ignore[attr-defined]
+                body.close = response.close  # type: ignore[attr-defined]
                 return body
-        return _Body(body, context, close)
+        response.body = body
+        return response
 
-    def _admit(self, environ: Environ, request: ExitStack) -> _context.CallContext:
+    def _admit(self, environ: Environ) -> tuple[_context.CallContext, Admission | None]:
         provider = self._provider
         path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
-        client = None if path in provider.exempt else self._current_client()
+        client = None if path in provider.exempt else self._client_of(environ)
         if client and (waiting := provider.waiting(client)):
             waiting.wait()
-        received = provider.receive(
-            lambda: client or self._current_client(),
-            environ,
-            lambda name: environ.get(_key(name), ""),
-            _certificate(environ),
+        own = {name: environ[key] for name, key in _KEYS.items() if key in environ}
+        context, caller, verified, named = provider.receive(client, environ, own, _certificate(environ))
+        for name, value in own.items():
+            if value:
+                environ[_KEYS[name]] = value
+            else:
+                environ.pop(_KEYS[name], None)
+        if not client:
+            return context, None
+        return context, client.admit(
+            provider.service,
+            caller=caller,
+            method=environ["REQUEST_METHOD"],
+            path=_provider.encoded_path(path.encode("latin-1", "replace")),
+            labels=provider.labels(environ) if provider.labels else None,
+            headers=named or None,
+            verified=verified,
         )
-        for name in _provider.HEADERS:
-            environ.pop(_key(name), None)
-        environ.update({_key(name): value for name, value in received.headers.items()})
-        if client:
-            admission = client.admit(
-                provider.service,
-                method=environ["REQUEST_METHOD"],
-                path=_provider.encoded_path(path.encode("latin-1", "replace")),
-                labels=provider.labels(environ),
-                **received.call,
-            )
-            request.enter_context(admission)
-        return received.context
 
-    def _current_client(self) -> Client:
+    def _client_of(self, _: Environ) -> Client:
         return self._client() if callable(self._client) else self._client
 
 
@@ -151,32 +155,52 @@ def _key(header: str) -> str:
     return key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
 
 
-class _RequestContext:
+_KEYS = {name: _key(name) for name in _provider.HEADERS}
+
+
+def _header(environ: Environ, name: str) -> str:
+    return str(environ.get(_key(name), ""))
+
+
+class _Response:
     """The server reads the body after the application has returned, so the context is entered for each step.
 
     A copy of the thread's whole context would also separate Flask's variables, which its test client relies on."""
 
-    def __init__(self, context: _context.CallContext) -> None:
-        self._context = context
+    body: Iterable[bytes]
 
-    def run(self, step: Callable[..., T], *arguments: Any) -> T:
+    def __init__(self, context: _context.CallContext, admission: Admission | None) -> None:
+        self._context = context
+        self._admission = admission
+        self._close: Callable[[], object] | None = None
+
+    def start(self, app: Application, environ: Environ, start_response: Any) -> Iterable[bytes]:
+        body = self._run(app, environ, start_response)
+        self._close = getattr(body, "close", None)
+        return body
+
+    def __iter__(self) -> Iterator[bytes]:
+        # `chain` calls the body's `__iter__` within the first step.
+        parts = chain(self.body)
+        while (part := self._run(next, parts, None)) is not None:
+            yield part
+
+    def close(self) -> None:
+        close, self._close = self._close, None
+        try:
+            if close:
+                self._run(close)
+        finally:
+            if self._admission:
+                self._admission.release()
+
+    def _run(self, step: Callable[..., T], *arguments: Any) -> T:
         with _context.enter(self._context):
             result = step(*arguments)
             # A generator may yield inside a `call_context` block.
-            self._context = replace(_context.current(), baggage=_context.current_baggage())
+            context, baggage = _context.current(), _context.current_baggage()
+            self._context = context if baggage == context.baggage else replace(context, baggage=baggage)
             return result
-
-
-class _Body:
-    def __init__(self, body: Iterable[bytes], context: _RequestContext, close: Callable[[], None]) -> None:
-        self._body = body
-        self._context = context
-        self.close = close
-
-    def __iter__(self) -> Iterator[bytes]:
-        parts = self._context.run(iter, self._body)
-        while (part := self._context.run(next, parts, None)) is not None:
-            yield part
 
 
 def _certificate(environ: Environ) -> _provider.Certificate:
