@@ -37,6 +37,9 @@ class Deadline:
         return self.at is not None and time.monotonic() + _RESOLUTION >= self.at
 
 
+NEVER = Deadline(None)
+
+
 def send_until(deadline: Deadline, parts: Iterable[bytes], error: Callable[[], Exception]) -> Iterator[bytes]:
     """The parts of a request's body, in pieces; raises ``error()`` once the deadline has passed."""
     if deadline.at is None:

@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
 
 from quorate import _context, _http, _loop, _quorate
 from quorate._async import AsyncClient
@@ -19,7 +18,7 @@ from quorate._sync import Client
 from quorate._values import Labels, Outcome
 
 try:
-    from quorate._tracing import ClientSpan
+    from quorate._tracing import ClientSpan, is_idle
 except ImportError:
     _CAN_TRACE = False
 else:
@@ -27,6 +26,8 @@ else:
 
 #: The messages of the modules ``socket`` and ``ssl``.
 _SOCKET_TIMEOUT = re.compile(r"timed out|.*The (handshake|read|write) operation timed out")
+_CONTEXT_HEADERS = (_context.BAGGAGE, *_context.TRACE_HEADERS)
+_NO_SPAN = nullcontext()
 
 
 class Options(NamedTuple):
@@ -42,8 +43,10 @@ class Request(NamedTuple):
     #: The library's object, for the ``labels`` function.
     original: object
     method: str
-    url: str
-    #: With case-insensitive names.
+    #: The library's object, which only a span needs as text.
+    url: object
+    path: str
+    #: By lower-case name.
     headers: Mapping[str, str]
     #: The encoding in which the library sends the headers.
     encoding: str
@@ -70,7 +73,8 @@ class Exchange:
     def begin(self, client: Client, host: str, timeout: float | None) -> Attempt:
         """Finds the service that ``host`` names, and returns the first attempt. Raises ``QuorateError``."""
         handle = client.service(host)
-        self._prepare(client, handle._match_host() or handle._find_host(timeout).wait())
+        service = handle._match_host() or handle._find_host(timeout).wait()
+        self._prepare(client, service, handle if service == host else client.service(service))
         while (attempt := self._attempt(self._attempts.first())) is None:
             client.discover(self._service, timeout=timeout)
         return attempt
@@ -79,27 +83,31 @@ class Exchange:
         """As ``begin``."""
         handle = client.service(host)
         service: str = handle._match_host() or ""
-        self._prepare(client, service or await _loop.run(handle._find_host(timeout)))
+        service = service or await _loop.run(handle._find_host(timeout))
+        self._prepare(client, service, handle if service == host else client.service(service))
         while (attempt := self._attempt(self._attempts.first())) is None:
             await client.discover(self._service, timeout=timeout)
         return attempt
 
-    def _prepare(self, client: BaseClient, service: str) -> None:
+    def _prepare(self, client: BaseClient, service: str, handle: _quorate.Service) -> None:
         self._service = service
         options, request, headers = self._options, self._request, self._request.headers
         context = _context.current()
         own, inherited = headers.get(_context.BAGGAGE, ""), _context.current_baggage()
         baggage = _quorate.merge_baggage(own, inherited) if inherited else own
-        self._own = {name: headers[name] for name in (_context.BAGGAGE, *_context.TRACE_HEADERS) if name in headers}
+        self._own = {name: headers[name] for name in _CONTEXT_HEADERS if name in headers}
         self._trace = {} if "traceparent" in self._own else context.trace
-        propagated = {name: value for name, value in context.propagated.items() if name not in headers}
-        added = {**propagated, _context.BAGGAGE: inherited and baggage, _context.CALLER: client.caller}
-        self._headers = {name: value for name, value in added.items() if value}
+        propagated = {name: value for name, value in context.propagated.items() if value and name not in headers}
+        self._headers = propagated.copy()
+        if inherited and baggage:
+            self._headers[_context.BAGGAGE] = baggage
+        if caller := client.caller:
+            self._headers[_context.CALLER] = caller
         rpc = _quorate.json_rpc_labels(self._body.content()) if options.json_rpc else {}
         labels = options.labels(request.original) if callable(options.labels) else options.labels
         self._attempts = _http.Attempts(
-            client.service(service),
-            (request.method, urlsplit(request.url).path or "/", {**context.labels, **rpc, **(labels or {})}, baggage),
+            handle,
+            (request.method, request.path or "/", {**context.labels, **rpc, **(labels or {})}, baggage),
             lambda name: propagated.get(name) or request.header_text(name),
             options.retries,
         )
@@ -128,7 +136,9 @@ class Exchange:
 
     def after_response(self, attempt: Attempt, body: bytes | None) -> Attempt | None:
         """Returns the retry, if there is one. Otherwise the attempt goes on until its ``finish`` or ``fail``."""
-        verdict = attempt.verdict = attempt.verdict._replace(outcome=self._outcome(attempt, body))
+        verdict = attempt.verdict
+        if self._options.classify or body:
+            verdict = attempt.verdict = verdict._replace(outcome=self._outcome(attempt, body))
         if self._refusals and verdict.is_marked and _quorate.refusal_mark(attempt.head[0]):
             self._refusals.seen = True
         pick = self._retry(attempt, verdict)
@@ -162,14 +172,15 @@ class Exchange:
         if pick is None:
             return None
         span, trace = None, self._trace
-        if _CAN_TRACE:
+        if _CAN_TRACE and (trace or self._own or self._instrumented or not is_idle()):
             span = ClientSpan(self._service, pick, self._made, self._own, self._trace)
             if not self._instrumented:
-                span.start(self._request.method, self._request.url)
+                span.start(self._request.method, str(self._request.url))
             trace = span.headers()
         self._made += 1
         self._body.rewind()
-        return Attempt(pick, {**self._headers, **trace}, span, *self._attempts.deadlines())
+        traceparent = trace.get("traceparent") or self._own.get("traceparent", "")
+        return Attempt(pick, {**self._headers, **trace}, span, *self._attempts.deadlines(), traceparent)
 
 
 class Attempt:
@@ -182,6 +193,7 @@ class Attempt:
         span: ClientSpan | None,
         head_deadline: Deadline,
         deadline: Deadline,
+        traceparent: str,
     ) -> None:
         self.address, self.instance = pick.address, pick.id
         #: For the response's head: the earlier of the policy's ``try_timeout`` and ``timeout``.
@@ -196,16 +208,15 @@ class Attempt:
         self._began = time.monotonic()
         self._status: int | None = None
         self._latency: float | None = None
-        self._traceparent = ""
+        self._traceparent = traceparent
 
     def set_headers(self, headers: MutableMapping[str, Any]) -> None:
         """``headers``: those of a copy of the request, because a redirect to any host reuses the original's."""
         # A gateway may have copied it from the request that it serves.
-        if _context.CALLER in headers:
+        if _context.CALLER not in self._headers and _context.CALLER in headers:
             del headers[_context.CALLER]
-        headers.update(self._headers)
-        traceparent = headers.get("traceparent", "")
-        self._traceparent = traceparent.decode("latin-1") if isinstance(traceparent, bytes) else traceparent
+        for name, value in self._headers.items():
+            headers[name] = value
 
     def annotate(self) -> None:
         """Adds the pick's attributes to the span that an instrumented transport has started."""
@@ -214,7 +225,7 @@ class Attempt:
 
     def sending(self) -> AbstractContextManager[None]:
         """The context in which to send the request."""
-        return self._span.current() if self._span else nullcontext()
+        return self._span.current() if self._span else _NO_SPAN
 
     def upload(self, parts: Iterable[bytes]) -> Iterator[bytes]:
         """Yields the parts of a request's body, and keeps ``waits_for_caller`` up to date."""
@@ -228,6 +239,8 @@ class Attempt:
     def responded(self, status: int, headers: Mapping[str, str]) -> None:
         self._status, self.head = status, (status, headers)
         self._latency = time.monotonic() - self._began
+        # Both headers only qualify an error, and the libraries are slow to find that one is absent.
+        headers = headers if status >= 400 else {}
         self.verdict = _http.of_status(status, headers.get("retry-after"), _http.REFUSED in headers)
 
     def finish(self) -> None:

@@ -7,11 +7,12 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from ipaddress import ip_address
 from typing import NamedTuple
 
 from quorate import _quorate
-from quorate._deadline import Deadline
+from quorate._deadline import NEVER, Deadline
 from quorate._errors import NoEndpointsError
 from quorate._values import Labels, Outcome
 
@@ -20,6 +21,8 @@ REFUSED = "quorate-refused"
 
 #: Re-picks after the first attempt, unless the service's policy has ``attempts``.
 RETRIES = 5
+
+_OUTCOMES = tuple(Outcome)
 
 IsService = Callable[[str], bool]
 
@@ -79,9 +82,10 @@ class Verdict(NamedTuple):
 def of_status(status: int, retry_after: str | None, is_marked: bool = False) -> Verdict:
     """As the core judges for all languages."""
     outcome, seconds = _quorate.http_outcome(status, retry_after)
-    return Verdict(Outcome(outcome), seconds, status, is_marked)
+    return Verdict(_OUTCOMES[outcome], seconds, status, is_marked)
 
 
+@lru_cache(maxsize=1024)
 def is_service(host: str) -> bool:
     """A host is taken for a service unless it is ``localhost``, an IP address, or has a dot."""
     if host == "localhost" or "." in host:
@@ -137,10 +141,9 @@ class Attempts:
     def deadlines(self) -> tuple[Deadline, Deadline]:
         """Of an attempt that starts now, and of the whole request."""
         attempt, total = self._core.time_limits()
-        now = time.monotonic()
         return (
-            Deadline(None if attempt is None else now + attempt),
-            Deadline(None if total is None else now + total),
+            NEVER if attempt is None else Deadline(time.monotonic() + attempt),
+            NEVER if total is None else Deadline(time.monotonic() + total),
         )
 
     def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> _quorate.Pick | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from urllib.parse import urlsplit
 
 from opentelemetry import baggage, context, metrics, propagate, trace
@@ -17,7 +17,7 @@ from opentelemetry.baggage.propagation import W3CBaggagePropagator
 # Private by name, but the only way in which instrumentations and exporters suppress each other.
 from opentelemetry.context import _SUPPRESS_HTTP_INSTRUMENTATION_KEY, _SUPPRESS_INSTRUMENTATION_KEY
 
-from quorate._context import BAGGAGE
+from quorate._context import BAGGAGE, TRACE_HEADERS
 from quorate._http import host_and_port
 from quorate._quorate import Pick
 from quorate._values import Outcome
@@ -40,6 +40,11 @@ _tracer = trace.get_tracer("quorate")
 _duration = metrics.get_meter("quorate").create_histogram(
     "http.client.request.duration", unit="s", description="Duration of HTTP client requests."
 )
+#: Another propagator may send headers even from an empty context, and may not list its fields.
+_w3c_propagator = None
+with suppress(Exception):
+    if propagate.get_global_textmap().fields == {BAGGAGE, *TRACE_HEADERS}:
+        _w3c_propagator = propagate.get_global_textmap()
 
 Attributes = dict[str, str | int]
 
@@ -124,6 +129,11 @@ class ClientSpan:
         span.set_attributes(result)
         span.end()
         _duration.record(time.monotonic() - self._began, self._dimensions | result)
+
+
+def is_idle() -> bool:
+    """Whether OpenTelemetry is merely installed, as it is with FastAPI: it has nothing to record or to propagate."""
+    return not context.get_current() and propagate.get_global_textmap() is _w3c_propagator and not _is_enabled()
 
 
 def _is_enabled() -> bool:

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
+from functools import lru_cache
 from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
@@ -56,12 +56,13 @@ class Middleware:
         self._options = Options(retries, labels, json_rpc, classify)
 
     async def __call__(self, request: ClientRequest, handler: ClientHandlerType) -> ClientResponse:
-        if request.url.explicit_port is not None or not self._is_service(request.host):
+        url, host = request.url, request.host
+        if url.explicit_port is not None or not self._is_service(host):
             return await handler(request)
         headers, body = _joined(request.headers), await _body_source(request)
-        exchange = Exchange(self._options, Request(request, request.method, str(request.url), headers, "utf-8", body))
+        exchange = Exchange(self._options, Request(request, request.method, url, url.raw_path, headers, "utf-8", body))
         try:
-            attempt = await exchange.begin_async(self._client, request.host, request.session.timeout.connect)
+            attempt = await exchange.begin_async(self._client, host, request.session.timeout.connect)
         except QuorateTimeoutError as error:
             raise aiohttp.ConnectionTimeoutError(str(error)) from error
         except QuorateError as error:
@@ -70,7 +71,10 @@ class Middleware:
             response = None
             try:
                 response = await _send(request, handler, attempt)
-                attempt.responded(response.status, _joined(response.headers))
+                are_read = response.status >= 400 or self._options.classify
+                attempt.responded(
+                    response.status, CIMultiDict(_joined(response.headers)) if are_read else response.headers
+                )
                 content = await _read_ahead(response, attempt) if exchange.inspects(attempt) else None
                 retry = exchange.after_response(attempt, content)
                 if retry is None:
@@ -88,8 +92,9 @@ class Middleware:
             request.update_expect_continue()
 
 
-def _joined(headers: MultiMapping[str]) -> CIMultiDict[str]:
-    return CIMultiDict({name.lower(): ", ".join(headers.getall(name)) for name in headers})
+def _joined(headers: MultiMapping[str]) -> dict[str, str]:
+    joined = {name.lower(): value for name, value in headers.items()}
+    return joined if len(joined) == len(headers) else {name: ", ".join(headers.getall(name)) for name in joined}
 
 
 async def _body_source(request: ClientRequest) -> object:
@@ -107,14 +112,20 @@ def _is_in_memory(body: aiohttp.Payload) -> bool:
 
 
 async def _send(request: ClientRequest, handler: ClientHandlerType, attempt: Attempt) -> ClientResponse:
+    """Restores the request afterwards, because a retry or another middleware may send it again."""
     request.response = None
+    own = request.url, request.headers, request.server_hostname, request.proxy
     try:
+        _direct(request, attempt)
         # Outside the request's timer, its total timeout would look like a cancellation while connecting.
-        with _directed(request, attempt), attempt.sending(), request._timer:
-            async with ceil_timeout(attempt.head_deadline.remaining(), math.inf):
-                response = await handler(request)
-    except asyncio.TimeoutError as error:
-        if not attempt.head_deadline.expired():
+        with attempt.sending(), request._timer:
+            limit = attempt.head_deadline.remaining()
+            response = await (handler(request) if limit is None else _within(limit, handler(request)))
+    except (asyncio.TimeoutError, asyncio.CancelledError) as error:
+        # An attempt that was connecting has just freed its place, so one that finds the pool full was in its queue.
+        if request.response is None and (pool := request.session.connector):
+            attempt.waits_for_caller = pool._available_connections(request.connection_key) <= 0
+        if isinstance(error, asyncio.CancelledError) or not attempt.head_deadline.expired():
             raise
         # aiohttp creates the response when it starts to send.
         kind = aiohttp.ConnectionTimeoutError if request.response is None else aiohttp.SocketTimeoutError
@@ -126,33 +137,39 @@ async def _send(request: ClientRequest, handler: ClientHandlerType, attempt: Att
         raise
     except aiohttp.ClientResponseError as error:
         if request.response is not None:
+            request.url, request.headers = own[:2]
             error.request_info = request.request_info
         raise
+    finally:
+        request.url, request.headers, request.server_hostname, request.proxy = own
     response._request_info = response._request_info._replace(url=request.url)
     return response
 
 
-@contextmanager
-def _directed(request: ClientRequest, attempt: Attempt) -> Iterator[None]:
-    """Restores the request afterwards, because a retry or another middleware may send it again."""
-    own = request.url, request.headers, request.server_hostname, request.proxy
-    host, port = _http.host_and_port(attempt.address)
-    try:
-        if request.is_ssl():
-            # A certificate is the service's, not the instance's.
-            request.server_hostname = request.server_hostname or request.host
-        request.url, request.headers = request.url.with_host(host).with_port(port), request.headers.copy()
-        attempt.set_headers(request.headers)
-        if _bypasses_proxy(request):
-            request.proxy = None
-        yield
-    except (asyncio.TimeoutError, asyncio.CancelledError):
-        # An attempt that was connecting has just freed its place, so one that finds the pool full was in its queue.
-        if request.response is None and (pool := request.session.connector):
-            attempt.waits_for_caller = pool._available_connections(request.connection_key) <= 0
-        raise
-    finally:
-        request.url, request.headers, request.server_hostname, request.proxy = own
+async def _within(seconds: float, sending: Awaitable[ClientResponse]) -> ClientResponse:
+    async with ceil_timeout(seconds, math.inf):
+        return await sending
+
+
+def _direct(request: ClientRequest, attempt: Attempt) -> None:
+    if request.is_ssl():
+        # A certificate is the service's, not the instance's.
+        request.server_hostname = request.server_hostname or request.host
+    url, authority = request.url, _authority(attempt.address)
+    request.url = URL.build(
+        scheme=url.scheme, authority=authority, path=url.raw_path, query_string=url.raw_query_string, encoded=True
+    )
+    request.headers = request.headers.copy()
+    attempt.set_headers(request.headers)
+    if _bypasses_proxy(request):
+        request.proxy = None
+
+
+@lru_cache(maxsize=4096)
+def _authority(address: str) -> str:
+    """The address, validated and encoded for a URL."""
+    host, port = _http.host_and_port(address)
+    return URL.build(host=host, port=port).raw_authority
 
 
 def _bypasses_proxy(request: ClientRequest) -> bool:

@@ -22,6 +22,7 @@ from __future__ import annotations
 import ssl
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from functools import lru_cache
 from typing import Any, TypeVar
 
 import anyio
@@ -49,6 +50,7 @@ LabelsOption = Labels | Callable[[httpx.Request], Labels] | None
 _GRACE = 0.05
 #: Bytes to decompress at a time: httpx's decoders have no limit on their output.
 _COMPRESSED_PIECE = 64
+_NO_TIMEOUTS = httpx.Timeout(None).as_dict()
 
 
 class Transport(httpx.BaseTransport):
@@ -202,10 +204,7 @@ class _Timeouts(Mapping[str, float | None]):
     connecting, writing and reading thus share one limit."""
 
     def __init__(self, request: httpx.Request, attempt: Attempt) -> None:
-        self._own: dict[str, float | None] = {
-            **httpx.Timeout(None).as_dict(),
-            **request.extensions.get("timeout", {}),
-        }
+        self._own: dict[str, float | None] = {**_NO_TIMEOUTS, **request.extensions.get("timeout", {})}
         self.deadline = attempt.head_deadline
 
     def __getitem__(self, phase: str) -> float | None:
@@ -360,18 +359,22 @@ def _timed_out() -> httpx.ReadTimeout:
 
 
 def _service(request: httpx.Request, is_service: IsService) -> str | None:
-    url = request.url
-    return url.host if url.port is None and is_service(url.host) else None
+    host = request.url.host
+    return host if request.url.port is None and is_service(host) else None
 
 
 def _described(request: httpx.Request) -> Request:
-    headers, body = request.headers, _body_source(request.stream)
-    return Request(request, request.method, str(request.url), headers, headers.encoding, body)
+    headers: dict[str, str] = {}
+    for key, raw in request.headers.raw:
+        name, value = key.decode("latin-1").lower(), raw.decode("latin-1")
+        headers[name] = f"{headers[name]}, {value}" if name in headers else value
+    path, body = request.url.raw_path.partition(b"?")[0].decode(), _body_source(request.stream)
+    return Request(request, request.method, request.url, path, headers, "latin-1", body)
 
 
 def _body_source(stream: object) -> object:
     if isinstance(stream, httpx.ByteStream):
-        return list(stream)
+        return b"".join(stream)
     if isinstance(stream, IteratorByteStream):
         return stream._stream
     if isinstance(stream, MultipartStream):
@@ -447,13 +450,29 @@ def _route(
     return http._transport_for_url(directed.url)
 
 
+@lru_cache(maxsize=4096)
+def _origin(scheme: str, address: str) -> httpx.URL:
+    host, port = _http.host_and_port(address)
+    return httpx.URL(scheme=scheme, host=host, port=port)
+
+
+def _at(url: httpx.URL, address: str) -> httpx.URL:
+    origin, moved = _origin(url.scheme, address), httpx.URL(url)
+    try:
+        # The public way parses the whole URL again.
+        parts = origin._uri_reference
+        moved._uri_reference = url._uri_reference._replace(host=parts.host, port=parts.port)
+    except (AttributeError, TypeError, ValueError):
+        return url.copy_with(host=origin.host, port=origin.port)
+    return moved
+
+
 def _directed(
     request: httpx.Request, service: str, attempt: Attempt, timeouts: _Timeouts
 ) -> httpx.Request:
-    host, port = _http.host_and_port(attempt.address)
     directed = httpx.Request(
         request.method,
-        request.url.copy_with(host=host, port=port),
+        _at(request.url, attempt.address),
         headers=request.headers,
         stream=request.stream,
         # A certificate is the service's, not the instance's.

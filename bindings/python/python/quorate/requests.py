@@ -22,14 +22,12 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from functools import partial
 from typing import Any, cast
-from urllib.parse import urlsplit
+from urllib.parse import urlsplit, urlunsplit
 
 import requests
 from requests.adapters import HTTPAdapter
-from requests.structures import CaseInsensitiveDict
 from requests.utils import get_environ_proxies, select_proxy, should_bypass_proxies
 from urllib3.exceptions import (
     ClosedPoolError,
@@ -98,7 +96,7 @@ class Adapter(HTTPAdapter):
                 "use quorate.httpx for https",
                 request=request,
             )
-        exchange = Exchange(self._options, _described(request))
+        exchange = Exchange(self._options, _described(request, url.path))
         try:
             attempt = exchange.begin(self._client, host, _connect_timeout(timeout))
         except QuorateTimeoutError as error:
@@ -106,20 +104,28 @@ class Adapter(HTTPAdapter):
         except QuorateError as error:
             raise requests.ConnectionError(error, request=request) from error
         while True:
-            directed, response = request.copy(), None
-            directed.url = url._replace(netloc=attempt.address).geturl()
+            # `request.copy()` would also copy every cookie of the session.
+            directed, response = requests.PreparedRequest(), None
+            vars(directed).update(vars(request), headers=request.headers.copy())
+            directed.url = urlunsplit((url.scheme, attempt.address, *url[2:]))
             directed.headers.setdefault("Host", host)
             attempt.set_headers(directed.headers)
-            direct = _bypasses_proxy(request.url or "", directed.url, proxies)
+            direct = proxies and _bypasses_proxy(request.url or "", directed.url, proxies)
             if direct:
                 directed.headers.pop("Proxy-Authorization", None)
             try:
                 narrowed = _narrowed(timeout, attempt)
                 _follow_upload(directed, attempt)
-                with attempt.sending(), _write_timeouts(request, attempt):
-                    response = super().send(
-                        directed, stream, narrowed, verify, cert, {} if direct else proxies
-                    )
+                try:
+                    with attempt.sending():
+                        response = super().send(
+                            directed, stream, narrowed, verify, cert, {} if direct else proxies
+                        )
+                except requests.ConnectionError as error:
+                    # requests reports a timeout during the upload as an aborted connection.
+                    if attempt.head_deadline.expired() and _of_error(error) == Outcome.FAIL:
+                        raise _timed_out(request) from error
+                    raise
                 # A redirect to a path leads to the service, not to the instance.
                 response.url, response.request = request.url or "", request
                 attempt.responded(response.status_code, response.headers)
@@ -142,13 +148,13 @@ class Adapter(HTTPAdapter):
             attempt = retry
 
 
-def _described(request: requests.PreparedRequest) -> Request:
-    headers = CaseInsensitiveDict(
-        (name, value.decode("latin-1") if isinstance(value, bytes) else value)
+def _described(request: requests.PreparedRequest, path: str) -> Request:
+    headers = {
+        name.lower(): value.decode("latin-1") if isinstance(value, bytes) else value
         for name, value in request.headers.items()
-    )
+    }
     method, url = request.method or "", request.url or ""
-    return Request(request, method, url, headers, "latin-1", request.body)
+    return Request(request, method, url, path, headers, "latin-1", request.body)
 
 
 def _inspected(response: requests.Response, attempt: Attempt) -> bytes | None:
@@ -207,17 +213,6 @@ class _FileUpload(_Upload):
         if self._attempt.head_deadline.expired():
             raise self._error()
         return part
-
-
-@contextmanager
-def _write_timeouts(request: requests.PreparedRequest, attempt: Attempt) -> Iterator[None]:
-    """requests reports a timeout during the upload as an aborted connection."""
-    try:
-        yield
-    except requests.ConnectionError as error:
-        if attempt.head_deadline.expired() and _of_error(error) == Outcome.FAIL:
-            raise _timed_out(request) from error
-        raise
 
 
 def _timed_out(request: requests.PreparedRequest) -> Exception:
