@@ -124,6 +124,17 @@ def test_adapters_are_loaded_only_when_they_are_asked_for() -> None:
     assert (ran.returncode, ran.stdout) == (0, "\n"), ran.stderr
 
 
+def test_a_blocking_program_does_not_pay_for_asyncio(server, name) -> None:
+    code = (
+        "import sys; before = set(sys.modules); import quorate\n"
+        f"with quorate.Client({server.client!r}) as client:\n"
+        f"    client.discover({name!r}), client.lock({name!r}).acquire(keep=True)\n"
+        "print(*{'asyncio', 'concurrent.futures', 'socket', 'ssl'} & set(sys.modules) - before)"
+    )
+    ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=50)
+    assert (ran.returncode, ran.stdout) == (0, "\n"), ran.stderr
+
+
 def samples() -> list[object]:
     instance = quorate.Instance("127.0.0.1:1", weight=3, metadata={"a": "b"})
     freshness = quorate.Freshness("live", 1, 2, 0.5, True)

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
-from concurrent.futures import Future
 from contextlib import suppress
 from functools import cached_property
 from types import TracebackType
 from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
+from quorate._deferred import asyncio, futures
 from quorate._errors import ForkedClientError, LockLostError, QuorateError, QuorateTimeoutError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
 from quorate._limits import HoldLimits, start_limits
@@ -210,7 +209,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     _watch: _LossWatch | None = None
     _calls: ThreadCalls | None = None
     #: The calls in threads that have outlived the block.
-    _late_calls: tuple[Future[None], ...] = ()
+    _late_calls: tuple[futures.Future[None], ...] = ()
     #: Whether a block that succeeds completes its work, so that nobody repeats it.
     _completes: ClassVar[bool] = False
 

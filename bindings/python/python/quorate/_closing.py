@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import signal
 import sys
@@ -12,6 +11,7 @@ from contextlib import suppress
 from types import FrameType
 
 from quorate import _exit, _quorate
+from quorate._deferred import asyncio
 from quorate._errors import ForkedClientError
 
 
@@ -29,9 +29,14 @@ _local = _Local()
 _clients: weakref.WeakKeyDictionary[Workers, _quorate.Core] = weakref.WeakKeyDictionary()
 
 
+def _has_asyncio() -> bool:
+    # Another thread may be importing it.
+    return hasattr(sys.modules.get("asyncio"), "Task")
+
+
 def _current() -> object:
     """The calling task, greenlet or thread."""
-    if asyncio._get_running_loop() and (task := asyncio.current_task()):
+    if _has_asyncio() and asyncio._get_running_loop() and (task := asyncio.current_task()):
         return task
     if (getcurrent := getattr(sys.modules.get("greenlet"), "getcurrent", None)) and getcurrent().parent is not None:
         return getcurrent()
@@ -40,7 +45,7 @@ def _current() -> object:
 
 def _is_running(worker: object) -> bool:
     # A greenlet that has ended is false.
-    return not worker.done() if isinstance(worker, asyncio.Task) else bool(worker)
+    return not worker.done() if _has_asyncio() and isinstance(worker, asyncio.Task) else bool(worker)
 
 
 class Workers:

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
-from urllib.parse import quote
 
+from quorate._deferred import parse
 from quorate._quorate import lane_of, merge_baggage, with_lane
 from quorate._values import Labels
 
@@ -109,7 +109,7 @@ def opentelemetry_baggage(known: Mapping[str, object]) -> str:
     if not (entries := _opentelemetry_entries()):
         return ""
     newer = ((key, str(value)) for key, value in entries.items() if known.get(key) != value)
-    return ",".join(f"{quote(key, safe='')}={quote(value, safe='')}" for key, value in newer)
+    return ",".join(f"{parse.quote(key, safe='')}={parse.quote(value, safe='')}" for key, value in newer)
 
 
 def _opentelemetry_entries() -> Mapping[str, object]:

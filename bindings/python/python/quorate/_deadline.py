@@ -7,12 +7,13 @@ process therefore shuts down the socket of a response that is still being read a
 from __future__ import annotations
 
 import os
-import socket
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+
+from quorate._deferred import socket
 
 EXPIRED = "the timeout of the service's policy expired"
 #: Seconds by which an event loop's timer can be early. Also the shortest timeout, since 0 makes a socket non-blocking.

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncLeadership, AsyncStream, Entering, check_in_task
 from quorate._backoff import pauses
+from quorate._deferred import asyncio, futures
 from quorate._errors import CancelledError, LockLostError, QuorateError, QuorateTimeoutError, UnavailableError
 from quorate._handles import Fenced
 from quorate._jobs import await_job, call_job
@@ -148,7 +147,7 @@ class AsyncElection(_BaseElection):
     """One leader at a time, known to all who ask."""
 
     #: The calls in threads that have outlived the last turn.
-    _late_calls: tuple[Future[None], ...] = ()
+    _late_calls: tuple[futures.Future[None], ...] = ()
 
     def campaign(
         self, value: str | bytes, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False

@@ -8,11 +8,11 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from ipaddress import ip_address
 from typing import NamedTuple
 
 from quorate import _quorate
 from quorate._deadline import NEVER, Deadline
+from quorate._deferred import ipaddress
 from quorate._errors import NoEndpointsError
 from quorate._values import Labels, Outcome
 
@@ -91,7 +91,7 @@ def is_service(host: str) -> bool:
     if host == "localhost" or "." in host:
         return False
     try:
-        ip_address(host)
+        ipaddress.ip_address(host)
     except ValueError:
         return bool(host)
     return False

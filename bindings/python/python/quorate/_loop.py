@@ -7,13 +7,13 @@ woken once for many results.
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from quorate import _quorate
+from quorate._deferred import asyncio
 
 T = TypeVar("T")
 #: Takes a value, or the error there was instead.

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
+
+from quorate._deferred import asyncio, futures
 
 #: The blocks around the running task, also those in which it was created.
 _blocks: ContextVar[tuple[ThreadCalls, ...]] = ContextVar("quorate_blocks", default=())
@@ -19,22 +19,22 @@ class ThreadCalls:
     def __init__(self) -> None:
         self.is_open = True
         #: Each call's end in its thread, with the future that the program awaits.
-        self._calls: dict[Future[None], asyncio.Future[Any]] = {}
+        self._calls: dict[futures.Future[None], asyncio.Future[Any]] = {}
         _blocks.set((*_open_blocks(), self))
         _track(asyncio.get_running_loop())
 
-    def add(self, end: Future[None], awaited: asyncio.Future[Any]) -> None:
+    def add(self, end: futures.Future[None], awaited: asyncio.Future[Any]) -> None:
         self._calls[end] = awaited
         end.add_done_callback(self._calls.pop)
 
-    def close(self, has_failed: bool) -> list[Future[None]]:
+    def close(self, has_failed: bool) -> list[futures.Future[None]]:
         """Returns the calls that outlive the block. Of a block that has succeeded, only cancelled calls count: it has
         left the others running on purpose."""
         self.is_open = False
         return [end for end, awaited in self._calls.copy().items() if has_failed or awaited.cancelled()]
 
 
-def after(calls: list[Future[None]], action: Callable[[], object]) -> None:
+def after(calls: list[futures.Future[None]], action: Callable[[], object]) -> None:
     """Calls ``action`` on any thread once all calls have ended, also if their event loop is gone by then."""
     if unfinished := [call for call in calls if not call.done()]:
         unfinished[-1].add_done_callback(lambda _: after(unfinished, action))
@@ -51,12 +51,12 @@ def _track(loop: Any) -> None:
     if hasattr(loop, "_quorate_tracks_threads"):
         return
 
-    def run_in_executor(executor: Executor | None, func: Callable[..., object], *args: object) -> Any:
+    def run_in_executor(executor: futures.Executor | None, func: Callable[..., object], *args: object) -> Any:
         blocks = _open_blocks()
         # Another kind of executor may have to pickle the function.
-        if not blocks or not isinstance(executor, ThreadPoolExecutor | None):
+        if not blocks or not isinstance(executor, futures.ThreadPoolExecutor | None):
             return original(executor, func, *args)
-        end: Future[None] = Future()
+        end: futures.Future[None] = futures.Future()
 
         def call() -> object:
             if not end.set_running_or_notify_cancel():
