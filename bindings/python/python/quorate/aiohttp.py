@@ -156,9 +156,9 @@ def _direct(request: ClientRequest, attempt: Attempt) -> None:
         # A certificate is the service's, not the instance's.
         request.server_hostname = request.server_hostname or request.host
     url, authority = request.url, _authority(attempt.address)
-    request.url = URL.build(
-        scheme=url.scheme, authority=authority, path=url.raw_path, query_string=url.raw_query_string, encoded=True
-    )
+    # An absolute URL shows an empty path as "/", but a proxy sees the difference.
+    path, query = (url.relative() if url.raw_path == "/" else url).raw_path, url.raw_query_string
+    request.url = URL.build(scheme=url.scheme, authority=authority, path=path, query_string=query, encoded=True)
     request.headers = request.headers.copy()
     attempt.set_headers(request.headers)
     if _bypasses_proxy(request):
