@@ -1,4 +1,4 @@
-//! The core's attempts of one request, for the HTTP adapters.
+//! The core's attempts of one request, for the HTTP and gRPC adapters.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use quorate::exchange::{self, Retry};
 use quorate_bridge::Inherited;
 
-use crate::arguments::duration;
+use crate::arguments::{duration, ids};
 use crate::errors::raise;
 use crate::pick::{Pick, outcome_of};
 
@@ -28,6 +28,7 @@ impl Verdict {
 #[pyclass(module = "quorate._quorate")]
 pub(crate) struct Attempts {
     pub(crate) attempts: Inherited<exchange::Attempts>,
+    #[pyo3(get, set)]
     pub(crate) is_idempotent: bool,
 }
 
@@ -36,6 +37,13 @@ impl Attempts {
     fn pick(&mut self) -> PyResult<Pick> {
         let pick = self.attempts.get_mut().and_then(exchange::Attempts::pick);
         pick.map(Pick::from).map_err(|error| raise(&error))
+    }
+
+    fn another(&mut self, skipped: &Bound<'_, PyAny>) -> PyResult<Option<Pick>> {
+        let skipped = ids(Some(skipped))?;
+        let skipped: Vec<&str> = skipped.iter().map(|id| &**id).collect();
+        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        Ok(attempts.another(&skipped).map(Pick::from))
     }
 
     fn retry(

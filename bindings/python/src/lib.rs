@@ -75,7 +75,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::operation::Operation;
     #[pymodule_export]
-    use crate::pick::{Pick, Service, http_outcome};
+    use crate::pick::{Pick, Service, grpc_outcome, http_outcome};
     #[pymodule_export]
     use crate::queue::{PendingClaim, Queue};
     #[pymodule_export]
