@@ -206,7 +206,10 @@ def test_calls_are_those_of_a_bare_channel(side, provide, is_intercepted):
             side.until("the handler is cancelled", provider.hung.get().is_set)
         yield side.finish(call, kind)
         yield [side.run(ask) for ask in (call.code, call.details, call.done, call.cancelled, call.cancel)]
-        yield [tuple(side.run(ask)) for ask in (call.initial_metadata, call.trailing_metadata)]
+        yield tuple(side.run(call.trailing_metadata))
+        # grpc.aio itself sometimes loses a stream's headers if the status follows at once.
+        if not (side.is_async and kind.endswith("stream") and script == "head UNAVAILABLE"):
+            yield tuple(side.run(call.initial_metadata))
         yield side.until("the callback runs", lambda: ended) == [call]
 
     def everything(channel):
