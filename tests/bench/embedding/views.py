@@ -14,7 +14,7 @@ import quorate
 ROUNDS, CHANGES, RATE = 5, 40, 30
 HERE = Path(__file__).parent
 READERS = {"Python": [sys.executable, HERE / "reader.py"], "Node.js": ["node", HERE / "reader.mjs"]}
-registry, etcd = quorate.Client(), quorate.Client(os.environ["ETCD_ENDPOINT"])
+etcd = quorate.Client(os.environ["ETCD_ENDPOINT"])
 
 
 class Subject:
@@ -22,6 +22,7 @@ class Subject:
 
     def __init__(self, stack, language, how, size):
         self.how, self.name, self.count = how, f"{language}-{how}-{size}", 0
+        self.client = stack.enter_context(quorate.Client())
         self.removals = [self.add() for _ in range(size)]
         command = [*READERS[language], how, self.name]
         self.reader = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -32,7 +33,7 @@ class Subject:
         address = f"10.0.{self.count // 250}.{self.count % 250}:8080"
         labels = {"zone": "eu-1", "version": "1.2", "metadata": {"at": str(time.monotonic())}}
         if self.how != "etcd":
-            return registry.register(self.name, address, keep=True, **labels).deregister
+            return self.client.register(self.name, address, keep=True, **labels).deregister
         etcd.put(f"{self.name}/{address}", json.dumps({"address": address, "weight": 100, **labels}))
         return lambda: etcd.delete(f"{self.name}/{address}")
 

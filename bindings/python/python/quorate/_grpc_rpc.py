@@ -21,6 +21,7 @@ from quorate._values import Labels, Outcome
 
 try:
     from quorate._grpc_span import RpcSpan
+    from quorate._tracing import is_idle
 except ImportError:
     _CAN_TRACE = False
 else:
@@ -155,7 +156,7 @@ class Rpc:
         assert self._pick and self._connection
         kind, path, serializer, deserializer = self.method
         trace = {} if "traceparent" in self._own else self._context.trace
-        if _CAN_TRACE:
+        if _CAN_TRACE and (trace or not is_idle()):
             self._span = RpcSpan(self._target.service, self._pick, self._resends, self._own, trace)
             self._span.start_rpc(path)
             trace = self._span.headers()
