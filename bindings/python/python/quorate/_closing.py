@@ -36,8 +36,12 @@ def _has_asyncio() -> bool:
 
 def _current() -> object:
     """The calling task, greenlet or thread."""
-    if _has_asyncio() and asyncio._get_running_loop() and (task := asyncio.current_task()):
-        return task
+    try:
+        if _has_asyncio() and (task := asyncio.current_task()):
+            return task
+    except RuntimeError:
+        # No loop is running.
+        pass
     if (getcurrent := getattr(sys.modules.get("greenlet"), "getcurrent", None)) and getcurrent().parent is not None:
         return getcurrent()
     return _local.thread
