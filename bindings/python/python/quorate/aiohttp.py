@@ -11,14 +11,14 @@ itself repeats an idempotent request once, with new attempts.
 from __future__ import annotations
 
 import asyncio
-import math
+import sys
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext, suppress
 from functools import lru_cache
 from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
 from aiohttp import ClientHandlerType, ClientRequest, ClientResponse
-from aiohttp.helpers import ceil_timeout
 from aiohttp.http import HttpProcessingError
 from multidict import CIMultiDict, MultiMapping
 from yarl import URL
@@ -32,7 +32,20 @@ from quorate._http import Classify, IsService
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._values import Labels, Outcome
 
+if sys.version_info >= (3, 11):
+    from asyncio import timeout as _timeout
+else:
+    # A dependency of aiohttp.
+    from async_timeout import timeout as _timeout
+
 __all__ = ["Middleware"]
+
+#: The errors of an undocumented name that another version of aiohttp lacks or has changed.
+_DIFFERS = (AttributeError, TypeError)
+_NO_TIMER = nullcontext()
+_RENEWS_EXPECT = hasattr(ClientRequest, "update_expect_continue")
+#: aiohttp sets ``request.response`` when it starts to send. Without that, any attempt may have been sent.
+_SHOWS_SENDING = hasattr(ClientRequest, "response")
 
 
 class Middleware:
@@ -88,8 +101,9 @@ class Middleware:
                 if retry is None:
                     raise
             attempt = retry
-            # Each attempt waits for its own "100 Continue".
-            request.update_expect_continue()
+            if _RENEWS_EXPECT:
+                # Each attempt waits for its own "100 Continue".
+                request.update_expect_continue()
 
 
 def _joined(headers: MultiMapping[str]) -> dict[str, str]:
@@ -98,6 +112,9 @@ def _joined(headers: MultiMapping[str]) -> dict[str, str]:
 
 
 async def _body_source(request: ClientRequest) -> object:
+    if not _RENEWS_EXPECT and "expect" in request.headers:
+        # An unknown source is sent only once.
+        return object()
     body = request.body
     if isinstance(body, bytes) or not _is_in_memory(body):
         return body
@@ -113,22 +130,24 @@ def _is_in_memory(body: aiohttp.Payload) -> bool:
 
 async def _send(request: ClientRequest, handler: ClientHandlerType, attempt: Attempt) -> ClientResponse:
     """Restores the request afterwards, because a retry or another middleware may send it again."""
-    request.response = None
+    if _SHOWS_SENDING:
+        request.response = None
     own = request.url, request.headers, request.server_hostname, request.proxy
     try:
         _direct(request, attempt)
         # Outside the request's timer, its total timeout would look like a cancellation while connecting.
-        with attempt.sending(), request._timer:
+        with attempt.sending(), getattr(request, "_timer", _NO_TIMER):
             limit = attempt.head_deadline.remaining()
             response = await (handler(request) if limit is None else _within(limit, handler(request)))
     except (asyncio.TimeoutError, asyncio.CancelledError) as error:
+        is_unsent = _SHOWS_SENDING and request.response is None
         # An attempt that was connecting has just freed its place, so one that finds the pool full was in its queue.
-        if request.response is None and (pool := request.session.connector):
-            attempt.waits_for_caller = pool._available_connections(request.connection_key) <= 0
+        if is_unsent and (pool := request.session.connector):
+            with suppress(*_DIFFERS):
+                attempt.waits_for_caller = pool._available_connections(request.connection_key) <= 0
         if isinstance(error, asyncio.CancelledError) or not attempt.head_deadline.expired():
             raise
-        # aiohttp creates the response when it starts to send.
-        kind = aiohttp.ConnectionTimeoutError if request.response is None else aiohttp.SocketTimeoutError
+        kind = aiohttp.ConnectionTimeoutError if is_unsent else aiohttp.SocketTimeoutError
         raise kind(EXPIRED) from error
     except aiohttp.ClientOSError as error:
         # aiohttp has one message for an OSError of the body's source and for a write to a closed connection.
@@ -136,18 +155,22 @@ async def _send(request: ClientRequest, handler: ClientHandlerType, attempt: Att
             attempt.waits_for_caller = True
         raise
     except aiohttp.ClientResponseError as error:
-        if request.response is not None:
-            request.url, request.headers = own[:2]
-            error.request_info = request.request_info
+        with suppress(*_DIFFERS):
+            if request.response is not None:
+                request.url, request.headers = own[:2]
+                error.request_info = request.request_info
         raise
     finally:
         request.url, request.headers, request.server_hostname, request.proxy = own
-    response._request_info = response._request_info._replace(url=request.url)
+    try:  # noqa: SIM105 - `suppress` would slow every call.
+        response._request_info = response._request_info._replace(url=request.url)
+    except _DIFFERS:
+        pass
     return response
 
 
 async def _within(seconds: float, sending: Awaitable[ClientResponse]) -> ClientResponse:
-    async with ceil_timeout(seconds, math.inf):
+    async with _timeout(seconds):
         return await sending
 
 
@@ -185,7 +208,7 @@ async def _read_ahead(response: ClientResponse, attempt: Attempt) -> bytes | Non
     """Waits until the body is in the stream's buffer. The public ``unread_data`` is deprecated, and loses chunks."""
     content = response.content
     try:
-        async with ceil_timeout(attempt.deadline.remaining(), math.inf):
+        async with _timeout(attempt.deadline.remaining()):
             while not content.is_eof() and content.total_bytes <= MAX_INSPECTED_BYTES:
                 if error := content.exception():
                     raise error
@@ -193,23 +216,26 @@ async def _read_ahead(response: ClientResponse, attempt: Attempt) -> bytes | Non
                     # The program's `read_bufsize` is smaller than the body.
                     return None
                 await content._wait("read")
+        if content.at_eof():
+            return b""
+        is_encoded = response.headers.get("content-encoding", "identity") != "identity"
+        return None if is_encoded and content.total_compressed_bytes is None else _http.inspected(content._buffer)
+    except _DIFFERS:
+        return None
     except asyncio.TimeoutError as error:
         if attempt.deadline.expired():
             raise aiohttp.SocketTimeoutError(EXPIRED) from error
         raise
-    if content.at_eof():
-        return b""
-    is_encoded = response.headers.get("content-encoding", "identity") != "identity"
-    return None if is_encoded and content.total_compressed_bytes is None else _http.inspected(content._buffer)
 
 
 def _report_at_end(request: ClientRequest, response: ClientResponse, attempt: Attempt) -> None:
     """Also enforces the policy's ``timeout`` on the body."""
-    content, connection, own_timer = response.content, response.connection, request._timer
+    content, connection = response.content, response.connection
     # A WebSocket keeps its connection, but has no body.
-    if connection is None or content.is_eof():
+    if connection is None or content.is_eof() or not hasattr(connection, "add_callback"):
         attempt.finish()
         return
+    check_own_timeout = getattr(getattr(request, "_timer", None), "assert_timeout", lambda: None)
 
     def expire() -> None:
         content.set_exception(aiohttp.SocketTimeoutError(EXPIRED))
@@ -220,7 +246,7 @@ def _report_at_end(request: ClientRequest, response: ClientResponse, attempt: At
             timer.cancel()
         error = content.exception()
         try:
-            own_timer.assert_timeout()
+            check_own_timeout()
         except asyncio.TimeoutError as timeout:
             error = timeout
         if error is None or _of_error(error) == Outcome.CANCELLED:
@@ -229,7 +255,7 @@ def _report_at_end(request: ClientRequest, response: ClientResponse, attempt: At
             attempt.fail(error, _of_error(error))
 
     remaining = attempt.deadline.remaining()
-    timer = None if remaining is None else request.loop.call_later(remaining, expire)
+    timer = None if remaining is None else asyncio.get_running_loop().call_later(remaining, expire)
     connection.add_callback(report)
 
 

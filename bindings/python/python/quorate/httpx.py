@@ -22,13 +22,12 @@ from __future__ import annotations
 import ssl
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, TypeVar
 
 import anyio
 import httpx
-from httpx._content import IteratorByteStream
-from httpx._multipart import FileField, MultipartStream
 
 from quorate import _http
 from quorate._async import AsyncClient
@@ -37,6 +36,7 @@ from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
 from quorate._exchange import Attempt, Exchange, Options, Request
 from quorate._http import Classify, IsService
+from quorate._httpx_transports import Transports
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
 from quorate._values import Labels, Outcome
@@ -75,7 +75,7 @@ class Transport(httpx.BaseTransport):
         ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
         failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
         self._client = client
-        self._http = httpx.Client(transport=wrapped, trust_env=trust_env)
+        self._transports = Transports(httpx.Client, httpx.HTTPTransport, wrapped, trust_env)
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify)
         self._owner = _http.PoolOwner()
@@ -84,8 +84,8 @@ class Transport(httpx.BaseTransport):
         self._owner.claim(self._clear_pools)
         host = _service(request, self._is_service)
         if host is None:
-            return self._http._transport_for_url(request.url).handle_request(request)
-        instrumented = _is_instrumented(self._http._transport)
+            return self._transports.for_url(request.url).handle_request(request)
+        instrumented = _is_instrumented(self._transports.direct)
         exchange = Exchange(self._options, _described(request), instrumented)
         try:
             attempt = exchange.begin(self._client, host, _connect_timeout(request))
@@ -98,7 +98,7 @@ class Transport(httpx.BaseTransport):
                 _follow_upload(directed, attempt)
                 if instrumented:
                     directed.extensions["trace"] = _annotating(request, attempt)
-                transport: httpx.BaseTransport = _route(self._http, request, directed)
+                transport = self._transports.for_instance(request.url, directed.url)
                 with attempt.sending():
                     response = transport.handle_request(directed)
                 attempt.responded(response.status_code, response.headers)
@@ -121,11 +121,11 @@ class Transport(httpx.BaseTransport):
 
     def close(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        for transport in _transports(self._http):
+        for transport in self._transports.all():
             transport.close()
 
     def _clear_pools(self) -> None:
-        for transport in _transports(self._http):
+        for transport in self._transports.all():
             # Another kind of transport may be unusable once it is closed.
             if isinstance(transport, httpx.HTTPTransport):
                 transport.close()
@@ -148,15 +148,15 @@ class AsyncTransport(httpx.AsyncBaseTransport):
     ) -> None:
         """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
-        self._http = httpx.AsyncClient(transport=wrapped, trust_env=trust_env)
+        self._transports = Transports(httpx.AsyncClient, httpx.AsyncHTTPTransport, wrapped, trust_env)
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         host = _service(request, self._is_service)
         if host is None:
-            return await self._http._transport_for_url(request.url).handle_async_request(request)
-        instrumented = _is_instrumented(self._http._transport)
+            return await self._transports.for_url(request.url).handle_async_request(request)
+        instrumented = _is_instrumented(self._transports.direct)
         exchange = Exchange(self._options, _described(request), instrumented)
         try:
             attempt = await exchange.begin_async(self._client, host, _connect_timeout(request))
@@ -171,7 +171,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                     directed.stream = _AsyncUpload(directed.stream, attempt)
                 if instrumented:
                     directed.extensions["trace"] = _async_annotating(request, attempt)
-                transport: httpx.AsyncBaseTransport = _route(self._http, request, directed)
+                transport = self._transports.for_instance(request.url, directed.url)
                 limit = attempt.head_deadline.remaining()
                 with attempt.sending():
                     sending = transport.handle_async_request(directed)
@@ -195,7 +195,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
     async def aclose(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        for transport in _transports(self._http):
+        for transport in self._transports.all():
             await transport.aclose()
 
 
@@ -375,18 +375,15 @@ def _described(request: httpx.Request) -> Request:
 def _body_source(stream: object) -> object:
     if isinstance(stream, httpx.ByteStream):
         return b"".join(stream)
-    if isinstance(stream, IteratorByteStream):
-        return stream._stream
-    if isinstance(stream, MultipartStream):
-        # A form rewinds its files itself, and has no JSON-RPC method.
-        files = (field.file for field in stream.fields if isinstance(field, FileField))
-        return None if all(map(is_in_memory, files)) else stream
+    # An unknown stream is sent only once.
+    with suppress(AttributeError):
+        if isinstance(stream, httpx._content.IteratorByteStream):
+            return stream._stream
+        if isinstance(stream, httpx._multipart.MultipartStream):
+            # A form rewinds its files itself, and has no JSON-RPC method.
+            files = (field.file for field in stream.fields if not isinstance(field, httpx._multipart.DataField))
+            return None if all(map(is_in_memory, files)) else stream
     return stream
-
-
-def _transports(http: httpx.Client | httpx.AsyncClient) -> list[Any]:
-    """A client closes them only once, but a transport can be used, and closed, again."""
-    return [each for each in (http._transport, *http._mounts.values()) if each is not None]
 
 
 def _is_instrumented(transport: object) -> bool:
@@ -435,19 +432,6 @@ class _DiscoveryTimeout(httpx.ConnectTimeout, httpx.ConnectError):
 def _not_connected(error: QuorateError, request: httpx.Request) -> httpx.TransportError:
     kind = _DiscoveryTimeout if isinstance(error, QuorateTimeoutError) else httpx.ConnectError
     return kind(str(error), request=request)
-
-
-def _route(
-    http: httpx.Client | httpx.AsyncClient, request: httpx.Request, directed: httpx.Request
-) -> Any:
-    """The transport for a request to an instance: the proxy's, unless ``NO_PROXY`` lists the
-    service or the instance.
-
-    httpx ignores the proxy variables once it is given a transport, and has no public way to apply
-    its rules to a URL, so an inner client does that."""
-    if http._transport_for_url(request.url) is http._transport:
-        return http._transport
-    return http._transport_for_url(directed.url)
 
 
 @lru_cache(maxsize=4096)

@@ -249,7 +249,10 @@ def _socket_of(response: requests.Response) -> socket.socket | None:
     holder: Any = response.raw
     for name in ("_fp", "fp", "raw", "_sock"):
         holder = getattr(holder, name, None)
-    return cast("socket.socket | None", holder)
+    if holder is None:
+        public = getattr(getattr(response.raw, "connection", None), "sock", None)
+        return public if isinstance(public, socket.socket) else None
+    return cast("socket.socket", holder)
 
 
 def _seconds(timeout: Any) -> float | None:
