@@ -41,7 +41,7 @@ if (process.send) {
   const client = connect();
   const { address } = await client.register(SERVICE, `127.0.0.1:${server.address().port}`);
   for (const library of args.length > 0 ? args : Object.keys(LIBRARIES)) {
-    await compare(`call by name: ${library}`, [library, address], library === 'undici' ? 1_500 : 600);
+    await compare(`call by name: ${library}`, [library, address], library === 'undici' ? 1_000 : 400);
   }
   await client.close();
   server.close();

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 const IN_FLIGHT = 10;
 /** The optimizing compiler needs thousands of requests, and its threads count. */
 const WARM_UP_ROUNDS = 12;
-const ROUNDS = 15;
+const ROUNDS = 11;
 
 /** The body of every response. */
 export const ITEM = { id: 7, name: 'kettle' };

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { compare, ITEM, load, measured, require } from './rounds.mjs';
 
 const SERVICE = 'node-served';
-const REQUESTS = 1_500;
+const REQUESTS = 800;
 
 /** Each returns a listening server; without a client, that of the bare application. */
 const FRAMEWORKS = {
