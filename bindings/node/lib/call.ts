@@ -2,7 +2,6 @@
 
 import type { CallDescription } from '../native/index.js';
 import { InvalidArgumentError } from './errors.js';
-import { native } from './native.js';
 
 /** Labels of a call. Values are matched as text; `null` and `undefined` leave a label out. */
 export type Labels = Readonly<
@@ -59,13 +58,4 @@ export function labelTexts(labels: Labels | null | undefined, kind = 'label'): R
     texts[name] = String(value);
   }
   return texts;
-}
-
-/** The headers of these names that a request has, as a policy sees them. */
-export function namedHeaders(
-  names: readonly string[] | null,
-  header: (name: string) => string | undefined,
-): Record<string, string> | undefined {
-  if (!names?.length) return undefined;
-  return Object.fromEntries(names.map((name) => [name, native.headerText(header(name) ?? '')]));
 }

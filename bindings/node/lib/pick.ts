@@ -32,7 +32,7 @@ const ROUTED = 1 << 6;
 /** The ways to report a pick. */
 interface Reporter {
   report: ReturnType<native.Picker['reportFunction']>;
-  picker: native.Picker;
+  finish: ReturnType<native.Picker['finishFunction']>;
 }
 
 /** The routing of a service without a policy. */
@@ -148,8 +148,8 @@ export class Pick implements Disposable {
   }
 
   /** @internal The report of an adapter's attempt. */
-  finish(verdict: native.Verdict, latencyMs?: number, traceparent?: string): void {
-    call(() => this.#reporter.picker.finish(this.#ticket, verdict, latencyMs, traceparent));
+  finish({ outcome, retryAfterMs, status, isMarked }: native.Verdict, latencyMs?: number, traceparent?: string): void {
+    call(() => this.#reporter.finish(this.#ticket, outcome, retryAfterMs, status, isMarked, latencyMs, traceparent));
   }
 
   /** @internal Releases a pick that was not used. */
@@ -206,6 +206,11 @@ export function outcomeOfAbort(reason: unknown): Outcome {
 
 /** Makes picks of the numbers that cross the border; see `bindings/node/src/pick.rs`. */
 export class Picks {
+  static readonly #all = new WeakMap<native.Core, Picks>();
+  readonly matchHost: ReturnType<native.Core['matchHostFunction']>;
+  readonly attempts: ReturnType<native.Core['attemptsFunction']>;
+  /** The client's name, which never changes once it has one. */
+  caller: string | null = null;
   readonly #picker: native.Picker;
   readonly #reporter: Reporter;
   readonly #routingPlace: () => number;
@@ -214,8 +219,16 @@ export class Picks {
 
   constructor(core: native.Core) {
     this.#picker = core.picker();
-    this.#reporter = { report: this.#picker.reportFunction(), picker: this.#picker };
+    this.#reporter = { report: this.#picker.reportFunction(), finish: this.#picker.finishFunction() };
     this.#routingPlace = this.#picker.routingPlaceFunction();
+    this.matchHost = core.matchHostFunction();
+    this.attempts = core.attemptsFunction();
+    Picks.#all.set(core, this);
+  }
+
+  /** The picks of a client, for its adapters. */
+  static of(core: native.Core): Picks {
+    return Picks.#all.get(core) as Picks;
   }
 
   read(number: number): Pick {
@@ -290,16 +303,6 @@ export class Service {
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean {
     return call(() => this.#native.mayRetry());
-  }
-
-  /** @internal For the adapters, which read the picks of the core's attempts. */
-  get internals(): { service: native.Service; picks: Picks } {
-    return { service: this.#native, picks: this.#picks };
-  }
-
-  /** @internal The service that this name means as a URL host, from memory; on `null`, `findHost`. */
-  matchHost(): string | null {
-    return call(() => this.#native.matchHost());
   }
 
   /** @internal Searches for the service that this name means as a URL host. */

@@ -9,12 +9,19 @@ type Headers = { traceparent?: string | undefined; tracestate?: string | undefin
 /** The key under which OpenTelemetry's SDK looks for `suppressTracing`. */
 const SUPPRESS_TRACING = Symbol.for('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
 
+/** The global through which all copies of version 1 of the API find the tracer, the propagator and the context. */
+const REGISTERED = Symbol.for('opentelemetry.js.api.1');
+
 let loaded: typeof OpenTelemetry | null | undefined;
 
 function openTelemetry(): typeof OpenTelemetry | null {
+  // Many programs have the package only as a dependency of another, and its no-op spans are not free.
+  if (!(REGISTERED in globalThis)) return null;
   if (loaded === undefined) {
     try {
       loaded = require('@opentelemetry/api') as typeof OpenTelemetry;
+      // A copy from before version 1 cannot reach that tracer.
+      if (!loaded.propagation.createBaggage) loaded = null;
     } catch {
       loaded = null;
     }

@@ -28,6 +28,10 @@ export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'pro
 export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
+/** Labels or headers, if there are any. */
+export type Texts = Record<string, string> | undefined;
+/** Gives the value of a request's header, by its name in lower case. */
+export type ReadHeader = (name: string) => string | undefined;
 
 /** An admitted call. */
 export declare class Admission {
@@ -111,6 +115,17 @@ export declare class Core {
   mayRetry(service: string): boolean
   /** The services of a namespace. */
   listServices(namespace?: string | undefined, cancel?: Cancel | undefined | null): Promise<Array<ServiceSummary>>
+  /** A function that gives the service that a URL's host means, from memory; `null` if it must be searched. */
+  matchHostFunction(): (host: string) => string | null
+  /** A function that begins the attempts of a request. `retries` applies if the policy sets no limit. */
+  attemptsFunction(): (service: string, method: string, path: string, labels: Texts, header: ReadHeader, baggage: string, retries?: number) => Attempts
+  /** A function that reads a request's claimed caller, its headers and the peer's verified certificate. */
+  receiveFunction(service: string, trustsHeader: boolean): (claimed: string, header: ReadHeader, certificate: Uint8Array | undefined) => Received
+  /**
+   * A function like `tryAdmit`. It gives `true` for an admitted request that needs no release, and `false` while the
+   * policy is not known.
+   */
+  admitFunction(service: string): (method: string, path: string, labels: Texts, headers: Texts, caller: string, verified: boolean) => boolean | Admission | Refusal
   /** Takes a lock or a permit, first come, first served. */
   lock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Takes a lock or a permit if that needs no wait. */
@@ -145,10 +160,6 @@ export declare class Core {
   zone(): string | null
   /** The policy in force, from memory. */
   policy(service: string): Policy | null
-  /** The headers that the policy limits by or propagates; `null` while it is not known. */
-  incomingHeaders(service: string): Array<string> | null
-  /** Reads a request's claimed caller, its headers and the peer's verified certificate. */
-  receive(service: string, call: CallDescription, certificate: Uint8Array | undefined | null, trustsHeader: boolean): Received
   /** Decides about an incoming call from memory; `null` while the policy is not known. */
   tryAdmit(service: string, call: CallDescription): Admission | Refusal | null
   /** Waits until `tryAdmit` can decide. */
@@ -270,8 +281,8 @@ export declare class Picker {
   routingPlaceFunction(): () => number
   /** The routing of the latest pick. */
   routing(): Routing | null
-  /** The report of an adapter's attempt, or of a refusal. Does nothing the second time. */
-  finish(ticket: number, verdict: Verdict, latencyMs?: number | undefined | null, traceparent?: string | undefined | null): void
+  /** A function that reports an adapter's attempt or a refusal, and does nothing the second time. */
+  finishFunction(): (ticket: number, outcome: Outcome, retryAfterMs?: number, status?: number, isMarked?: boolean, latencyMs?: number, traceparent?: string) => void
   /**
    * A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
    * time since the pick counts.
@@ -339,12 +350,6 @@ export declare class Service {
   pickCall(call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean
-  /** The request headers that the policy's routes read. */
-  routingHeaders(): Array<string>
-  /** Begins the attempts of a request. `retries` applies if the policy sets no limit. */
-  attempts(call: CallDescription, retries?: number | undefined | null): Attempts
-  /** The service that this name means as a URL host, from memory; `null` if it must be searched. */
-  matchHost(): string | null
   /** Searches for the service that this name means as a URL host. */
   findHost(cancel?: Cancel | undefined | null): Promise<string>
 }
@@ -554,9 +559,6 @@ export interface Freshness {
 
 /** The same for a gRPC status and its trailer `grpc-retry-pushback-ms`. */
 export declare function grpcOutcome(code: number, pushback?: string | undefined | null): HttpOutcome
-
-/** A header's value, decoded as Latin-1, as a policy and the next hop see it. */
-export declare function headerText(value: string): string
 
 /**
  * What an HTTP status and `Retry-After` say of an instance: the same for the adapters of all
@@ -880,14 +882,21 @@ export interface RangeResult {
   revision: number
 }
 
-/** What a provider has established about a request. */
+/**
+ * What a provider has established about a request. Each field costs a call into the engine, so usual values are
+ * left out.
+ */
 export interface Received {
-  /** Empty if the caller is unnamed. */
-  caller: string
+  /** The caller, if it is not the claimed one. Empty if it is unnamed. */
+  caller?: string
   /** Whether a certificate names it. */
-  verified: boolean
+  verified?: boolean
+  /** The headers for the admission. */
+  headers?: Record<string, string>
   /** The headers for the calls that the request causes. */
-  propagated: Record<string, string>
+  propagated?: Record<string, string>
+  /** The policy is not known yet, so the request has to be read again. */
+  isProvisional?: boolean
 }
 
 /** Why a call was not admitted. It is returned, because a thrown error carries no retry-after. */

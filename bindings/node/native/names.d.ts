@@ -28,4 +28,8 @@ export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'pro
 export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
+/** Labels or headers, if there are any. */
+export type Texts = Record<string, string> | undefined;
+/** Gives the value of a request's header, by its name in lower case. */
+export type ReadHeader = (name: string) => string | undefined;
 

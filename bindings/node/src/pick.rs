@@ -16,13 +16,13 @@ use std::time::Duration;
 use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::exchange::{self, OwnedCall};
+use quorate::exchange::OwnedCall;
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
 use quorate_bridge::Tickets;
 use rustc_hash::FxHashMap;
 
 use crate::arguments::{Hash, Text, milliseconds};
-use crate::attempts::{Attempts, Verdict};
+use crate::attempts::Verdict;
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, invalid, of_node, raise};
 use crate::policy::{CallDescription, Routing};
@@ -287,20 +287,30 @@ impl Picker {
         Some(picks.tickets.get(picks.tickets.latest())?.into())
     }
 
-    /// The report of an adapter's attempt, or of a refusal. Does nothing the second time.
-    #[napi]
-    pub fn finish(
-        &self,
-        ticket: f64,
-        verdict: Verdict,
-        latency_ms: Option<f64>,
-        traceparent: Option<String>,
-    ) -> Result<()> {
-        let (verdict, latency) = (verdict.read()?, latency_ms.map(milliseconds).transpose()?);
-        if let Some(pick) = self.picks.borrow_mut().take(ticket) {
-            pick.finish(verdict, latency, traceparent.as_deref().unwrap_or_default());
-        }
-        Ok(())
+    /// A function that reports an adapter's attempt or a refusal, and does nothing the second time.
+    #[napi(
+        ts_return_type = "(ticket: number, outcome: Outcome, retryAfterMs?: number, status?: number, isMarked?: boolean, latencyMs?: number, traceparent?: string) => void"
+    )]
+    pub fn finish_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<()>>> {
+        let picks = Rc::clone(&self.picks);
+        closure(env, "finish", move |call| {
+            let ticket = call.get(0)?;
+            let verdict = Verdict {
+                outcome: call.get(1)?,
+                retry_after_ms: call.get(2)?,
+                status: call.get(3)?,
+                is_marked: call.get(4)?,
+            };
+            let (latency_ms, traceparent): (Option<f64>, Option<String>) =
+                (call.get(5)?, call.get(6)?);
+            Ok(verdict.read().and_then(|verdict| {
+                let latency = latency_ms.map(milliseconds).transpose()?;
+                if let Some(pick) = picks.borrow_mut().take(ticket) {
+                    pick.finish(verdict, latency, traceparent.as_deref().unwrap_or_default());
+                }
+                Ok(())
+            }))
+        })
     }
 
     /// A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
@@ -384,27 +394,6 @@ impl Service {
     #[napi]
     pub fn may_retry(&self) -> bool {
         self.handle.may_retry()
-    }
-
-    /// The request headers that the policy's routes read.
-    #[napi]
-    pub fn routing_headers(&self) -> Vec<String> {
-        self.handle.routing_headers()
-    }
-
-    /// Begins the attempts of a request. `retries` applies if the policy sets no limit.
-    #[napi]
-    pub fn attempts(&self, call: CallDescription, retries: Option<u32>) -> Attempts {
-        Attempts {
-            attempts: exchange::Attempts::new(self.handle.clone(), call.into(), retries),
-            picker: self.picker.clone(),
-        }
-    }
-
-    /// The service that this name means as a URL host, from memory; `null` if it must be searched.
-    #[napi]
-    pub fn match_host(&self) -> Result<Option<String>> {
-        self.handle.match_host().map_err(|error| raise(&error))
     }
 
     /// Searches for the service that this name means as a URL host.

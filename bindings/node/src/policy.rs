@@ -146,15 +146,20 @@ impl From<quorate::Refusal> for Refusal {
     }
 }
 
-/// What a provider has established about a request.
+/// What a provider has established about a request. Each field costs a call into the engine, so usual values are
+/// left out.
 #[napi(object, object_from_js = false)]
 pub struct Received {
-    /// Empty if the caller is unnamed.
-    pub caller: String,
+    /// The caller, if it is not the claimed one. Empty if it is unnamed.
+    pub caller: Option<String>,
     /// Whether a certificate names it.
-    pub verified: bool,
+    pub verified: Option<bool>,
+    /// The headers for the admission.
+    pub headers: Option<HashMap<String, String>>,
     /// The headers for the calls that the request causes.
-    pub propagated: HashMap<String, String>,
+    pub propagated: Option<HashMap<String, String>>,
+    /// The policy is not known yet, so the request has to be read again.
+    pub is_provisional: Option<bool>,
 }
 
 /// The response to a request that was not admitted.
@@ -192,12 +197,6 @@ pub fn rejection(error: Refusal, is_grpc: bool) -> Result<Rejection> {
 #[napi]
 pub fn refusal_mark(status: u32) -> Option<&'static str> {
     exchange::refusal_mark(status.try_into().ok()?)
-}
-
-/// A header's value, decoded as Latin-1, as a policy and the next hop see it.
-#[napi]
-pub fn header_text(value: String) -> String {
-    exchange::latin1_header_text(&value)
 }
 
 /// The lane in a `baggage` header.

@@ -1,11 +1,11 @@
 /** The attempts of one outgoing request, for every adapter: the core's picks and retries, with headers and spans. */
 
-import { type Labels, labelTexts, namedHeaders } from '../call.js';
+import { type Labels, labelTexts } from '../call.js';
 import type { Client } from '../client.js';
 import { type Context, current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
 import { InvalidArgumentError } from '../errors.js';
 import { call, native } from '../native.js';
-import { type Pick, type Picks, UNROUTED } from '../pick.js';
+import { type Pick, Picks, UNROUTED } from '../pick.js';
 import { type Attributes, type ClientSpan, currentParent, type Parent } from '../tracing.js';
 
 /** The header that names the calling service. */
@@ -65,16 +65,18 @@ export class Attempts {
   readonly #propagated: Propagated;
   readonly #parent: Parent | undefined;
   readonly #refusals: Context['refusals'];
-  /** The context's propagated headers that the request does not have itself. */
-  readonly #inherited: Record<string, string>;
+  /** The context's propagated headers. Those of the request take precedence. */
+  readonly #inherited: Context['propagated'];
+  protected readonly picks: Picks;
   /** Set by the first pick, because the service's policy names the headers that it needs. */
-  #core: { attempts: native.Attempts; picks: Picks } | undefined;
+  #core: native.Attempts | undefined;
   #service = '';
   #routing: native.Routing | undefined;
   #retried = 0;
 
   constructor(client: Client, request: OutgoingRequest, options: AdapterOptions, traits: Traits) {
     this.client = client;
+    this.picks = Picks.of(client.core);
     this.request = request;
     this.idempotent = traits.idempotent;
     this.#repeatable = traits.repeatable;
@@ -84,8 +86,7 @@ export class Attempts {
     this.#refusals = context.refusals;
     const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
     this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
-    const inheritable = Object.entries(context.propagated ?? {});
-    this.#inherited = Object.fromEntries(inheritable.filter(([name]) => request.header(name) === undefined));
+    this.#inherited = context.propagated;
     const own = { traceparent: request.header('traceparent'), tracestate: request.header('tracestate') };
     const { traceparent, tracestate } =
       own.traceparent === undefined && context.headers.traceparent ? context.headers : own;
@@ -112,7 +113,7 @@ export class Attempts {
 
   /** What is left of the policy's `timeout`. */
   get remainingMs(): number | null {
-    return this.routing.timeoutMs === null ? null : (this.#core?.attempts.remainingMs() ?? null);
+    return this.routing.timeoutMs === null ? null : (this.#core?.remainingMs() ?? null);
   }
 
   /**
@@ -121,7 +122,7 @@ export class Attempts {
    */
   pick(service: string, skipped: readonly string[] = []): Pick | null {
     if (this.#core === undefined || this.#routing === undefined) this.#core = this.#open(service);
-    const { attempts } = this.#core;
+    const attempts = this.#core;
     const excludes = skipped.length > 0 || this.#retried > 0;
     return this.#read(call(() => (excludes ? attempts.another([...skipped]) : attempts.pick())));
   }
@@ -133,37 +134,35 @@ export class Attempts {
 
   /** Another instance after `failed`, if the core allows it. `hasExpired`: the policy's `try_timeout` ended it. */
   retry(verdict: native.Verdict, failed: Pick, hasExpired = false): Pick | null {
-    if (!this.#repeatable) return null;
-    const pick = this.#read(this.#core?.attempts.retry(failed.id, verdict, this.idempotent, hasExpired) ?? null);
+    if (!this.#repeatable || verdict.outcome === 'ok') return null;
+    const pick = this.#read(this.#core?.retry(failed.id, verdict, this.idempotent, hasExpired) ?? null);
     if (pick !== null) this.#retried += 1;
     return pick;
   }
 
-  #open(name: string): { attempts: native.Attempts; picks: Picks } {
+  #open(name: string): native.Attempts {
     this.#service = name;
-    const { service, picks } = this.client.service(name).internals;
     const { method, path } = this.request;
-    const inherited = new Map(Object.entries(this.#inherited));
-    const headers = namedHeaders(service.routingHeaders(), (key) => this.request.header(key) ?? inherited.get(key));
-    const described = { method, path, labels: this.#labels, baggage: this.#propagated.baggage, headers };
-    return { attempts: service.attempts(described, this.#retries), picks };
+    const inherited = this.#inherited ?? {};
+    const header = (key: string) => this.request.header(key) ?? (Object.hasOwn(inherited, key) ? inherited[key] : '');
+    const { baggage } = this.#propagated;
+    return call(() => this.picks.attempts(name, method, path, this.#labels, header, baggage, this.#retries));
   }
 
   #read(number: number | null): Pick | null {
-    const pick = number === null ? null : (this.#core?.picks.read(number) ?? null);
+    const pick = number === null ? null : this.picks.read(number);
     this.#routing ??= pick?.routing;
     return pick;
   }
 
   /** Begins an attempt. Its span has this name, the protocol's attributes, and those of the pick. */
-  begin(pick: Pick, name: string, attributes: Attributes): Attempt {
-    const { host, port } = hostAndPort(pick.address);
+  begin(pick: Pick, name: string, attributes: () => Attributes): Attempt {
     const span = this.#parent?.startSpan(name, {
-      ...attributes,
+      ...attributes(),
       'server.address': this.#service,
       'service.peer.name': this.#service,
-      'network.peer.address': host,
-      'network.peer.port': port,
+      'network.peer.address': hostAndPort(pick.address).host,
+      'network.peer.port': hostAndPort(pick.address).port,
       'quorate.instance.id': pick.id,
       'quorate.route': pick.route ?? undefined,
       'quorate.subset': pick.subset ?? undefined,
@@ -175,19 +174,21 @@ export class Attempts {
 
   /** The headers in which an attempt differs from the request. An empty value removes one. */
   headers(span?: ClientSpan): Attempt['headers'] {
-    const { baggage, ...trace } = this.#propagated;
-    const wanted = {
-      ...this.#inherited,
-      ...(span?.headers.traceparent === undefined ? trace : { tracestate: '' }),
-      ...span?.headers,
-      baggage,
-      // A proxy that copies its incoming headers must not call under its own caller's name.
-      [CALLER_HEADER]: this.client.caller ?? '',
+    const changes: Attempt['headers'] = {};
+    const set = (name: string, value = ''): void => {
+      if (value !== (this.request.header(name) ?? '')) changes[name] = value;
+      else if (name in changes) delete changes[name];
     };
-    const changes = Object.entries(wanted).filter(
-      ([name, value]) => (value ?? '') !== (this.request.header(name) ?? ''),
-    );
-    return Object.fromEntries(changes);
+    for (const name in this.#inherited) if (this.request.header(name) === undefined) set(name, this.#inherited[name]);
+    const trace = span?.headers.traceparent === undefined ? this.#propagated : span.headers;
+    set('traceparent', trace.traceparent);
+    set('tracestate', trace.tracestate);
+    for (const name in span?.headers) set(name, span.headers[name]);
+    set('baggage', this.#propagated.baggage);
+    this.picks.caller ??= this.client.caller;
+    // A proxy that copies its incoming headers must not call under its own caller's name.
+    set(CALLER_HEADER, this.picks.caller ?? '');
+    return changes;
   }
 }
 

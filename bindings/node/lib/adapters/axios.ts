@@ -11,8 +11,9 @@ import type { Attempt } from './attempts.js';
 import { hasBroken, isStream, viewOf } from './body.js';
 import { decode, type Head, headOf } from './classify.js';
 import { exchange, type Transfer } from './exchange.js';
-import { withHeaders } from './headers.js';
+import { headerIn, withHeaders } from './headers.js';
 import { directed, type Ending, type HttpAttempts, type HttpOptions, outcomeOfError, parseUrl, Rules } from './http.js';
+import { memoized } from './memo.js';
 
 export type { OutgoingRequest } from './attempts.js';
 export type { InspectedResponse } from './classify.js';
@@ -66,7 +67,8 @@ export function createAdapter<Adapter>(
     const { pathname, search } = params
       ? new URL(withoutDefaults.getUri({ url: url.href, params, paramsSerializer }))
       : url;
-    const header = (name: string): string | undefined => String(config.headers.get(name) || '') || undefined;
+    const headers = Object.entries(config.headers).filter(([, value]) => value);
+    const header = (name: string): string | undefined => headerIn(headers, name, ',') || undefined;
     const outgoing = { method: (config.method ?? 'get').toUpperCase(), path: pathname + search, header };
     try {
       const attempts = rules.attempts(url, outgoing, !isStream(config.data));
@@ -119,10 +121,16 @@ function timeoutError({ axios, config }: Call, message: string): AxiosError {
   return new axios.AxiosError(message, config.transitional?.clarifyTimeoutError ? 'ETIMEDOUT' : 'ECONNABORTED', config);
 }
 
+const parseNoProxy = memoized((list: string) => {
+  const entries = list.toLowerCase().split(/[\s,]+/);
+  const hosts = (port: RegExp) => entries.map((entry) => entry.replace(port, '').replace(/^\*/, ''));
+  return { http: hosts(/:80$/), https: hosts(/:443$/) };
+});
+
 /** Whether `NO_PROXY` lists the service. axios itself looks for the instance's address there. */
 function bypassesProxy({ hostname, protocol }: URL): boolean {
-  const entries = (process.env.no_proxy || process.env.NO_PROXY || '').toLowerCase().split(/[\s,]+/);
-  const hosts = entries.map((entry) => entry.replace(protocol === 'https:' ? /:443$/ : /:80$/, '').replace(/^\*/, ''));
+  const { http, https } = parseNoProxy(process.env.no_proxy || process.env.NO_PROXY || '');
+  const hosts = protocol === 'https:' ? https : http;
   return hosts.some((host) => (host.startsWith('.') ? hostname.endsWith(host) : host === hostname));
 }
 
@@ -187,7 +195,7 @@ class AxiosTransfer implements Transfer<Result> {
   }
 
   head({ response }: Result): Head {
-    return headOf(response.status, Object.entries(response.headers));
+    return headOf(response.status, response.headers);
   }
 
   async peek({ response: { data } }: Result, head: Head): Promise<Buffer | undefined> {
@@ -208,7 +216,11 @@ class AxiosTransfer implements Transfer<Result> {
       if (value) headers.set(name, value, true);
       else headers.delete(name);
     }
-    const sent = { ...config, headers, baseURL: undefined, url: directed(url, this.#pick).href };
+    // axios's config is a hash table, which a spread copies several times as slowly.
+    const copy: Record<string | symbol, unknown> = {};
+    for (const name of Object.keys(config)) copy[name] = config[name as keyof Config];
+    for (const name of Object.getOwnPropertySymbols(config)) copy[name] = Reflect.get(config, name);
+    const sent: Config = Object.assign(copy, { headers, baseURL: undefined, url: directed(url, this.#pick) });
     sent.beforeRedirect = (...redirect) => {
       this.#redirect(redirect[0], headers);
       config.beforeRedirect?.(...redirect);
@@ -225,7 +237,7 @@ class AxiosTransfer implements Transfer<Result> {
   #redirect(next: Redirect, sent: Config['headers']): void {
     const { config, url } = this.#call;
     const location = new URL(next.href);
-    const instance = directed(url, this.#pick);
+    const instance = new URL(directed(url, this.#pick));
     // A relative location is resolved against the `Host` header, but keeps the instance's port.
     if (location.hostname === url.hostname && location.port === instance.port) location.port = '';
     this.#redirected = true;
@@ -241,7 +253,7 @@ class AxiosTransfer implements Transfer<Result> {
     }
     if (location.origin !== url.origin) return;
 
-    const target = directed(location, this.#pick);
+    const target = new URL(directed(location, this.#pick));
     const { protocol, hostname, port, path } = urlToHttpOptions(target);
     Object.assign(next, { href: target.href, protocol, host: hostname, hostname, port, path });
     // axios took the name and the address for two origins, and has removed the credentials.

@@ -13,7 +13,7 @@ const TURNS_PER_CHUNK = 4;
 
 /** The name of a web class, whichever library implements it. */
 export function tagOf(value: unknown): unknown {
-  return Object(value)[Symbol.toStringTag];
+  return (value as { [Symbol.toStringTag]?: unknown } | undefined)?.[Symbol.toStringTag];
 }
 
 /** Whether a body can be read only once. */

@@ -5,6 +5,8 @@ import { InvalidArgumentError } from '../errors.js';
 import { native } from '../native.js';
 import { callable } from '../options.js';
 import { REFUSED_HEADER } from './attempts.js';
+import { headerIn } from './headers.js';
+import { memoized } from './memo.js';
 
 /** A response, as a `classify` function sees it. */
 export interface InspectedResponse {
@@ -23,17 +25,23 @@ export interface ClassifyOptions {
   classify?: ((response: InspectedResponse) => native.Outcome | null | undefined) | undefined;
 }
 
-export type Head = Omit<InspectedResponse, 'body'>;
+/** The head of any library's response. Only `classify` needs all its headers. */
+export interface Head {
+  status: number;
+  header(name: string): string | undefined;
+  names(): Iterable<string>;
+}
 
-/** The head of any library's response. */
-export function headOf(status: number, entries: Iterable<[string, unknown]>): Head {
-  const headers: Record<string, string> = Object.create(null);
-  for (const [name, value] of entries) {
-    const key = name.toLowerCase();
-    const text = Array.isArray(value) ? value.join(', ') : String(value);
-    headers[key] = key in headers ? `${headers[key]}, ${text}` : text;
-  }
-  return { status, headers };
+/** The head of a response whose headers are an object. */
+export function headOf(status: number, headers: Record<string, unknown>): Head {
+  const entries = Object.entries(headers);
+  return { status, header: (name) => headerIn(entries, name, ', '), names: () => Object.keys(headers) };
+}
+
+function allHeaders(head: Head): InspectedResponse['headers'] {
+  const headers = Object.create(null);
+  for (const name of head.names()) headers[name.toLowerCase()] = head.header(name.toLowerCase());
+  return headers;
 }
 
 const DECODERS = new Map<string, typeof zlib.unzipSync | undefined>([
@@ -46,9 +54,9 @@ const DECODERS = new Map<string, typeof zlib.unzipSync | undefined>([
 ]);
 
 /** A decompressed copy of a body; `undefined` if it is too large to inspect, or cannot be decompressed. */
-export function decode({ headers }: Head, body: Buffer): Buffer | undefined {
+export function decode({ header }: Head, body: Buffer): Buffer | undefined {
   if (body.length > native.MAX_INSPECTED_BYTES) return undefined;
-  const coding = headers['content-encoding']?.toLowerCase() || 'identity';
+  const coding = header('content-encoding')?.toLowerCase() || 'identity';
   if (coding === 'identity' || body.length === 0) return Buffer.from(body);
   try {
     return DECODERS.get(coding)?.(body, { maxOutputLength: native.MAX_INSPECTED_BYTES });
@@ -58,6 +66,7 @@ export function decode({ headers }: Head, body: Buffer): Buffer | undefined {
 }
 
 const { outcomes } = native.pickNames();
+const outcomeOfStatus = memoized(native.httpOutcome);
 
 /** Classifies the responses of one adapter. */
 export class Classifier {
@@ -79,16 +88,19 @@ export class Classifier {
   }
 
   /** Whether the verdict has to wait for the body of this response. */
-  needsBody({ headers }: Head): boolean {
-    if (!this.inspects || /^text\/event-stream/i.test(headers['content-type'] ?? '')) return false;
-    return !(Number(headers['content-length']) > native.MAX_INSPECTED_BYTES);
+  needsBody({ header }: Head): boolean {
+    if (!this.inspects || /^text\/event-stream/i.test(header('content-type') ?? '')) return false;
+    return !(Number(header('content-length')) > native.MAX_INSPECTED_BYTES);
   }
 
   /** Throws if `classify` throws, or returns no outcome. */
-  verdict({ status, headers }: Head, body: Buffer | undefined): native.Verdict {
-    const byStatus = native.httpOutcome(status, headers['retry-after']);
-    const verdict = { ...byStatus, status, isMarked: REFUSED_HEADER in headers };
-    const outcome = this.#classify?.({ status, headers, body }) ?? undefined;
+  verdict(head: Head, body: Buffer | undefined): native.Verdict {
+    const { status } = head;
+    const retryAfter = head.header('retry-after');
+    const byStatus = retryAfter === undefined ? outcomeOfStatus(status) : native.httpOutcome(status, retryAfter);
+    const isMarked = head.header(REFUSED_HEADER) !== undefined;
+    const verdict = { outcome: byStatus.outcome, retryAfterMs: byStatus.retryAfterMs, status, isMarked };
+    const outcome = this.#classify?.({ status, headers: allHeaders(head), body }) ?? undefined;
     if (outcome === undefined) {
       const failed = this.jsonRpc && verdict.outcome === 'ok' && body !== undefined && native.jsonRpcFailed(body);
       return failed ? { ...verdict, outcome: 'fail' } : verdict;
@@ -98,6 +110,6 @@ export class Classifier {
     if (!allowed.some((one) => one === outcome)) {
       throw new InvalidArgumentError(`classify returned ${String(outcome)}: return ${allowed.join(', ')} or undefined`);
     }
-    return outcome === verdict.outcome ? verdict : { outcome, status, isMarked: verdict.isMarked };
+    return outcome === verdict.outcome ? verdict : { outcome, status, isMarked };
   }
 }

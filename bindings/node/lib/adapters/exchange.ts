@@ -34,15 +34,15 @@ export async function exchange<R>(
   for (let pick = first; ; ) {
     const attempt = attempts.send(pick);
     const transfer = prepare(pick, attempt.headers);
-    const expiry = new AbortController();
-    const timeouts = new Timeouts(attempts, (error) => expiry.abort(error));
+    const timeouts: Timeouts = new Timeouts(attempts, (error) => expiry?.abort(error));
+    const expiry = timeouts.running ? new AbortController() : undefined;
     let received: { response: R; head: Head } | undefined;
     let body: Buffer | undefined;
     let verdict: Verdict | undefined;
     let failure: unknown;
     const isUnsent = signal?.aborted;
     try {
-      const response = await attempt.run(() => transfer.send(timeouts.running ? expiry.signal : undefined));
+      const response = await attempt.run(() => transfer.send(expiry?.signal));
       attempt.responded();
       timeouts.responded();
       received = { response, head: transfer.head(response) };
@@ -64,7 +64,7 @@ export async function exchange<R>(
       const next = verdict && !signal?.aborted ? attempts.retry(verdict, pick, timeouts.tryExpired) : null;
       if (next === null) {
         if (!received) throw failure;
-        const response = (await transfer.finish?.(received.response)) ?? received.response;
+        const response = transfer.finish ? await transfer.finish(received.response) : received.response;
         const stream = timeouts.running && transfer.stream(response);
         if (stream) finished(stream as never, () => timeouts.stop());
         else timeouts.stop();

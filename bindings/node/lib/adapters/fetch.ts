@@ -8,14 +8,13 @@ import { known } from '../options.js';
 import { hostAndPort } from './attempts.js';
 import type { Attempt } from './attempts.js';
 import { followed, hasBroken, isStream } from './body.js';
-import { headOf } from './classify.js';
 import { discard, exchange } from './exchange.js';
 import type { Transfer } from './exchange.js';
 import { withHeaders } from './headers.js';
 import { directed, HTTP_OPTIONS, outcomeOfError, parseUrl, Rules } from './http.js';
 import type { HttpAttempts, HttpOptions } from './http.js';
 import { isRequest, merge, preserve, takeBody } from './init.js';
-import { follow } from './redirect.js';
+import { follow, isRedirect } from './redirect.js';
 
 export type { OutgoingRequest } from './attempts.js';
 export type { InspectedResponse } from './classify.js';
@@ -52,17 +51,18 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
     // `fetch` rejects this without sending anything.
     if (takesBody && request.bodyUsed) return fetch(input, init);
     const preserved = preserve(merged);
-    const headers = new Headers(merged.headers ?? undefined);
+    const headers = merged.headers == null ? undefined : new Headers(merged.headers);
     const taken = takesBody ? { body: await takeBody(request) } : {};
-    const call = { fetch, url, init: () => ({ ...preserved(), ...taken }) };
+    const call = { fetch, url, init: () => Object.assign(preserved(), taken) };
 
-    const { method, body, signal } = { ...merged, ...taken };
-    const header = (name: string): string | undefined => headers.get(name) ?? undefined;
+    const { method, signal } = merged;
+    const body = taken.body ?? merged.body;
+    const header = (name: string): string | undefined => headers?.get(name) ?? undefined;
     const outgoing = { method: (method ?? 'GET').toUpperCase(), path: url.pathname + url.search, header };
     const attempts = rules.attempts(url, outgoing, !isStream(body));
     if (attempts.classifier.jsonRpc) await attempts.readMethod(body);
     const first = attempts.first() ?? (await attempts.find(signal ?? undefined));
-    return exchange(attempts, first, signal, (pick, added) => transfer(call, attempts, pick, added));
+    return await exchange(attempts, first, signal, (pick, added) => transfer(call, attempts, pick, added));
   };
 }
 
@@ -77,7 +77,7 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
   const { fetch } = call;
   const init = call.init();
   init.body &&= followed(init.body);
-  const target = directed(call.url, pick);
+  const target = new URL(directed(call.url, pick));
   const redirects = (init.redirect ?? 'follow') === 'follow';
   // Only `fetch` can check `integrity` after a redirect, and it would take the added headers along.
   const leftToFetch = redirects && Boolean(init.integrity);
@@ -95,12 +95,12 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
   return {
     async send(expiry) {
       if (expiry) limits.signal = init.signal ? either(init.signal, expiry) : expiry;
-      const first = { ...init, ...limits };
+      const first = Object.assign({}, init, limits);
       if (adds) first.headers = withHeaders(init.headers, added);
       if (follows) first.redirect = 'manual';
       const response = await fetch(target, first);
       reached = true;
-      const last = follows && !followsLater ? await followFrom(response) : response;
+      const last = follows && !followsLater && isRedirect(response) ? await followFrom(response) : response;
       return attempts.classifier.inspects && attempts.classifier.needsBody(this.head(last)) ? fork(last) : last;
     },
     outcome(error) {
@@ -110,7 +110,7 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
       if (hasBroken(init.body, error)) return 'excused';
       return outcomeOfError(error, runsOnce && (reached || (leftToFetch && !isAt(pick, cause))));
     },
-    head: (response) => headOf(response.status, response.headers),
+    head: ({ status, headers }) => ({ status, header: (name) => headers.get(name) ?? undefined, names: () => headers.keys() }),
     peek,
     stream: (response) => response.body,
     finish: followsLater ? followFrom : undefined,

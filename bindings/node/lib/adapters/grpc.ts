@@ -7,7 +7,7 @@ import type { Stream } from '../stream.js';
 import type { ServiceEvent, ServiceView } from '../../native/index.js';
 import { hostAndPort } from './attempts.js';
 import { registerBalancer } from './grpc/balancer.js';
-import { configSelector } from './grpc/call.js';
+import { checkVersion, configSelector } from './grpc/call.js';
 import type { Grpc } from './grpc/call.js';
 import { Target } from './grpc/target.js';
 
@@ -29,6 +29,7 @@ const PAUSE = 1_000;
  * Retries, `try_timeout`, labels, spans and the context of the current request need `clientInterceptor`.
  */
 export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate'): void {
+  checkVersion(grpc);
   const serviceConfig = registerBalancer(grpc);
 
   class Resolver implements experimental.Resolver {

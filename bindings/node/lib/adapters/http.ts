@@ -1,7 +1,7 @@
 /** What HTTP means to the balancer: for the adapters of HTTP libraries, without any of them. */
 
 import type { Client } from '../client.js';
-import { native } from '../native.js';
+import { call, native } from '../native.js';
 import { known } from '../options.js';
 import { outcomeOf } from '../pick.js';
 import type { Pick } from '../pick.js';
@@ -10,12 +10,15 @@ import type { AdapterOptions, Attempt, OutgoingRequest } from './attempts.js';
 import { bytesOf } from './body.js';
 import { Classifier } from './classify.js';
 import type { ClassifyOptions, Head } from './classify.js';
+import { memoized } from './memo.js';
 
 /** Query parameters that OpenTelemetry's conventions keep out of spans. */
 const SIGNATURES = /([?&](?:AWSAccessKeyId|Signature|sig|X-Goog-Signature|X-Amz-(?:Signature|Credential|Security-Token))=)[^&]*/g;
 const KNOWN_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'POST', 'PATCH', 'CONNECT', 'QUERY']);
 /** The errors of undici, and so of `fetch`, for a malformed request, a closed dispatcher or the caller's size limit. */
 const MISTAKES = /^UND_ERR_(INVALID_ARG|NOT_SUPPORTED|REQ_CONTENT_LENGTH_MISMATCH|CLOSED|DESTROYED|RES_EXCEEDED_MAX_SIZE)$/;
+
+const isIdempotent = memoized(native.isIdempotent);
 
 /** How requests find their service and are repeated. */
 export interface HttpOptions extends AdapterOptions, ClassifyOptions {
@@ -42,13 +45,18 @@ export function parseUrl(url: string): URL | null {
   }
 }
 
-/** The URL with the instance's address for its host. */
-export function directed(url: URL, pick: Pick): URL {
-  const target = new URL(url);
-  const { host, port } = hostAndPort(pick.address);
-  target.hostname = host.includes(':') ? `[${host}]` : host;
-  target.port = String(port);
-  return target;
+/** An address as a URL spells it. A host that no URL can have fails to connect, and cannot change the other parts. */
+const authority = memoized((address: string) => {
+  const url = new URL('http://instance.invalid');
+  const { host, port } = hostAndPort(address);
+  url.hostname = host.includes(':') ? `[${host}]` : host;
+  return `${url.hostname}:${port}`;
+});
+
+/** The URL with the instance's address for its host. Each of a URL's setters would parse it again. */
+export function directed({ href, protocol, host }: URL, pick: Pick): string {
+  const path = href.indexOf('/', protocol.length + 2);
+  return href.slice(0, path - host.length) + authority(pick.address) + href.slice(path);
 }
 
 /** The meaning of a library's error. Once the request has `reached` its instance, a failed connection is a redirect's. */
@@ -105,7 +113,7 @@ export class HttpAttempts extends Attempts {
     repeatable: boolean,
     classifier: Classifier,
   ) {
-    super(client, request, options, { idempotent: native.isIdempotent(request.method), repeatable, inherits: true });
+    super(client, request, options, { idempotent: isIdempotent(request.method), repeatable, inherits: true });
     this.#origin = origin;
     this.classifier = classifier;
   }
@@ -119,7 +127,7 @@ export class HttpAttempts extends Attempts {
   /** The first instance; `null` until the service is known: `find` waits for that. Throws
    * `NoEndpointsError`, or `InvalidArgumentError` for an ambiguous host. */
   first(): Pick | null {
-    this.#service ??= this.client.service(this.#origin.hostname).matchHost();
+    this.#service ??= call(() => this.picks.matchHost(this.#origin.hostname));
     return this.#service === null ? null : this.pick(this.#service);
   }
 
@@ -149,13 +157,13 @@ export class HttpAttempts extends Attempts {
   send(pick: Pick): Attempt {
     const { method, path } = this.request;
     const standard = KNOWN_METHODS.has(method);
-    return this.begin(pick, standard ? method : 'HTTP', {
+    return this.begin(pick, standard ? method : 'HTTP', () => ({
       'http.request.method': standard ? method : '_OTHER',
       'http.request.method_original': standard ? undefined : method,
       'http.request.resend_count': this.retried || undefined,
       'url.full': this.#origin.origin + path.replace(SIGNATURES, '$1REDACTED'),
       'server.port': this.#origin.protocol === 'https:' ? 443 : 80,
-    });
+    }));
   }
 }
 

@@ -19,8 +19,12 @@ export function isRequest(input: unknown): input is Request {
 
 /** The fields that are set. `fetch` also reads inherited ones, which a spread would lose. */
 function fieldsOf(source: object | null | undefined): RequestInit {
-  const entries = FIELDS.map((name) => [name, Object(source)[name]]);
-  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  const fields: Record<string, unknown> = {};
+  for (const name of source ? FIELDS : []) {
+    const value = Object(source)[name];
+    if (value !== undefined) fields[name] = value;
+  }
+  return fields;
 }
 
 /** The options of `fetch(request, init)`: https://fetch.spec.whatwg.org/#dom-request. */
@@ -57,11 +61,8 @@ export async function takeBody(request: Request): Promise<RequestInit['body']> {
 export function preserve(init: RequestInit): () => RequestInit {
   const headers = init.headers && copyHeaders(init.headers);
   const body = init.body && copyBody(init.body);
-  return () => ({
-    ...init,
-    ...(differ(init.headers, headers) && { headers }),
-    ...(differ(init.body, body) && { body }),
-  });
+  return () =>
+    Object.assign({}, init, differ(init.headers, headers) && { headers }, differ(init.body, body) && { body });
 }
 
 function differ(own: unknown, copy: unknown): boolean {

@@ -1,19 +1,13 @@
 /** Provider middleware for `node:http`, `node:https`, `node:http2` and the frameworks on top of them. */
 
+import type { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Client } from '../client.js';
 import { REFUSED_HEADER } from './attempts.js';
-import {
-  type Admitted,
-  type Incoming,
-  type MiddlewareOptions,
-  NO_CERTIFICATE,
-  provider,
-  rejection,
-} from './provider.js';
+import { Admitted, type Incoming, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from './provider.js';
 
 export type { MiddlewareOptions } from './provider.js';
 
@@ -54,22 +48,25 @@ export function receiver<Request>(
   const admit = provider(client, service, options);
   return (request, raw, response, next, reject) => {
     const { socket } = raw;
-    admit(request, incoming(raw)).then(
-      (admitted) => {
-        const { admission, scope } = admitted;
-        // Nobody is left to respond to, and the request would not count against a limit.
-        if (socket.destroyed) return admission?.release();
-        if (admission !== null) releaseAtEnd(admitted, raw, response);
-        markRefusal(admitted, response);
-        // The connection emits a body's events, outside the request's context.
-        raw.emit = scope.bind(raw.emit);
-        scope.runInAsyncScope(next);
-      },
-      (error) => {
-        const { status, headers, body } = rejection(error, 'http');
-        reject(status, headers, body);
-      },
-    );
+    const proceed = (admitted: Admitted): void => {
+      const { admission, scope } = admitted;
+      // Nobody is left to respond to, and the request would not count against a limit.
+      if (socket.destroyed) return void admission?.release();
+      if (admission !== null) releaseAtEnd(admitted, raw, response);
+      markRefusal(admitted, response);
+      // The connection emits a body's events, outside the request's context. `scope.bind` takes microseconds.
+      const { emit } = raw as EventEmitter;
+      raw.emit = function (this: unknown, ...event: [string]) {
+        return scope.runInAsyncScope(emit, this, ...event);
+      };
+      scope.runInAsyncScope(next);
+    };
+    const result = admit(request, incoming(raw));
+    if (result instanceof Admitted) return proceed(result);
+    result.then(proceed, (error) => {
+      const { status, headers, body } = rejection(error, 'http');
+      reject(status, headers, body);
+    });
   };
 }
 
@@ -89,7 +86,7 @@ function markRefusal(admitted: Admitted, response: RawResponse): void {
     }
     return Reflect.apply(original, response, [status, ...rest]);
   };
-  Object.assign(response, { writeHead });
+  response.writeHead = writeHead as never;
 }
 
 function incoming(request: RawRequest): Incoming {
@@ -171,6 +168,6 @@ function whenEnded(response: RawResponse, ended: () => void): void {
       ended();
       return Reflect.apply(method, response, args);
     };
-    Object.assign(response, { [name]: replacement });
+    response[name] = replacement as never;
   }
 }

@@ -1,8 +1,7 @@
 /** What the provider middleware of all frameworks shares: translating a request for the core, and its lane. */
 
 import { AsyncResource } from 'node:async_hooks';
-import type { Admission } from '../admission.js';
-import { type Labels, labelTexts, namedHeaders } from '../call.js';
+import { type Labels, labelTexts } from '../call.js';
 import type { Client } from '../client.js';
 import { type Context, mergeBaggage, requestContext, withLane } from '../context.js';
 import { InvalidArgumentError, type ResourceExhaustedError } from '../errors.js';
@@ -43,15 +42,33 @@ export interface Incoming {
 }
 
 /** An admitted request. */
-export interface Admitted {
-  /** `null` on an exempt path. */
-  admission: Admission | null;
+export class Admitted {
+  /** `null` if no limit counts the request. */
+  admission: { release(): void } | null = null;
   /** Runs code in the request's context, which outgoing calls inherit. */
-  scope: AsyncResource;
+  readonly scope: AsyncResource;
+  readonly #context: Context;
+  readonly #abandonedTimeoutMs: number;
+
+  constructor(context: Context, abandonedTimeoutMs: number) {
+    this.scope = requestContext(context, () => new AsyncResource('QuorateRequest'));
+    this.#context = context;
+    this.#abandonedTimeoutMs = abandonedTimeoutMs;
+  }
+
   /** The value of `quorate-refused` for a response with this status, if it passes a refusal on. */
-  mark(status: number): string | null;
+  mark(status: number): string | null {
+    return this.#context.refusals?.seen ? native.refusalMark(status) : null;
+  }
+
   /** The client has left while the handler runs. Returns a function that releases the request; a timeout also does. */
-  abandon(): () => void;
+  abandon(): () => void {
+    const timer = setTimeout(() => this.admission?.release(), this.#abandonedTimeoutMs).unref();
+    return () => {
+      clearTimeout(timer);
+      this.admission?.release();
+    };
+  }
 }
 
 /** The `certificate` of a peer that has none, although the server asked for one. */
@@ -63,12 +80,15 @@ export function rejection(error: unknown, protocol: 'http' | 'grpc'): native.Rej
   return native.rejection({ code: String(code), message: String(message), retryAfterMs, refused }, protocol === 'grpc');
 }
 
-/** A function that admits the requests of a service. It throws what the options' functions throw. */
+/**
+ * A function that admits the requests of a service. It returns a promise only to reject a request or to wait for the
+ * policy, and throws what the options' functions throw.
+ */
 export function provider<Request>(
   client: Client,
   service: string,
   options: MiddlewareOptions<Request> | undefined,
-): (request: Request, incoming: Incoming) => Promise<Admitted> {
+): (request: Request, incoming: Incoming) => Admitted | Promise<Admitted> {
   const {
     labels,
     entry,
@@ -85,19 +105,18 @@ export function provider<Request>(
   // Checks the name, and subscribes to the policy before the first request.
   client.policy(service);
   const { core } = client;
-  const trustsHeader = trustCallerHeader !== false && !entry;
+  const read = core.receiveFunction(service, trustCallerHeader !== false && !entry);
+  const decide = core.admitFunction(service);
+  const receive = (incoming: Incoming, claimed: string): native.Received => {
+    const received = read(claimed, incoming.header, incoming.certificate);
+    // The application reads the same name as the policy.
+    incoming.setHeader(CALLER_HEADER, received.caller ?? claimed);
+    return received;
+  };
   return (request, incoming) => {
-    const { method, path, certificate } = incoming;
-    const claimed = incoming.header(CALLER_HEADER);
-    const receive = (names: string[] | null): native.Received & { headers: Record<string, string> | undefined } => {
-      const headers = namedHeaders(names, incoming.header);
-      const received = core.receive(service, { caller: claimed, headers }, certificate, trustsHeader);
-      // The application reads the same name as the policy.
-      incoming.setHeader(CALLER_HEADER, received.caller);
-      return { ...received, headers };
-    };
-    const names = core.incomingHeaders(service);
-    const received = receive(names);
+    const { method = '', path = '' } = incoming;
+    const claimed = incoming.header(CALLER_HEADER) ?? '';
+    const received = receive(incoming, claimed);
     let baggage = mergeBaggage(incoming.header('baggage'), undefined);
     const chosen = (typeof lane === 'function' ? lane(request) : lane) ?? null;
     if (entry || chosen !== null) {
@@ -106,30 +125,24 @@ export function provider<Request>(
       incoming.setHeader('baggage', baggage);
     }
     const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
-    const refusals = { seen: false };
-    const context: Context = { headers, propagated: received.propagated, refusals };
-    const scope = requestContext(context, () => new AsyncResource('QuorateRequest'));
-    const admitted = (admission: Admission | null): Admitted => ({
-      admission,
-      scope,
-      mark: (status) => (refusals.seen ? native.refusalMark(status) : null),
-      abandon() {
-        const timer = setTimeout(() => admission?.release(), abandonedTimeoutMs).unref();
-        return () => {
-          clearTimeout(timer);
-          admission?.release();
-        };
-      },
-    });
-    if (exempt.includes(path?.split('?')[0])) return Promise.resolve(admitted(null));
-    const described = { method, path, labels: labelTexts(labels?.(request)) };
-    const admit = ({ caller, verified, headers, propagated }: typeof received): Promise<Admitted> => {
+    const context: Context = { headers, propagated: received.propagated, refusals: { seen: false } };
+    const admitted = new Admitted(context, abandonedTimeoutMs);
+    if (exempt.length > 0 && exempt.includes(path.split('?')[0])) return admitted;
+    const texts = labelTexts(labels?.(request));
+    const admit = (received: native.Received): Admitted | Promise<Admitted> => {
+      const { caller = claimed, verified = false, headers, propagated, isProvisional } = received;
       context.propagated = propagated;
-      return client.admit(service, { ...described, caller, verified, headers }).then(admitted);
+      const decision = !isProvisional && decide(method, path, texts, headers, caller, verified);
+      if (decision === true) return admitted;
+      if (decision === false) {
+        // Only the policy says which headers matter.
+        const arrived = run((cancel) => core.policyKnown(service, cancel), undefined);
+        return arrived.then(() => admit(receive(incoming, claimed)));
+      }
+      if (!(decision instanceof native.Admission)) return Promise.reject(decision);
+      admitted.admission = decision;
+      return admitted;
     };
-    if (names !== null) return admit(received);
-    // Only the policy says which headers matter.
-    const arrived = run((cancel) => core.policyKnown(service, cancel), undefined);
-    return arrived.then(() => admit(receive(core.incomingHeaders(service))));
+    return admit(received);
   };
 }

@@ -10,6 +10,10 @@ const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const BODY_HEADERS = ['content-encoding', 'content-language', 'content-length', 'content-location', 'content-type'];
 const ORIGIN_HEADERS = ['authorization', 'cookie', 'host', 'proxy-authorization'];
 
+export function isRedirect(response: Response): boolean {
+  return REDIRECTS.has(response.status) && response.headers.has('location');
+}
+
 /**
  * The final response of a request to `url` whose first response is `response`. The `added` headers are sent
  * only within the origin of `url`; `fetch` follows the redirects beyond it.
@@ -26,7 +30,7 @@ export async function follow(
     next.headers = withHeaders(next.headers, Object.fromEntries(names.map((name) => [name, ''])));
   };
   let location = url;
-  for (let count = 0; REDIRECTS.has(response.status) && response.headers.has('location'); count++) {
+  for (let count = 0; isRedirect(response); count++) {
     const { status, headers, body } = response;
     discard(body);
     try {

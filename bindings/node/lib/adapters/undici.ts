@@ -12,9 +12,10 @@ import type { Attempt } from './attempts.js';
 import { followed, hasBroken, isStream, tagOf, unwrap, viewOf } from './body.js';
 import { decode, headOf } from './classify.js';
 import type { Head } from './classify.js';
-import { withHeaders } from './headers.js';
+import { headerIn, objectOf, withHeaders } from './headers.js';
 import { directed, endWithError, endWithStatus, HTTP_OPTIONS, outcomeOfError, Rules } from './http.js';
 import type { Ending, HttpAttempts, HttpOptions, Verdict } from './http.js';
+import { memoized } from './memo.js';
 import { Timeouts } from './timeouts.js';
 
 export type { OutgoingRequest } from './attempts.js';
@@ -35,6 +36,8 @@ type Controller = Dispatcher.DispatchController;
 type Handler = Dispatcher.DispatchHandler & { onRequestSent?(): void };
 type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>[2];
 
+const parsed = memoized((origin: string) => new URL(origin));
+
 /**
  * An interceptor: `new Agent().compose(interceptor(client))`. It sends requests for `http://shop` to
  * instances of the service `shop`, and reports how they went when their answers have been read.
@@ -53,17 +56,20 @@ export function interceptor(client: Client, options?: InterceptorOptions): Dispa
   }
   const rules = new Rules(client, shared);
   return (dispatch) => (request, handler) => {
-    const origin = request.origin === undefined ? null : new URL(request.origin);
+    const origin = request.origin === undefined ? null : parsed(String(request.origin));
     if (!origin || !rules.namesService(origin) || request.method === 'CONNECT') return dispatch(request, handler);
+    // undici 6 has `compose`, but another interface for handlers.
+    if (!handler.onRequestStart && 'onConnect' in handler) {
+      throw new InvalidArgumentError('quorate/undici requires undici 7 or newer; upgrade it, or use quorate/fetch');
+    }
     const headers = entriesOf(request.headers);
-    const header = (name: string): string | undefined =>
-      headers.flatMap(([key, value]) => (key.toLowerCase() === name ? (value ?? []) : [])).join(',') || undefined;
+    const header = (name: string): string | undefined => headerIn(headers, name, ',') || undefined;
     const outgoing = { method: request.method.toUpperCase(), path: request.path, header };
     // A certificate is the service's, not the instance's.
     const servername = (request as { servername?: string }).servername || (nameOf?.(origin.hostname) ?? origin.hostname);
     const start = (body: unknown): Promise<void> => {
       const attempts = rules.attempts(origin, outgoing, isRepeatable(body));
-      return begin({ dispatch, request: { ...request, body: followed(body) as Buffer }, headers, handler, origin, servername, attempts });
+      return begin({ dispatch, request: Object.assign({}, request, { body: followed(body) }), headers, handler, origin, servername, attempts });
     };
     // `fetch` always adds this header.
     const isFetch = tagOf(request.body) === 'AsyncGenerator' && header('accept-language') !== undefined;
@@ -145,13 +151,10 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   send(): void {
     const { dispatch, request, origin, servername } = this.#call;
-    const sent = {
-      ...request,
-      origin: directed(origin, this.#pick).origin,
-      headers: this.#headers,
-      servername,
-    };
     try {
+      const instance = parsed(directed(origin, this.#pick)).origin;
+      // V8 is slow to add a property to the result of a spread.
+      const sent = Object.assign({}, request, { origin: instance, headers: this.#headers, servername });
       this.#attempt.run(() => dispatch(sent, this));
     } catch (error) {
       this.#failed('excused', error as Error);
@@ -192,7 +195,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     }
     this.#attempt.responded();
     this.#timeouts.responded();
-    const head = headOf(status, Object.entries(headers));
+    const head = headOf(status, headers);
     this.#held = { start: [controller, status, headers, message], head, chunks: [], size: 0 };
     if (!this.#call.attempts.classifier.needsBody(head)) this.#judge(this.#held, undefined);
   }
@@ -302,8 +305,9 @@ class Exchange implements Dispatcher.DispatchHandler {
 function headersOf({ request, headers, origin, attempts }: Call, changes: Attempt['headers']): RequestHeaders {
   const all = attempts.request.header('host') === undefined ? { host: origin.host, ...changes } : changes;
   const entries = withHeaders(headers as string[][], all) as Entry[];
-  const repeats = new Set(entries.map(([name]) => name)).size < entries.length;
-  return Array.isArray(request.headers) || repeats ? (entries.flat(1) as string[]) : Object.fromEntries(entries);
+  const object = objectOf(entries);
+  const repeats = Object.keys(object).length < entries.length;
+  return Array.isArray(request.headers) || repeats ? (entries.flat(1) as string[]) : object;
 }
 
 /** Gives `target` the content of `source`, which has the same form. */
@@ -315,7 +319,7 @@ function overwrite(target: RequestHeaders, source: RequestHeaders): void {
 
 function isRepeatable(body: unknown): boolean {
   // undici also takes iterables, and only these are known to yield the same again.
-  const isKnown = typeof body === 'string' || Array.isArray(body) || viewOf(body) !== undefined || tagOf(body) === 'FormData';
+  const isKnown = !body || typeof body === 'string' || Array.isArray(body) || viewOf(body) !== undefined || tagOf(body) === 'FormData';
   return isKnown || !(isStream(body) || Symbol.iterator in Object(body));
 }
 

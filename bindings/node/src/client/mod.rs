@@ -3,6 +3,7 @@
 //! [`Stream`]: crate::stream::Stream
 
 mod discovery;
+mod exchange;
 mod holdings;
 mod keys;
 mod policy;

@@ -1,15 +1,15 @@
 //! The client's identity, the policies in force, and admission.
 
-use napi::bindgen_prelude::{PromiseRaw, Uint8Array};
+use napi::bindgen_prelude::PromiseRaw;
 use napi::{Either, Env};
 use napi_derive::napi;
-use quorate::exchange::{Incoming, OwnedCall};
+use quorate::exchange::OwnedCall;
 
 use super::Core;
 use crate::arguments::Text;
 use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
-use crate::policy::{Admission, CallDescription, Policy, Received, Refusal};
+use crate::policy::{Admission, CallDescription, Policy, Refusal};
 use crate::values::number;
 
 #[napi]
@@ -34,35 +34,6 @@ impl Core {
             revision: number(policy.revision()),
             json: policy.json().to_owned(),
         }))
-    }
-
-    /// The headers that the policy limits by or propagates; `null` while it is not known.
-    #[napi]
-    pub fn incoming_headers(&self, service: String) -> Option<Vec<String>> {
-        self.client.incoming_headers(&service)
-    }
-
-    /// Reads a request's claimed caller, its headers and the peer's verified certificate.
-    #[napi]
-    pub fn receive(
-        &self,
-        service: String,
-        call: CallDescription,
-        certificate: Option<Uint8Array>,
-        trusts_header: bool,
-    ) -> Received {
-        let call = OwnedCall::from(call);
-        let incoming = Incoming {
-            call: call.call(),
-            certificate: certificate.as_deref(),
-            trusts_header,
-        };
-        let received = self.client.receive(&service, &incoming);
-        Received {
-            caller: received.caller,
-            verified: received.is_verified,
-            propagated: received.propagated.into_iter().collect(),
-        }
     }
 
     /// Decides about an incoming call from memory; `null` while the policy is not known.

@@ -1,7 +1,7 @@
 /** One call on a gRPC channel: its pick, the policy's deadline, and the report of its status. */
 
 import type { experimental, Metadata, StatusObject } from '@grpc/grpc-js';
-import { QuorateError } from '../../errors.js';
+import { InvalidArgumentError, QuorateError } from '../../errors.js';
 import { native } from '../../native.js';
 import type { Pick } from '../../pick.js';
 import { type Attempt, Attempts, type OutgoingRequest, REFUSED_HEADER } from '../attempts.js';
@@ -9,6 +9,13 @@ import { keyOf, type Target } from './target.js';
 
 /** The module `@grpc/grpc-js`. The host passes it in, because it must be the copy that the host uses. */
 export type Grpc = typeof import('@grpc/grpc-js');
+
+/** Throws for a version with the earlier interfaces of resolvers and interceptors, which would fail only in a call. */
+export function checkVersion(grpc: Grpc): void {
+  if (typeof grpc?.experimental?.statusOrFromValue !== 'function') {
+    throw new InvalidArgumentError('the second argument must be the module @grpc/grpc-js 1.14 or newer');
+  }
+}
 
 /** The state of the connection to an instance; `unknown` if the resolver has not listed it. */
 export type Connection = 'ready' | 'connecting' | 'failed' | 'unknown';
@@ -220,7 +227,7 @@ export class ChannelCall {
 
   #begin(pick: Pick): Attempt {
     const method = this.#attempts.request.path.replace(/^\//, '');
-    return this.#attempts.begin(pick, method, { 'rpc.system.name': 'grpc', 'rpc.method': method });
+    return this.#attempts.begin(pick, method, () => ({ 'rpc.system.name': 'grpc', 'rpc.method': method }));
   }
 
   #hold(pick: Pick | null): void {

@@ -5,7 +5,7 @@ import type { Client } from '../../client.js';
 import { native } from '../../native.js';
 import { REFUSED_HEADER } from '../attempts.js';
 import { type Admitted, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from '../provider.js';
-import { type Grpc, setText, textOf } from './call.js';
+import { checkVersion, type Grpc, setText, textOf } from './call.js';
 
 /** An incoming call, as the `labels` and `lane` functions see it. */
 export interface IncomingCall {
@@ -34,6 +34,7 @@ export function serverInterceptor(
   service: string,
   options?: MiddlewareOptions<IncomingCall>,
 ): ServerInterceptor {
+  checkVersion(grpc);
   const admit = provider(client, service, options);
   return ({ path, responseStream }, call) => {
     let admitted: Admitted | undefined;
@@ -64,7 +65,7 @@ export function serverInterceptor(
         setHeader: (name: string, value: string) => setText(metadata, name, value),
       };
       try {
-        admit({ path, metadata }, incoming).then((result) => {
+        Promise.resolve(admit({ path, metadata }, incoming)).then((result) => {
           admitted = result;
           if (ended) result.admission?.release();
           else inScope(() => next(metadata));
