@@ -47,3 +47,26 @@ test('a program that uses everything compiles', () => {
     assert.fail(error.stdout);
   }
 });
+
+test('no version of a library blocks the install', () => {
+  // npm also enforces the range of an optional peer. The second manifest is that of an install from git.
+  for (const { peerDependencies, peerDependenciesMeta } of [require('../package.json'), require('../../../package.json')]) {
+    for (const [name, range] of Object.entries(peerDependencies)) {
+      assert.deepEqual([range, peerDependenciesMeta[name].optional], ['*', true], name);
+    }
+  }
+});
+
+test('an adapter names the version that it needs', () => {
+  // The check comes before any use of the client.
+  const client = {};
+  const dispatch = require('quorate/undici').interceptor(client)(() => true);
+  const handlerOfUndici6 = { onConnect() {}, onError() {} };
+  const get = (origin) => dispatch({ origin, method: 'GET', path: '/' }, handlerOfUndici6);
+  assert.throws(() => get('http://shop'), /requires undici 7 or newer/);
+  assert.ok(get('http://127.0.0.1'));
+  const { registerResolver, serverInterceptor } = require('quorate/grpc');
+  for (const adapter of [registerResolver, serverInterceptor]) {
+    assert.throws(() => adapter(client, { experimental: {} }, 'shop'), /grpc-js 1\.14 or newer/);
+  }
+});
