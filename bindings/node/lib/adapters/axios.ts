@@ -220,11 +220,12 @@ class AxiosTransfer implements Transfer<Result> {
     const copy: Record<string | symbol, unknown> = {};
     for (const name of Object.keys(config)) copy[name] = config[name as keyof Config];
     for (const name of Object.getOwnPropertySymbols(config)) copy[name] = Reflect.get(config, name);
-    const sent: Config = Object.assign(copy, { headers, baseURL: undefined, url: directed(url, this.#pick) });
-    sent.beforeRedirect = (...redirect) => {
+    const beforeRedirect: Config['beforeRedirect'] = (...redirect) => {
       this.#redirect(redirect[0], headers);
       config.beforeRedirect?.(...redirect);
     };
+    const target = directed(url, this.#pick);
+    const sent: Config = Object.assign(copy, { headers, baseURL: undefined, url: target, beforeRedirect });
     if (!config.proxy && bypassesProxy(url)) sent.proxy = false;
     if (config.timeout && config.timeout > 0) {
       sent.timeout = Math.max(1, Math.ceil(config.timeout - (performance.now() - began)));

@@ -56,9 +56,11 @@ export function receiver<Request>(
       markRefusal(admitted, response);
       // The connection emits a body's events, outside the request's context. `scope.bind` takes microseconds.
       const { emit } = raw as EventEmitter;
-      raw.emit = function (this: unknown, ...event: [string]) {
+      function emitInScope(this: unknown, ...event: [string]): boolean {
         return scope.runInAsyncScope(emit, this, ...event);
-      };
+      }
+      // V8 expects a function literal that is assigned to a property to live long, and would retain the request.
+      raw.emit = emitInScope;
       scope.runInAsyncScope(next);
     };
     const result = admit(request, incoming(raw));
