@@ -8,6 +8,9 @@ export function instanceList(): (changes: [number, number, Instance[]][]) => Ins
   return (changes) => {
     const { length } = list;
     for (const [position, removed, added] of changes) list.splice(position + list.length - length, removed, ...added);
-    return list.map((instance) => ({ ...instance, metadata: { ...instance.metadata } }));
+    // A literal is faster than a spread.
+    return list.map(({ id, address, weight, zone, version, metadata, status, ttlMs, revision }) => {
+      return { id, address, weight, zone, version, metadata: { ...metadata }, status, ttlMs, revision };
+    });
   };
 }

@@ -5,6 +5,7 @@ use crate::moment::Moment;
 use crate::pool::{Member, up_since};
 use crate::stats::EndpointStats;
 use crate::ticket::MAX_SLOTS;
+use quorate_types::changes::prefetch;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,8 @@ use std::time::Duration;
 const KEEP: Duration = Duration::from_secs(60);
 /// With more of them, they are dropped as soon as no request is under way.
 const KEEP_MOST: usize = 4096;
+/// Dropping them reads every endpoint, which a small change should not.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An id at an address: another address is another process, with nothing in common.
 type Name = (Arc<str>, Arc<str>);
@@ -24,6 +27,7 @@ pub(crate) struct Roster {
     shared: Option<Arc<[Arc<EndpointStats>]>>,
     free: Vec<u32>,
     known: HashMap<Name, Known>,
+    swept: Moment,
 }
 
 #[derive(Debug)]
@@ -60,6 +64,8 @@ impl Roster {
         changes: BTreeMap<Arc<str>, Option<EndpointSpec<P>>>,
         now: Moment,
     ) -> Vec<Member<P>> {
+        prefetch(present.iter().map(|m| &m.endpoint));
+        prefetch(present.iter().map(|m| &m.stats));
         let mut members = Vec::with_capacity(present.len() + changes.len());
         for (id, spec) in changes {
             let same = present.partition_point(|m| m.endpoint.id < id);
@@ -75,7 +81,10 @@ impl Roster {
             members.extend(spec.and_then(|spec| self.member(spec, now)));
         }
         members.extend_from_slice(present);
-        self.forget(now);
+        if now.since(self.swept) >= SWEEP_INTERVAL {
+            self.swept = now;
+            self.forget(now);
+        }
         members
     }
 

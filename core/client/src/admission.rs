@@ -111,6 +111,13 @@ pub struct Admission {
 }
 
 impl Admission {
+    /// For the middleware: whether the end of the call must release it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds_slot(&self) -> bool {
+        self.permit.holds_slot()
+    }
+
     /// Whether the caller lists would have denied the call, but for `mode: audit`.
     #[must_use]
     pub fn audited(&self) -> bool {

@@ -44,6 +44,12 @@ pub fn changes<'a>(
     })
 }
 
+/// Loads the reference counts of a long list before it is cloned. Loads overlap their cache misses, and atomic
+/// increments wait for each in turn.
+pub fn prefetch<'a, T: 'a>(all: impl Iterator<Item = &'a Arc<T>>) {
+    std::hint::black_box(all.map(Arc::strong_count).sum::<usize>());
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -143,7 +143,7 @@ impl Core {
             };
             Ok(Ok(match client.try_admit(&service, &request.call()) {
                 None => Either3::A(false),
-                Some(Ok(_)) if matches!(client.policy(&service), Ok(None)) => Either3::A(true),
+                Some(Ok(admission)) if !admission.holds_slot() => Either3::A(true),
                 Some(Ok(admission)) => Either3::B(admission.into()),
                 Some(Err(refusal)) => Either3::C(refusal.into()),
             }))

@@ -57,6 +57,12 @@ pub struct Permit {
 }
 
 impl Permit {
+    /// Whether the call counts against a concurrency limit until this is dropped.
+    #[must_use]
+    pub fn holds_slot(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
     /// Whether the caller lists would have denied the call, were they not in audit mode.
     #[must_use]
     pub fn audited(&self) -> bool {

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
+use quorate_types::changes::prefetch;
 use quorate_types::{ContentHash, Instance, RemovalReason};
 
 use self::guard::{Departing, Hold};
@@ -307,6 +308,7 @@ impl View {
 
     /// Builds anew what callers see, if it changed.
     fn offer(&mut self) {
+        prefetch(self.offered.iter());
         let mut offered = Vec::with_capacity(self.mirror.len());
         offered.extend(self.visible().cloned());
         self.may_hide = offered.len() < self.mirror.len();
