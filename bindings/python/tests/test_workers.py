@@ -82,7 +82,8 @@ class Site:
     def post(self, path="/"):
         with closing(http.client.HTTPConnection(self.address, timeout=60)) as connection:
             connection.request("POST", path)
-            return int(connection.getresponse().read())
+            self.response = connection.getresponse()
+            return int(self.response.read())
 
     def stop(self):
         self.process.terminate()
@@ -112,6 +113,7 @@ def test_a_worker_is_checked_and_leaves_before_its_port_closes(site, how):
     site.process.terminate()
     until("it has left", lambda: site.post() and not site.listed())
     assert site.post() == worker
+    assert site.response.will_close or (MASTERS | OTHERS)[how][0] in ("wsgi", "django")
     site.assert_gone()
 
 

@@ -20,6 +20,7 @@ _PARENT_DELAY = 1.5
 _last_call = float("-inf")
 #: An item for each WSGI call that is running.
 calls: list[None] = []
+is_draining = False
 
 
 def note_call(*_: object, **__: object) -> None:
@@ -88,6 +89,7 @@ class Worker:
                 self._take(number)
 
     def _watch(self) -> None:
+        global is_draining
         while not self._received and not _servers.current().is_asked_to_stop():
             time.sleep(_POLL)
             # A greenlet survives a fork.
@@ -98,11 +100,13 @@ class Worker:
                 if not self._intercepted and not self._received:
                     self._is_watching = False
                     return
+        is_draining = True
         try:
             with suppress(QuorateError):
                 self._drain()
         finally:
             self._forward()
+            is_draining = False
 
     def _drain(self) -> None:
         server = _servers.current()

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
-from quorate import _serving
+from quorate import _draining, _serving
 from quorate._async import AsyncClient
 from quorate._base import BaseClient
 from quorate._listing import Listing, Wrapper
@@ -20,6 +20,20 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 #: Seconds after which a listening server that has not begun a lifespan is assumed to have none.
 _LIFESPAN_TIMEOUT = 2.0
+
+
+def closing_in_drain(scope: Scope, send: Send) -> Send:
+    """Moves a caller to the other workers. Closing its connection without notice would race with its next request."""
+    if not _draining.is_draining or scope.get("http_version") != "1.1":
+        return send
+
+    async def closing(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            headers = [one for one in message.get("headers", ()) if one[0].lower() != b"connection"]
+            message = {**message, "headers": [*headers, (b"connection", b"close")]}
+        await send(message)
+
+    return closing
 
 
 class Registered(Wrapper):
@@ -47,7 +61,7 @@ class Registered(Wrapper):
         else:
             _, port = scope.get("server") or ("", 0)
             self._listing.note_call(self._client, port or 0)
-            await self._app(scope, receive, send)
+            await self._app(scope, receive, closing_in_drain(scope, send))
 
     def _expect_lifespan(self) -> None:
         def start() -> None:

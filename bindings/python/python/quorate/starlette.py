@@ -17,6 +17,7 @@ from typing import Any
 
 from quorate import _draining
 from quorate._async import AsyncClient
+from quorate._lifespan import closing_in_drain
 from quorate._listing import Listing
 
 __all__ = ["lifespan"]
@@ -69,7 +70,7 @@ def _noting_calls(app: Any) -> Iterator[None]:
 
     async def noting(scope: Any, receive: Any, send: Any) -> None:
         _draining.note_call()
-        await stack(scope, receive, send)
+        await stack(scope, receive, closing_in_drain(scope, send))
 
     # Instrumentations walk the stack by this attribute.
     noting.app = stack  # type: ignore[attr-defined]
