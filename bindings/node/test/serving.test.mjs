@@ -127,6 +127,15 @@ test('a signal waits for requests, and not for silent or upgraded connections', 
   assert.deepEqual([await response.text(), await program.end()], ['done', 0]);
 });
 
+test('a response in flight at the start of a drain announces the end of its connection', async () => {
+  const http = createServer((_, response) => http.close() && response.end()).listen(0, '127.0.0.1');
+  await serve(http, client, name());
+  const [sent, closed] = [performance.now(), once(http, 'close')];
+  assert.equal((await fetch(`http://127.0.0.1:${http.address().port}/`)).headers.get('connection'), 'close');
+  await closed;
+  assert.ok(performance.now() - sent >= 1000, 'its call counts for the drain');
+});
+
 test('a check without a result and an address without a listener give warnings', async () => {
   const program = await provider(`await start({ address: '127.0.0.2', check: async () => {} })`);
   await until(

@@ -56,10 +56,9 @@ export function checked(options: ServingOptions | undefined): Parsed<ServingOpti
 export class Serving {
   readonly registering: Registering;
   readonly #server: Server;
+  readonly #connections: Connections;
   #draining: Promise<void> | undefined;
   #isDrained = false;
-  /** Only calls during the drain count, so that a test can close its server quickly. */
-  #lastCall = -Infinity;
 
   /** Call it in the server's `listening` event at the latest, if possible: see `announceAfter`. At a signal,
    * `closeApplication` closes the server in the framework's way. */
@@ -75,13 +74,7 @@ export class Serving {
     this.registering = new Registering(client, service, server.address(), register, workerNumber(server));
     announceAfter(this.registering.registered);
     this.#deferClose();
-    const connections = new Connections(server, (response) => {
-      if (!this.#draining) return;
-      this.#lastCall = performance.now();
-      // Closing a connection without notice would race with the caller's next request on it.
-      if (response) response.shouldKeepAlive = false;
-      response?.req.socket.ref();
-    });
+    this.#connections = new Connections(server);
 
     const closed = new Promise((resolve) => server.once('close', () => resolve(true)));
     const report = (error: unknown) => warn(`closing ${service} failed: ${error}`);
@@ -89,14 +82,14 @@ export class Serving {
       await this.drain();
       // The program's own signal handler closes the server first, so that its callback gets no error.
       await nextTurn();
-      if (isFatal) untilClosed(server, () => connections.close());
+      if (isFatal) untilClosed(server, () => this.#connections.close());
       await closeApplication();
       return closed;
     };
     // A handler that never closes the server still ends the program, once that has nothing else to do.
     const leave = async (): Promise<void> => {
       await this.drain();
-      untilClosed(server, () => server.listening && connections.unref());
+      untilClosed(server, () => server.listening && this.#connections.unref());
       process.once('beforeExit', () => server.listening && close(false).catch(report));
     };
     for (const signal of typeof signals === 'string' ? [signals] : (signals ?? (['SIGTERM', 'SIGINT'] as const))) {
@@ -114,8 +107,9 @@ export class Serving {
   }
 
   async #drain(): Promise<void> {
+    this.#connections.endKeepAlive();
     // After a stall, the core's result can come before the requests that arrived meanwhile.
-    while (!(await this.registering.core.drain(performance.now() - this.#lastCall))) await nextTurn();
+    while (!(await this.registering.core.drain(performance.now() - this.#connections.lastCall))) await nextTurn();
     this.#isDrained = true;
   }
 
