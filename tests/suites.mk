@@ -14,7 +14,7 @@ SLOW_rust := under_fire promises_are_kept reach_the_right_verdict traffic_below_
 	$(patsubst %,cluster::%::,backup_endpoints disaster groups histories members operators recovery) \
 	$(patsubst %,security::secure::%::,certificates renewal)
 SLOW_tools := wrapper_for_cpp
-SLOW_python := green http_differential
+SLOW_python := green http_differential http_fallbacks
 SLOW_regions := bridge recovery
 SLOW_frontends := catalog_sharing consul_pending kubernetes_mock quotas registry_sharing
 SLOW_etcd := backups_in_s3 catch_up certificates log_archive mirror near_quota space
