@@ -4,7 +4,7 @@
 //! - `reloading`: a value that follows its files;
 //! - `x509`: which chains are valid, for both sides; `signature`, `signer`: the cryptography of certificates;
 //! - `legacy`: counts or forbids the certificates that need more than webpki;
-//! - `connector`, `verifier`, `stream`: the client's side of a connection;
+//! - `tcp`, `connector`, `verifier`, `stream`: the client's side of a connection;
 //! - `explain`: the cause and the fix of a failure.
 //!
 //! Nothing here takes a lock, so a process that uses it can fork.
@@ -18,6 +18,7 @@ mod reloading;
 mod signature;
 mod signer;
 mod stream;
+pub mod tcp;
 mod verifier;
 mod x509;
 

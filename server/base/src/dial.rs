@@ -5,14 +5,13 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use http::Uri;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_tls::{Connector, Stream};
 use tokio::net::{TcpStream, UnixStream};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
-use tower::{BoxError, ServiceExt as _};
+use tower::BoxError;
 
 use crate::address;
 use crate::revocation::{Revocable, Revocations};
@@ -83,18 +82,12 @@ pub async fn dial_with(
             // h2 counts every late response to a cancelled request, over the whole life of the connection.
             .http2_max_local_error_reset_streams(None),
     );
-    let connected = if policy == Policy::ByScheme && path.is_none() {
-        let source = tls.and_then(|tls| tls.source);
-        endpoint.local_address(source).connect().await
-    } else {
-        let tls = Outgoing {
-            policy,
-            ..tls.cloned().unwrap_or_default()
-        };
-        let connector =
-            tower::service_fn(move |uri| Box::pin(open(tls.clone(), uri, path.clone())));
-        endpoint.connect_with_connector(connector).await
+    let tls = Outgoing {
+        policy,
+        ..tls.cloned().unwrap_or_default()
     };
+    let connector = tower::service_fn(move |uri| Box::pin(open(tls.clone(), uri, path.clone())));
+    let connected = endpoint.connect_with_connector(connector).await;
     connected.map_err(|error| {
         tls_failure(&error).unwrap_or_else(|| Status::unavailable(root_cause(&error)))
     })
@@ -205,11 +198,17 @@ async fn socket(
         let socket = OwnedFd::from(UnixStream::connect(path).await?.into_std()?);
         return Ok(TcpStream::from_std(socket.into())?);
     }
-    let mut connector = HttpConnector::new();
-    connector.enforce_http(false);
-    connector.set_nodelay(true);
-    connector.set_local_address(source);
-    Ok(connector.oneshot(uri.clone()).await?.into_inner())
+    let default_port = if uri.scheme_str() == Some("https") {
+        443
+    } else {
+        80
+    };
+    let (host, port) = (
+        uri.host().unwrap_or_default(),
+        uri.port_u16().unwrap_or(default_port),
+    );
+    let addresses = quorate_http::resolve(&format!("{host}:{port}")).await?;
+    Ok(quorate_tls::tcp::connect(addresses, source).await?)
 }
 
 /// The system's error, without the layers that libraries wrap around it.

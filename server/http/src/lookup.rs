@@ -37,9 +37,7 @@ pub async fn resolve(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
 
 /// Connects to `host:port`, without a proxy or a timeout.
 pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
-    let socket = TcpStream::connect(&resolve(address).await?[..]).await?;
-    socket.set_nodelay(true)?;
-    Ok(socket)
+    Ok(quorate_tls::tcp::connect(resolve(address).await?, None).await?)
 }
 
 struct Lookups {

@@ -9,12 +9,10 @@ use std::time::{Duration, Instant};
 use antidote::Mutex;
 use futures::future::BoxFuture;
 use http::Uri;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
 use hyper_util::rt::TokioIo;
 use quorate_tls::Stream;
 use quorate_types::ErrorCode;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tonic::codegen::Service;
 
 use super::now;
@@ -41,8 +39,9 @@ impl Route {
 /// Clones share their position among the endpoint's addresses.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
-    tcp: HttpConnector<Resolver>,
-    resolver: Resolver,
+    timeout: Option<Duration>,
+    /// The address of the previous connection.
+    previous: Arc<Mutex<Option<IpAddr>>>,
     route: Arc<Mutex<Option<Route>>>,
     tls: Option<Handshaker>,
 }
@@ -82,22 +81,16 @@ impl Handshaker {
 }
 
 impl Connector {
-    /// `timeout` is divided among the addresses, and applies again to the handshake. `route` is set by each connection
+    /// `timeout` applies to connecting, and again to the handshake. `route` is set by each connection
     /// that opens, but loopback replaces no other address.
     pub(super) fn new(
         timeout: Option<Duration>,
         tls: Option<quorate_tls::Connector>,
         route: Arc<Mutex<Option<Route>>>,
     ) -> Self {
-        let resolver = Resolver {
-            previous: Arc::default(),
-        };
-        let mut tcp = HttpConnector::new_with_resolver(resolver.clone());
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(timeout);
         Self {
-            tcp,
-            resolver,
+            timeout,
+            previous: Arc::default(),
             route,
             tls: tls.map(|connector| Handshaker {
                 connector,
@@ -118,18 +111,29 @@ impl Service<Uri> for Connector {
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.tcp.poll_ready(context).map_err(Into::into)
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
         if let Some(failure) = self.tls.as_ref().and_then(Handshaker::recent_failure) {
             return Box::pin(std::future::ready(Err(failure.into())));
         }
-        let (connecting, tls) = (self.tcp.call(uri.clone()), self.tls.clone());
-        let (previous, route) = (self.resolver.previous.clone(), self.route.clone());
+        let Self {
+            timeout,
+            previous,
+            route,
+            tls,
+        } = self.clone();
         Box::pin(async move {
-            let socket = connecting.await?.into_inner();
+            let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+            let mut addresses =
+                Vec::from_iter(lookup_host((host, uri.port_u16().unwrap_or(80))).await?);
+            rotate(&mut addresses, &mut previous.lock());
+            let connecting = quorate_tls::tcp::connect(addresses, None);
+            let socket = tokio::time::timeout(timeout.unwrap_or(Duration::MAX), connecting).await;
+            let socket =
+                socket.map_err(|elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed))??;
             let (local, peer) = (socket.local_addr()?, socket.peer_addr()?);
             *previous.lock() = Some(peer.ip());
             {
@@ -145,31 +149,6 @@ impl Service<Uri> for Connector {
                 }
                 None => socket.into(),
             }))
-        })
-    }
-}
-
-/// Resolves the name for each connection, and puts the previous connection's address last.
-#[derive(Clone, Debug)]
-struct Resolver {
-    previous: Arc<Mutex<Option<IpAddr>>>,
-}
-
-impl Service<Name> for Resolver {
-    type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, name: Name) -> Self::Future {
-        let (lookup, previous) = (GaiResolver::new().call(name), self.previous.clone());
-        Box::pin(async move {
-            let mut addresses: Vec<_> = lookup.await?.collect();
-            rotate(&mut addresses, &mut previous.lock());
-            Ok(addresses.into_iter())
         })
     }
 }

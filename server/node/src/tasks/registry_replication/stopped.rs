@@ -7,7 +7,7 @@ use futures::future::join_all;
 use quorate_registry::Registry;
 use quorate_server_base::address;
 use quorate_server_base::peer_client::CONNECT_WITHIN;
-use tokio::net::{TcpStream, lookup_host};
+use quorate_server_base::probe::resolve;
 use tokio::time::{sleep, timeout};
 
 use crate::member::Member;
@@ -48,14 +48,10 @@ async fn if_stopped(member: &Member, id: u64) -> Option<u64> {
 /// False if all addresses of the host refuse a connection, and `None` if one does not respond.
 async fn accepts(url: &str) -> Option<bool> {
     let attempt = async {
-        for address in lookup_host(address::bare(url)).await.ok()? {
-            match TcpStream::connect(address).await {
-                Ok(_) => return Some(true),
-                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
-                Err(_) => return None,
-            }
+        match quorate_tls::tcp::connect(resolve(address::bare(url)).await.ok()?, None).await {
+            Ok(_) => Some(true),
+            Err(error) => (error.kind() == ErrorKind::ConnectionRefused).then_some(false),
         }
-        Some(false)
     };
     timeout(CONNECT_WITHIN, attempt).await.ok()?
 }
