@@ -4,25 +4,25 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, NaiveDateTime, TimeDelta};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use parking_lot::Mutex;
 use quorate_server_config::{LogRotation, LogTarget};
+
+use crate::logging::queue::Queue;
 
 /// The time in a backup's name, `STEM-TIME.EXTENSION`.
 const BACKUP_TIME: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 
 /// Writes each line to all outputs.
-pub struct LogOutput(Vec<Output>);
-
-enum Output {
-    Stderr,
-    Stdout,
-    File(Mutex<LogFile>),
+pub struct LogOutput {
+    queues: Vec<Arc<Queue>>,
+    /// Whether all lines go to a terminal, which can show colours.
+    pub(crate) is_terminal: bool,
 }
 
 impl LogOutput {
@@ -31,14 +31,16 @@ impl LogOutput {
         targets: &[LogTarget],
         rotation: Option<LogRotation>,
         warnings: &mut Vec<String>,
-    ) -> Self {
-        let (mut outputs, mut stderr) = (Vec::new(), targets.is_empty());
+    ) -> io::Result<Self> {
+        let (mut queues, mut stderr) = (Vec::new(), targets.is_empty());
         for target in targets {
             match target {
                 LogTarget::Stderr => stderr = true,
-                LogTarget::Stdout => outputs.push(Output::Stdout),
+                LogTarget::Stdout => {
+                    queues.push(Queue::start(|line| io::stdout().write_all(line))?)
+                }
                 LogTarget::File(path) => match LogFile::open(path, rotation) {
-                    Ok(file) => outputs.push(Output::File(Mutex::new(file))),
+                    Ok(mut file) => queues.push(Queue::start(move |line| file.append(line))?),
                     Err(error) => {
                         stderr = true;
                         warnings.push(format!(
@@ -49,26 +51,25 @@ impl LogOutput {
                 },
             }
         }
-        outputs.extend(stderr.then_some(Output::Stderr));
-        Self(outputs)
+        let is_terminal = queues.is_empty() && io::stderr().is_terminal();
+        if stderr {
+            queues.push(Queue::start(|line| io::stderr().write_all(line))?);
+        }
+        Ok(Self {
+            queues,
+            is_terminal,
+        })
     }
 
-    /// Whether all lines go to a terminal, which can show colours.
-    pub(crate) fn is_terminal(&self) -> bool {
-        matches!(self.0[..], [Output::Stderr]) && io::stderr().is_terminal()
+    /// Waits briefly for the queued lines, and returns whether all were written.
+    pub fn finish(&self) -> bool {
+        self.queues.iter().all(|queue| queue.flush())
     }
 }
 
 impl Write for &LogOutput {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        for output in &self.0 {
-            // A closed or full output must not keep the line from the others.
-            drop(match output {
-                Output::Stderr => io::stderr().write_all(line),
-                Output::Stdout => io::stdout().write_all(line),
-                Output::File(file) => file.lock().append(line),
-            });
-        }
+        self.queues.iter().for_each(|queue| queue.push(line));
         Ok(line.len())
     }
 

@@ -1,6 +1,7 @@
 //! Structured logs, for people (`text`) or programs (`json`).
 
 mod etcd_json;
+pub(crate) mod queue;
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ const MAX_EVENT: usize = 16 << 10;
 /// Sends the process's events to `output` from here on.
 ///
 /// Called once per process; a second call changes nothing.
-pub fn start(format: LogFormat, level: &LogLevel, as_etcd: bool, output: LogOutput) {
-    let is_terminal = output.is_terminal();
+pub fn start(format: LogFormat, level: &LogLevel, as_etcd: bool, output: Arc<LogOutput>) {
+    let is_terminal = output.is_terminal;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(level))
-        .with_writer(Arc::new(output))
+        .with_writer(output)
         // It would say on stderr that stderr is closed, and panic.
         .log_internal_errors(false);
     let outcome = match format {

@@ -15,11 +15,12 @@ mod version;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use quorate_server_agents::AgentCommand;
-use quorate_server_base::failure::Failure;
+use quorate_server_base::failure::{Failure, no_resources};
 use quorate_server_cli::ClientCommand;
 use quorate_server_config::{Config, FrontEndSettings, ServeArguments, misspelt_variables};
 use quorate_server_serve as serve;
@@ -228,16 +229,22 @@ fn run_server(arguments: ServeArguments, mut warnings: Vec<String>, run: Run) ->
             config.etcd.log_rotation,
             &mut warnings,
         );
+        let output = Arc::new(output.map_err(no_resources)?);
         logging::start(
             config.log_format,
             &log_targets::translate(&config.log_level),
             config.from_etcd,
-            output,
+            Arc::clone(&output),
         );
         for warning in warnings {
             tracing::warn!("{warning}");
         }
-        run(config, front_ends::all())
+        let outcome = run(config, front_ends::all());
+        // Printing the failure to a stalled output would keep the process from ending.
+        match output.finish() {
+            true => outcome,
+            false => outcome.map_err(|failure| Failure::new(failure.exit(), "")),
+        }
     });
     exit_code(
         outcome

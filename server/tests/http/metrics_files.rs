@@ -46,6 +46,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_quota_", "Quotas"),
     ("quorate_backup", "Backups"),
     ("quorate_edge", "Edge nodes"),
+    ("quorate_log_lines_", "Process"),
     ("process_", "Process"),
     ("etcd_", "etcd's names"),
     ("os_fd_", "etcd's names"),

@@ -7,6 +7,11 @@ use quorate_server_node::process::Usage;
 
 /// Under the names that Prometheus' own libraries have.
 pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
+    to.counter(
+        "quorate_log_lines_dropped",
+        "Log lines that were lost because their output had stalled or failed",
+        crate::logging::queue::DROPPED.load(std::sync::atomic::Ordering::Relaxed),
+    )?;
     // Elsewhere than on Linux there is nothing to say.
     let Ok(usage) = Usage::now() else {
         return Ok(());
