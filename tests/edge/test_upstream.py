@@ -4,6 +4,8 @@ import signal
 import ssl
 import time
 
+import pytest
+import quorate
 from edge_support import FLAGS, Edge, edge, upstream
 from servers import fetch
 from test_forward_sharing import Stream, rpc
@@ -46,6 +48,9 @@ def test_its_probes_respond_before_it_has_joined(servers):
         assert not node.ready_file.exists()
     assert fetch(f"http://{metrics}/readyz")[0] == 503
     assert plain.stop() == 0
+    client = quorate.Client(secure.client, credentials=cluster.root, request_timeout=1)
+    with client, pytest.raises((quorate.UnavailableError, quorate.QuorateTimeoutError)):
+        client.get("key")
 
     cluster.first.process.send_signal(signal.SIGCONT)
     assert secure.wait().http("/readyz", context=verifying)[0] == 200

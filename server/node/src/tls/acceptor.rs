@@ -3,6 +3,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
 use super::challenge::Binding;
 use super::failures::Failures;
@@ -44,6 +45,8 @@ pub struct Acceptor {
     pub(super) failures: Failures,
     /// Only on an edge node.
     challenge: watch::Sender<EdgeChallenge>,
+    /// An edge node has a throwaway certificate until its first renewal.
+    has_placeholder: AtomicBool,
     protocol: Protocol,
 }
 
@@ -79,6 +82,7 @@ impl Acceptor {
             revocations: settings.crl.as_deref().map(Revocations::load).transpose()?,
             failures: Failures::default(),
             challenge: watch::Sender::default(),
+            has_placeholder: settings.issued.is_some().into(),
             protocol,
         })
     }
@@ -92,6 +96,7 @@ impl Acceptor {
         if let Some(authorities) = &self.authorities {
             authorities.set(Authorities::of(issued));
         }
+        self.has_placeholder.store(false, Ordering::Release);
         Ok(())
     }
 
@@ -144,6 +149,7 @@ impl Acceptor {
         from: IpAddr,
         allows_plaintext: bool,
     ) -> Option<Handshake<S>> {
+        let has_placeholder = self.has_placeholder.load(Ordering::Acquire);
         let verifier = self.verifier().map(|mut verifier| {
             if self.settings.keeps_proofs {
                 verifier.bind(Binding::new(self.challenge.subscribe()));
@@ -152,7 +158,19 @@ impl Acceptor {
         });
         let config = self.config(verifier.clone());
         let config = config.inspect_err(|error| self.rejected(from, &error.to_string()));
-        let accepting = TlsAcceptor::from(Arc::new(config.ok()?)).accept(socket);
+        let config = Arc::new(config.ok()?);
+        let accepting = if has_placeholder {
+            let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket);
+            let start = Box::pin(hello).await.ok()?;
+            // The placeholder is for HTTP probes. A gRPC client would give up on it, but retries a closed connection.
+            let is_grpc = start
+                .client_hello()
+                .alpn()
+                .is_some_and(|mut offered| !offered.any(|one| one.starts_with(b"http/1")));
+            (!is_grpc).then(|| start.into_stream(config))?
+        } else {
+            TlsAcceptor::from(config).accept(socket)
+        };
         // The peer port has a thread for its handshakes anyway.
         let accepted = match self.side == Side::Client && self.has_slow_key() {
             true => slow_keys::run(accepting.into_fallible()).await?,
