@@ -18,6 +18,14 @@ def test_only_the_oldest_history_goes_under_any_leader(servers):
     assert used(survivor) > QUOTA * 0.8
 
 
+def test_the_leader_compacts_for_a_member_with_a_smaller_quota(servers):
+    leader = servers.start("serve", "--quota", 8 * QUOTA)
+    servers.start("serve", "--quota", QUOTA, "--join", leader.peer)
+    revisions = [until("writes continue", lambda: put(leader)) for _ in range(80)]
+    until("the history fits", lambda: used(leader) < QUOTA and put(leader))
+    assert not is_kept(leader, revisions[0]) and is_kept(leader, revisions[-10])
+
+
 def test_a_restored_cluster_compacts_by_size_across_its_gap_in_revisions(servers):
     source, restored = servers.start("serve"), servers.member("serve", "--quota", QUOTA)
     revisions = [put(source) for _ in range(50)]

@@ -79,6 +79,21 @@ def test_a_defragmentation_has_room_or_is_refused_or_abandoned(servers, version)
     assert store.put(b"after") and "NOSPACE" not in server.output()
 
 
+def test_a_defragmentation_frees_a_disk_that_history_has_filled(servers):
+    (disk := servers.directory / "disk").mkdir()
+    server = servers.start("serve", binary=with_tmpfs(disk, "512m"), data=disk / "data")
+    store = Store(servers, server)
+    for _ in range(40):
+        store.fill(16, 65_000)
+    server.until("the history is on disk", lambda: gauge(server, "disk_bytes") > 36 * MIB)
+    store.compact()
+    leave_room(server, RESERVE - 4 * MIB)
+    until_logged(server, "NOSPACE alarm raised")
+    store.start_defragmentation().result()
+    until_logged(server, "NOSPACE alarm cleared")
+    assert store.put(b"after")
+
+
 def test_a_defragmentation_gives_way_to_a_compaction_near_the_quota(servers):
     [server] = delayed([servers.member("serve", "--quota", "32MiB", "--auto-compaction-retention", 0)])
     store = Store(servers, server.start().wait())

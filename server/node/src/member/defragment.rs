@@ -57,7 +57,8 @@ async fn defragment(member: &Member) -> Result<(), ServiceError> {
     }
     let measured = member.clone();
     let file = away(move || Ok(measure(&measured))).await?;
-    if let Some(missing) = file.missing_for_share(1.0) {
+    let reserve = file.reserve_for_copy();
+    if let Some(missing) = file.missing_for_share(1.0, reserve) {
         let why = format!(
             "not enough disk space for a copy of the store; free at least {missing} more bytes"
         );
@@ -66,7 +67,7 @@ async fn defragment(member: &Member) -> Result<(), ServiceError> {
     let (checked, before) = (member.clone(), Space::of(member));
     let done = member
         .node()
-        .defragment(move |copied| check(&checked, before, copied));
+        .defragment(move |copied| check(&checked, before, reserve, copied));
     done.await.map_err(|error| match error {
         DefragmentError::GivenUp => server_stopped(),
         DefragmentError::NoRoom(_) => from_code(ErrorCode::ResourceExhausted, &error.to_string()),
@@ -94,13 +95,13 @@ fn measure(member: &Member) -> FileSpace {
 }
 
 /// Fails if the copy must end. Blocks for the disk.
-fn check(member: &Member, before: Space, copied: u64) -> Result<(), DefragmentError> {
+fn check(member: &Member, before: Space, reserve: u64, copied: u64) -> Result<(), DefragmentError> {
     if member.0.stopping.is_cancelled() {
         return Err(DefragmentError::GivenUp);
     }
     let (store, space) = (member.store(), Space::of(member));
     let left = space.stored.saturating_sub(copied) as f64 / space.stored.max(1) as f64;
-    if measure(member).missing_for_share(left).is_some() {
+    if measure(member).missing_for_share(left, reserve).is_some() {
         return Err(DefragmentError::NoRoom(
             "the disk is nearly full; free some space, and try again",
         ));

@@ -126,9 +126,20 @@ impl FileSpace {
         }
     }
 
+    /// The bytes that a defragmentation leaves free. On a full disk it is the only remedy, and may use the reserve.
+    pub(crate) fn reserve_for_copy(self) -> u64 {
+        let is_full = self
+            .store_free
+            .is_some_and(|free| disk::is_full(free, true));
+        match is_full && self.reclaimable >= DISK_RESERVE / 16 {
+            true => COPY_HEADROOM,
+            false => DISK_RESERVE,
+        }
+    }
+
     /// How many bytes are missing on the disk for a share of the copy, and the reserve.
-    pub(crate) fn missing_for_share(self, share: f64) -> Option<u64> {
-        self.missing_for((self.copy as f64 * share) as u64 + DISK_RESERVE)
+    pub(crate) fn missing_for_share(self, share: f64, reserve: u64) -> Option<u64> {
+        self.missing_for((self.copy as f64 * share) as u64 + reserve)
     }
 
     /// Whether a copy leaves the reserve, and room for the writes meanwhile.
@@ -240,7 +251,7 @@ mod tests {
             assert_eq!(has_room, [true, true, false]);
             let exact = with(Some(DISK_RESERVE + copy / 2));
             assert_eq!(
-                [0.5, 1.0].map(|share| exact.missing_for_share(share)),
+                [0.5, 1.0].map(|share| exact.missing_for_share(share, DISK_RESERVE)),
                 [None, Some(copy / 2)]
             );
             assert_eq!(

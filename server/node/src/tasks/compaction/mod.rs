@@ -1,6 +1,7 @@
 //! Compacts history by itself, as [`CompactionSchedule`] says; through the log, as if a client
 //! had asked.
 
+mod least_quota;
 pub mod near_quota;
 mod schedule;
 

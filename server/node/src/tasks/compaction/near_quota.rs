@@ -2,6 +2,7 @@
 //!
 //! Each step is decided from the store as it is, so a new leader or a restarted one simply continues.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_auth::Actor;
@@ -11,6 +12,7 @@ use quorate_server_base::service_error::{ServiceError, refused};
 use quorate_server_config::NearQuota;
 use quorate_store::EtcdError;
 
+use super::least_quota;
 use crate::member::Member;
 use crate::member::quota::Space;
 
@@ -21,11 +23,16 @@ const STEPS_PER_QUOTA: u64 = 32;
 
 /// Compacts until this future is dropped.
 pub async fn compact(member: Member, setting: NearQuota) {
-    let (store, quota) = (member.store(), member.options().quota_bytes);
-    if setting == NearQuota::Keep || quota == 0 {
-        return;
+    let own_quota = member.options().quota_bytes;
+    if setting != NearQuota::Keep && own_quota > 0 {
+        let quota = AtomicU64::new(own_quota);
+        let following = Box::pin(least_quota::follow(&member, &quota));
+        tokio::join!(following, stay_below(&member, setting, &quota));
     }
-    let step = quota / STEPS_PER_QUOTA;
+}
+
+async fn stay_below(member: &Member, setting: NearQuota, quota: &AtomicU64) {
+    let store = member.store();
     let mut warned: Option<Instant> = None;
     // The usage when the history was last found too short for a step. Measuring it reads the disk.
     let mut too_short_at: Option<u64> = None;
@@ -36,7 +43,9 @@ pub async fn compact(member: Member, setting: NearQuota) {
         }
         // The usage falls only when the rows are deleted, which a snapshot can delay for long.
         store.compaction_finished(store.compacted_revision()).await;
-        let used = Space::of(&member).enforced();
+        let used = Space::of(member).enforced();
+        let quota = quota.load(Ordering::Relaxed);
+        let step = quota / STEPS_PER_QUOTA;
         if used < quota - quota / 10
             || !member.node().is_leader()
             || (setting == NearQuota::CompactIfNew && !member.compacts_near_quota_by_default())
@@ -51,7 +60,7 @@ pub async fn compact(member: Member, setting: NearQuota) {
         if !is_last_resort && too_short_at.is_some_and(|then| used.abs_diff(then) < step / 4) {
             continue;
         }
-        match compact_oldest(&member, step, is_last_resort).await {
+        match compact_oldest(member, step, is_last_resort).await {
             Ok(None) => too_short_at = Some(used),
             Ok(Some(revision)) => {
                 (too_short_at, has_compacted) = (None, true);
