@@ -93,7 +93,12 @@ impl Variables<'_> {
         if is_virtual && (is_default || !host.starts_with(&format!("{bucket}."))) {
             url.set_host(Some(&format!("{bucket}.{host}")))?;
         }
-        // This also replaces the bucket's name at the end of an endpoint, as R2's dashboard shows it.
+        // R2's dashboard shows an endpoint with the bucket's name at its end.
+        let path = url
+            .path()
+            .strip_suffix(&format!("/{bucket}"))
+            .unwrap_or(url.path());
+        url.set_path(&format!("{}/", path.trim_end_matches('/')));
         Ok(url.join(if is_virtual { "." } else { bucket })?)
     }
 
@@ -194,6 +199,7 @@ mod tests {
             "ops https://ops.s3.cn-north-1.amazonaws.com.cn/ REGION=cn-north-1",
             "ops http://minio:9000/ops ENDPOINT_URL=http://me:secret@minio:9000",
             "ops https://b/s3/ops ENDPOINT_URL=https://a ENDPOINT_URL_S3=https://b/s3/",
+            "ops https://b/v1/s3/ops ENDPOINT_URL=https://b/v1/s3",
             "ops https://id.r2.example/ops ENDPOINT_URL=https://id.r2.example/ops",
             "ops https://ops.oss.aliyuncs.com/ ENDPOINT_URL=https://oss.aliyuncs.com",
             "ops https://ops.cos.myqcloud.com/ ENDPOINT_URL=https://ops.cos.myqcloud.com",
