@@ -266,6 +266,7 @@ impl PeerDoor {
                         std::mem::replace(&mut state.from, from) != from
                     });
                     open.get_or_insert_with(|| { self.links.end_pause(from); self.member.node().stream_from(from) });
+                    self.member.node().note_call(from);
                     self.admission.note(from, message.mark);
                     for request in message.requests {
                         let mut answering: Answering = Box::pin(self.clone().answer(from, request));

@@ -5,6 +5,7 @@
 
 mod answer;
 mod defragment;
+mod reach;
 mod start;
 
 pub use self::defragment::DefragmentError;
@@ -58,6 +59,8 @@ struct Inner {
     asker: Asker,
     contact: Contact,
     evidence: Evidence,
+    /// The members that have called since `reach` last looked.
+    callers: Mutex<std::collections::BTreeSet<u64>>,
     aside: Aside,
     removal: Removal,
     /// Who belongs to the cluster, as applied.

@@ -75,6 +75,24 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() -> Result<()> {
 
 #[test]
 #[ignore = "runs in `make simulation`"]
+fn a_leader_hands_over_only_if_a_majority_cannot_call_it() -> Result<()> {
+    simulate("0..2", |seed| {
+        let mut world = found(seed)?;
+        let (leader, others) = settle(&mut world)?;
+        let (minority, rest) = others.split_at(others.len() / 2);
+        minority.iter().for_each(|id| firewall::reject(*id, leader));
+        world.pass(8 * SECOND)?;
+        ensure!(world.leader() == Some(leader), "a minority deposed it");
+        rest.iter().for_each(|id| firewall::reject(*id, leader));
+        world.pass(9 * SECOND)?;
+        let leads = |id: &u64| world.member(*id).is_some_and(|(node, _)| node.is_leader());
+        ensure!(others.iter().any(leads), "no other voter leads");
+        world.judge()
+    })
+}
+
+#[test]
+#[ignore = "runs in `make simulation`"]
 fn a_working_leader_survives_resets_proxies_and_firewalls() -> Result<()> {
     simulate("0..2", |seed| {
         let mut world = found(seed)?;

@@ -191,6 +191,7 @@ async fn ask(
 /// Answers the other members.
 pub(super) async fn listen(node: Node) -> Result<()> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
+    tokio::spawn(node.clone().hand_over_when_unreachable());
     loop {
         let (mut socket, _) = listener.accept().await?;
         let node = node.clone();
@@ -216,6 +217,7 @@ async fn answer(node: Node, from: u64, socket: TcpStream) -> Result<()> {
     loop {
         let v1::PeerRequest { number, body } = read(&mut input).await?;
         let request = body.context("an empty request")?;
+        node.note_call(from);
         let (node, answers) = (node.clone(), answers.clone());
         let mut answering = Box::pin(async move {
             let body = Some(match node.turns_away(from, &request) {

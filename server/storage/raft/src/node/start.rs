@@ -254,6 +254,7 @@ pub(super) fn recover(
             asker,
             contact,
             evidence,
+            callers: Mutex::default(),
             aside,
             removal,
             rolls,
