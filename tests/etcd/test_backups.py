@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 from gateway import b64, call
-from servers import QUORATE, run, until
+from servers import QUORATE, TIMEOUT, run, until
 from snapshots import restore_quorate
 
 FAST = ["--traffic-interval", "200ms"]
@@ -35,6 +35,26 @@ def test_the_newest_backups_are_kept_and_one_restores(servers, tmp_path):
     newest = max(backups.glob("*.db"))
     assert newest.stat().st_mode & 0o077 == 0
     assert restore_quorate(servers, newest).quorate("get", "greeting").stdout.split()[-1] == "hello"
+
+
+def test_the_first_backup_of_a_secure_cluster_restores_as_secure(servers, tmp_path):
+    original = servers.member("serve", "--secure", "--backup-to", tmp_path / "backups").start()
+    first = original.until("a backup is stored", lambda: min(tmp_path.glob("backups/*.db"), default=None))
+    restored = servers.member("serve")
+    run(QUORATE, "snapshot", "restore", first, "--data-dir", restored.data)
+    restored.start().wait(quorum=False)
+    assert (restored.data / "root.pem").exists()
+
+
+@pytest.mark.parametrize("kind", ["serve", "quorate-etcd"])
+def test_a_restored_store_that_was_emptied_is_refused(servers, kind):
+    servers.start("serve").quorate("snapshot", "save", snapshot := servers.directory / "backup.db")
+    restored = servers.member(kind)
+    run(QUORATE, "snapshot", "restore", snapshot, "--data-dir", restored.data)
+    (restored.data / "store/store.redb").write_bytes(b"")
+    for _ in range(2):
+        assert restored.start().process.wait(TIMEOUT) != 0
+    assert "its restored store is an empty file" in restored.output()
 
 
 def test_a_cluster_takes_one_backup_and_a_new_leader_continues_the_schedule(servers, tmp_path):

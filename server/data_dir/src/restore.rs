@@ -3,6 +3,7 @@
 //! The directory may be a mount point, so it is filled in place and never renamed. `IDENTITY` is written last: a
 //! server does not start on an interrupted restore.
 
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -11,7 +12,8 @@ use quorate_server_base::failure::Failure;
 use quorate_store::snapshot::SnapshotSummary;
 
 use super::lock::Lock;
-use super::{Identity, STORE, first_content, identity, io_failure, rejected, sync};
+use super::secure::is_freshly_restored;
+use super::{Identity, STORE, entries, first_content, identity, io_failure, rejected, sync};
 
 /// The store until it is complete.
 pub(super) const UNFINISHED: &str = "store.unfinished";
@@ -31,6 +33,24 @@ pub fn require_empty(path: &Path) -> Result<(), Failure> {
             ),
         )),
     }
+}
+
+/// Rejects a restored directory whose store has become empty, as by a failed copy. It would open as a new store, and no
+/// log would show the loss.
+///
+/// # Errors
+/// It has.
+pub fn require_whole(path: &Path) -> Result<(), Failure> {
+    let is_empty = |name: &OsString| {
+        fs::metadata(path.join(STORE).join(name)).is_ok_and(|file| file.len() == 0)
+    };
+    let has_only_empty_files =
+        |names: Vec<OsString>| !names.is_empty() && names.iter().all(is_empty);
+    if is_freshly_restored(path) && entries(&path.join(STORE)).is_ok_and(has_only_empty_files) {
+        let why = "its restored store is an empty file; empty the directory, and run 'quorate snapshot restore' again";
+        return Err(rejected(path, why));
+    }
+    Ok(())
 }
 
 /// Has `fill` write a store into the directory that it is given, and makes that the store of a member with the identity

@@ -62,6 +62,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     config.tls.apply_to_process();
     bootstrap::proxy::configure(&mut config);
     staging::restrict(&mut config)?;
+    quorate_server_data_dir::restore::require_whole(&config.data_dir)?;
     secure::decide(&mut config)?;
     let initial = if config.from_etcd {
         etcd_start::check_certificates_as_etcd(&mut config);

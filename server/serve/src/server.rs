@@ -181,9 +181,21 @@ impl Server {
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(rollouts::advance(member.clone(), registry.clone()));
+        let secured = CancellationToken::new();
         if let Some((to, settings)) = destination.zip(config.backups.clone()) {
             // A shutdown waits for its last write to the log archive.
-            member.spawn_chore(quorate_server_backup::run(member.clone(), to, settings));
+            let (own, secured) = (member.clone(), secured.clone());
+            member.spawn_chore(async move {
+                // A backup from before the CA and the users would restore as an open cluster.
+                if own
+                    .stopping()
+                    .run_until_cancelled(secured.cancelled())
+                    .await
+                    .is_some()
+                {
+                    Box::pin(quorate_server_backup::run(own, to, settings)).await;
+                }
+            });
         }
         keepers.spawn(alert_rules::evaluate(
             member.clone(),
@@ -201,7 +213,6 @@ impl Server {
         if config.peer_transport() == Transport::Tls {
             keepers.spawn(peer_address::record_tls(member.clone()));
         }
-        let secured = CancellationToken::new();
         match renewal {
             Some(renewal) => {
                 let keeping =
@@ -221,6 +232,7 @@ impl Server {
             member.clone(),
             config.near_quota,
         ));
+        keepers.spawn(member.node().clone().hand_over_when_unreachable());
         keepers.spawn(auto_defrag::defragment(
             member.clone(),
             config.auto_defrag_after,
