@@ -234,7 +234,7 @@ def test_sigterm_waits_for_a_registration_in_flight(
     sent = threading.Event()
 
     def stop_provider(data: bytes) -> None:
-        if name.encode() in data and not sent.is_set():
+        if address.encode() in data and not sent.is_set():
             sent.set()
             provider.terminate()
             with suppress(subprocess.TimeoutExpired):
@@ -245,7 +245,7 @@ def test_sigterm_waits_for_a_registration_in_flight(
         provider = run(source, "app", SERVER=slow)
         assert provider.wait(40) == -signal.SIGTERM
         wait_for(client, name, 0)
-    assert "deregistered" in server.quorate("why", f"{address}#{provider.pid}").stdout
+    assert "deregistered" in server.quorate("why", address, "--service", name).stdout
 
 
 def test_importing_an_application_does_nothing(run: Run, name: str, client: Client) -> None:
