@@ -1052,9 +1052,6 @@ export declare function setLogger(logger: (records: LogRecord[]) => void, level:
  */
 export declare function shutDown(): void
 
-/** The longest that a shutdown waits for requests. */
-export declare const SHUTDOWN_TIMEOUT_MS: number
-
 /** If all comparisons hold, do `then`, otherwise `otherwise`. */
 export interface Transaction {
   /** All of these must hold. */

@@ -11,10 +11,6 @@ use quorate_bridge::serving::{self, Port, Traffic};
 use crate::delivery::Deliveries;
 use crate::errors::Result;
 
-/// The longest that a shutdown waits for requests.
-#[napi]
-pub const SHUTDOWN_TIMEOUT_MS: u32 = serving::SHUTDOWN_TIMEOUT.as_millis() as u32;
-
 /// `Core.serve` registers it.
 #[napi]
 pub struct Serving {
