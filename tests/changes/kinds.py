@@ -60,6 +60,7 @@ BAD = [
 GOOD = [
     Kind("harmless", {}),
     Kind("steady-404s", {"status": 404, "every": 4}, old={"status": 404, "every": 4}, rollout=True),
+    Kind("only-404s", {"status": 404}, old={"status": 404, "every": 1}, rollout=True),
     Kind("steady-500s", {"status": 500, "every": 30}, old={"status": 500, "every": 30}),
     Kind("rare-failure", {"status": 500, "at": 20, "instance": "0"}, rollout=True),
     Kind("repair", {}, old={"status": 500, "every": 5}),

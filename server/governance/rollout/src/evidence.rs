@@ -22,7 +22,7 @@ use crate::rejections::Rejections;
 /// A side that fails this fraction of its calls is failing, unless the plan's bound on errors allows more.
 pub(crate) const FAILING_RATE: f64 = 0.1;
 
-/// A side is not sound if this fraction of its calls does not succeed, whatever is usual.
+/// A side is not sound if this fraction of its calls does not succeed, unless that is usual.
 pub(crate) const MAX_UNSUCCESSFUL: f64 = 0.95;
 
 /// The calls on a rollout's route in one step.

@@ -27,6 +27,8 @@ pub struct Observation {
     pub policy: Policy,
     /// The trusted calls of the time that is [`judged`](Elapsed::judged), by caller, route and subset, with series.
     pub statistics: ServiceStatistics,
+    /// Whether far fewer of the service's calls succeed than before the step.
+    pub has_dropped: bool,
     /// The instances.
     pub targets: Targets,
     /// The times of the step.
@@ -74,6 +76,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     let Observation {
         policy,
         statistics,
+        has_dropped,
         targets,
         elapsed,
         looking_ms,
@@ -84,7 +87,8 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     let served = served(&plan, statistics, instances);
     let evidence = Evidence::of(&plan, policy, served.as_ref().unwrap_or(statistics));
     let doubt = match targets.canary {
-        Side::Up => verdict::doubt(&plan, rollout.percent(), &evidence),
+        Side::Up => verdict::doubt(&plan, rollout.percent(), &evidence)
+            .or_else(|| verdict::collapse(&evidence).filter(|_| *has_dropped)),
         _ => Some(no_instance(&plan)),
     };
     let doubt = doubt.map(|doubt| match statistics.untrusted_calls {

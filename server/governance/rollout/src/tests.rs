@@ -107,6 +107,7 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
             ejected: None,
             instances: None,
         },
+        has_dropped: false,
         history: History::default(),
         elapsed: Elapsed::default(),
         looking_ms: u64::MAX,

@@ -134,12 +134,6 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
             failures.all
         ));
     }
-    if unsuccessful.all.canary.ratio() >= MAX_UNSUCCESSFUL {
-        return Some(format!(
-            "hardly any call succeeds; unsuccessful calls: {}",
-            unsuccessful.all
-        ));
-    }
     let min_measured = plan.min_calls.div_ceil(MEASURED_PART);
     let unmeasured = |what: &str, sides: &Sides| {
         let calls = sides.canary.calls;
@@ -171,6 +165,13 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
         .or_else(|| {
             inconclusive.map(|(kind, one)| format!("{kind} calls are inconclusive: {}", one.all))
         })
+}
+
+/// A reason to wait if hardly any call succeeds. For some services that is usual, such as a block list's 404s.
+pub(crate) fn collapse(evidence: &Evidence) -> Option<String> {
+    let sides = evidence.unsuccessful.all;
+    (sides.canary.ratio() >= MAX_UNSUCCESSFUL)
+        .then(|| format!("hardly any call succeeds; unsuccessful calls: {sides}"))
 }
 
 /// The calls that count against a bound, such as `calls with status 404`.

@@ -158,6 +158,15 @@ impl Query {
         self
     }
 
+    /// The same calls in one row, which has the service's usual share of successes.
+    #[must_use]
+    pub fn total(self) -> Self {
+        let mut total = self.by_instance();
+        let wire = &mut total.wire;
+        (wire.by_instance, wire.series, wire.served) = (false, false, false);
+        total
+    }
+
     /// The query as it was given.
     #[must_use]
     pub fn wire(&self) -> &TrafficQuery {

@@ -83,11 +83,12 @@ pub fn share(success: TrafficSuccess) -> Option<f64> {
     (success.calls > 0).then(|| succeeded as f64 / success.calls as f64)
 }
 
-/// Whether the share has fallen to [`DROP`] of the usual one, on more calls than chance explains.
-pub(crate) fn has_dropped(now: TrafficSuccess, usual: TrafficSuccess) -> bool {
-    share(now).zip(share(usual)).is_some_and(|(own, other)| {
-        // A share's variance is at most a quarter for each call.
-        let error = (0.25 / now.calls as f64 + 0.25 / usual.calls as f64).sqrt();
-        own <= DROP * other && other - own >= DEVIATIONS * error
-    })
+/// The usual share, if that of a service's total has fallen to [`DROP`] of it, on more calls than chance explains.
+#[must_use]
+pub fn dropped_from(total: &TrafficRow) -> Option<TrafficSuccess> {
+    let (now, usual) = (of_row(total), total.usual_success?);
+    let (own, other) = (share(now)?, share(usual)?);
+    // A share's variance is at most a quarter for each call.
+    let error = (0.25 / now.calls as f64 + 0.25 / usual.calls as f64).sqrt();
+    (own <= DROP * other && other - own >= DEVIATIONS * error).then_some(usual)
 }

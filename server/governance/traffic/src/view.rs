@@ -449,9 +449,7 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
         shares,
     } = reconcile(&wire);
     let now = success::of_row(&wire);
-    let dropped_from = wire
-        .usual_success
-        .filter(|usual| success::has_dropped(now, *usual));
+    let dropped_from = success::dropped_from(&wire);
     let counts = wire.counts.unwrap_or_default();
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
     let (statuses, traces) = (counts.statuses.iter(), counts.traces.iter());

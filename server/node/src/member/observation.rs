@@ -57,13 +57,18 @@ impl Member {
         let plan = rollout.plan.clone().unwrap_or_default();
         let elapsed = self.stopwatches().read(service, rollout, steady_ms());
         let period = Period::Within(Duration::from_millis(elapsed.judged));
-        let (statistics, _) = self.traffic().recent(service, period).await?;
+        let traffic = self.traffic();
+        let ((statistics, _), has_dropped) = tokio::try_join!(
+            traffic.recent(service, period),
+            traffic.has_dropped(service, period)
+        )?;
         Ok(Observation {
             policy: self.authored_policy(service),
             targets: self
                 .rollout_targets(registry, service, (&plan.route, &plan.subset))
                 .await,
             statistics,
+            has_dropped,
             elapsed,
             looking_ms: 0,
             history: Default::default(),

@@ -63,9 +63,13 @@ impl Baseline {
             (Measure::Failed, quiet) => {
                 (WORSE * quiet.unwrap_or(0.0)).clamp(FAILING_RATE, MAX_FAILING_RATE)
             }
-            (Measure::Unsuccessful, Some(quiet)) => {
-                raised(quiet, WORSE).clamp(FAILING_RATE, MAX_UNSUCCESSFUL)
+            // Such a service, like a block list with its 404s, has no share of successes to lose.
+            (Measure::Unsuccessful, quiet)
+                if raised(quiet.unwrap_or(joined.ratio()), WORSE) > MAX_UNSUCCESSFUL =>
+            {
+                f64::INFINITY
             }
+            (Measure::Unsuccessful, Some(quiet)) => raised(quiet, WORSE).max(FAILING_RATE),
             (Measure::Unsuccessful, None) => MAX_UNSUCCESSFUL,
         };
         let outages = Outages::of(periods, failing_rate);

@@ -424,12 +424,13 @@ fn good_calls_outweigh_a_single_failure() {
 #[test]
 fn any_error_status_counts_against_the_other_side_whoever_reports_it() {
     for is_served in [false, true] {
-        let verdict = |misses: [u64; 2]| {
+        let verdict = |misses: [u64; 2], has_dropped: bool| {
             let mut calls = caller((1_000, 0), (1_000, 0));
             for (side, count) in calls.iter_mut().zip(misses) {
                 side.statuses.insert(404, count);
             }
             let mut observation = seen(&[calls]);
+            observation.has_dropped = has_dropped;
             if is_served {
                 for row in std::mem::take(&mut observation.statistics.rows) {
                     observation
@@ -451,9 +452,10 @@ fn any_error_status_counts_against_the_other_side_whoever_reports_it() {
             }
             after(&started(DOCUMENT), &observation, HOLD)
         };
-        assert_is(&verdict([710, 700]), Running, 50, "passed");
-        assert_is(&verdict([50, 0]), RolledBack, 0, "unsuccessful");
-        assert_is(&verdict([1_000, 800]), RolledBack, 0, "unsuccessful");
-        assert_is(&verdict([1_000, 1_000]), Running, 10, "hardly any");
+        assert_is(&verdict([710, 700], false), Running, 50, "passed");
+        assert_is(&verdict([50, 0], false), RolledBack, 0, "unsuccessful");
+        assert_is(&verdict([1_000, 800], false), RolledBack, 0, "unsuccessful");
+        assert_is(&verdict([1_000, 1_000], true), Running, 10, "hardly any");
+        assert_is(&verdict([1_000, 1_000], false), Running, 50, "passed");
     }
 }

@@ -380,6 +380,8 @@ impl<'a> Fleet<'a> {
         let mut observation = Observation {
             history: History::default(),
             statistics: self.cluster.recent(elapsed.judged, leader.wall_ms),
+            // The shared outages of this simulation are errors, which the judge sees without it.
+            has_dropped: false,
             looking_ms: (self.second - self.leading_since) * 1_000,
             policy,
             targets,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quorate_proto::v1::{ServiceStatistics, TrafficQuery, TrafficResponse, TrafficSlotQuery};
 use quorate_raft::{PeerAnswer, PeerRequest};
-use quorate_traffic::{Gather, Period, Query, service_key, traffic_name};
+use quorate_traffic::{Gather, Period, Query, service_key, success, traffic_name};
 use quorate_types::{Error, ServiceKey};
 
 use super::Traffic;
@@ -64,6 +64,20 @@ impl Traffic {
         period: Period,
     ) -> Result<ServiceStatistics, Error> {
         Ok(self.evidence(service, period, Query::by_instance).await?.0)
+    }
+
+    /// Whether far fewer of one service's calls succeed than before the period.
+    pub(crate) async fn has_dropped(
+        &self,
+        service: &ServiceKey,
+        period: Period,
+    ) -> Result<bool, Error> {
+        let (statistics, _) = self.evidence(service, period, Query::total).await?;
+        Ok(statistics
+            .rows
+            .first()
+            .and_then(success::dropped_from)
+            .is_some())
     }
 
     async fn evidence(
