@@ -327,3 +327,18 @@ def test_reports_have_statuses_and_sampled_traces(relay, backend):
     row = shop.figures(4)
     assert row["statuses"] == {"404": 1, "500": 2}
     assert {trace["trace_id"]: trace["failed"] for trace in row["traces"]} == {ids[0]: True, ids[3]: False}
+
+
+def test_the_tower_layer_reports_the_requests_that_it_serves(servers):
+    server = servers.start("serve", *FAST)
+    relay = Relay(servers, RELAYS["rust"](None), server, RELAY_REGISTERS="1")
+    relay.get("/exempt", x_status=500)
+    relay.get(x_status=429, x_mark="limited")
+    for status in [401, 503, 404, 200]:
+        relay.get(x_status=status)
+
+    def shares():
+        services = json.loads(server.http("/v1/traffic/relay?window=10m")[1])["services"]
+        return [row.get("success_ratio") for service in services for row in service["rows"]]
+
+    until("a quarter of the calls succeed", lambda: 0.25 in shares())

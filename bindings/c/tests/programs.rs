@@ -7,7 +7,8 @@
 
 mod built;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -83,6 +84,25 @@ fn policy() {
         let mut command = Command::new(compile("policy", build));
         run(command.arg(server.address()), PATIENCE);
     }
+}
+
+#[test]
+fn served_requests_count_for_the_service() {
+    let server = Server::start_with(&["--traffic-interval", "100ms"]).expect("a server starts");
+    let mut command = Command::new(compile("served", Build::Plain));
+    command.arg(server.address()).stdin(Stdio::piped());
+    let mut child = OwnedChild::spawn(&mut command).expect("it starts");
+    let (started, mut traffic) = (Instant::now(), String::new());
+    while !traffic.contains(r#""success_ratio":0.25"#) {
+        assert!(started.elapsed() < PATIENCE, "{traffic}");
+        std::thread::sleep(Duration::from_millis(50));
+        let mut stream = TcpStream::connect(server.address()).expect("a connection");
+        let request = "GET /v1/traffic/shop?window=10m HTTP/1.0\r\nHost: localhost\r\n\r\n";
+        stream.write_all(request.as_bytes()).expect("a request");
+        traffic = std::io::read_to_string(stream).expect("a response");
+    }
+    drop(child.child().stdin.take());
+    assert!(child.wait(PATIENCE).expect("it ends").success());
 }
 
 #[test]

@@ -44,11 +44,22 @@ async fn main() -> Result<()> {
             .map(|mark| (quorate::REFUSED_HEADER, mark.clone()));
         (status.unwrap_or_default(), AppendHeaders(mark), text)
     };
-    let admit = AdmitLayer::new(client, "relay", CallerSource::unverified_header());
+    let admit = AdmitLayer::new(client.clone(), "relay", CallerSource::unverified_header());
     let app = Router::new()
         .fallback(handler)
         .layer(admit.exempt(["/exempt"]));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let _registration = match env::var_os("RELAY_REGISTERS") {
+        Some(_) => Some(
+            client
+                .register(quorate::Registration::new(
+                    "relay",
+                    listener.local_addr()?.to_string(),
+                ))
+                .await?,
+        ),
+        None => None,
+    };
     println!("relay on port {}.", listener.local_addr()?.port());
     Ok(axum::serve(listener, app).await?)
 }
