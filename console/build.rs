@@ -11,8 +11,8 @@ use std::{env, fs, io};
 const MODE: &str = "QUORATE_CONSOLE";
 const LOCK: &str = "package-lock.json";
 const SOURCES: [&str; 5] = ["package.json", LOCK, "tsconfig.json", "scripts", "src"];
-/// Not `npm ci`, which fails on a registry that lacks esbuild's packages for other platforms. The limits on fetching
-/// keep a build without a network from waiting for minutes.
+/// The npm arguments that install the dependencies. `npm ci` fails on a registry that lacks esbuild's packages for
+/// other platforms. The limits on fetching keep a build without a network from waiting for minutes.
 const INSTALL: &str = "install --no-save --omit=dev --include=optional --ignore-scripts --no-audit --no-fund \
                        --prefer-offline --fetch-retries=1 --fetch-timeout=60000 --loglevel=error";
 

@@ -2,7 +2,7 @@
 
 /// A file of the bundle.
 pub struct File {
-    /// Below `/ui/`, such as `index.html`.
+    /// The path below `/ui/`, such as `index.html`.
     pub path: &'static str,
     /// The content.
     pub plain: &'static [u8],
@@ -12,9 +12,9 @@ pub struct File {
     pub etag: &'static str,
 }
 
-/// Empty if the console was not built.
+/// The bundled files; empty if the console was not built.
 pub static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// What the console may load and run: only its own files.
+/// The `Content-Security-Policy` header, which lets the console load and run only its own files.
 pub const CONTENT_SECURITY_POLICY: &str =
     include_str!("src/content-security-policy.txt").trim_ascii();

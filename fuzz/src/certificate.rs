@@ -20,7 +20,7 @@ pub(crate) static TARGET: Target = Target {
     is_protobuf: false,
 };
 
-/// What is between a certificate's signed part and its signature: the algorithm, and the header of a BIT STRING.
+/// The bytes between a certificate's signed part and its signature: the algorithm, and the header of a BIT STRING.
 const ED25519: &[u8] = b"\x30\x05\x06\x03\x2b\x65\x70\x03\x41\x00";
 const SIGNATURE_BYTES: usize = 64;
 

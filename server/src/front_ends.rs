@@ -16,7 +16,7 @@ pub(crate) fn all() -> Vec<Box<dyn FrontEnd>> {
     ]
 }
 
-/// The flags that they add to `quorate serve`.
+/// The flags that the front ends add to `quorate serve`.
 pub(crate) fn flags() -> Vec<Arg> {
     all().iter().flat_map(|one| one.flags()).collect()
 }

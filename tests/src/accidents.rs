@@ -1,4 +1,4 @@
-//! What operators and disks do to the data directory of a stopped member.
+//! Faults in a stopped member's data directory: an old copy put back, a deletion, or a flipped bit.
 
 use std::fs;
 use std::path::Path;

@@ -321,7 +321,7 @@ impl Pki {
         flags
     }
 
-    /// What a client needs to connect to a server with [`client_flags`](Self::client_flags).
+    /// The credentials that a client needs to connect to a server with [`client_flags`](Self::client_flags).
     #[must_use]
     pub fn credentials(&self, tls: Tls) -> Credentials {
         let trusting = Credentials::trusting(&self.ca.cert);

@@ -1,4 +1,4 @@
-//! The core's attempts of one request, for the adapters of bindings to other languages. Its picks are tickets.
+//! Retries of one request, for the adapters of bindings to other languages. Picks are returned as numeric tickets.
 
 use std::ffi::c_char;
 
@@ -35,7 +35,7 @@ pub struct quorate_verdict_t {
     pub outcome: i32,
     /// The response's HTTP status or gRPC code; below 0 without a response.
     pub status: i32,
-    /// As for quorate_pick_report().
+    /// The back-off that an overloaded instance has requested; below 0 if none. See quorate_pick_report().
     pub retry_after_ms: i64,
     /// Whether the response has the header or trailer `quorate-refused`.
     pub marked: bool,
@@ -178,7 +178,7 @@ pub unsafe extern "C" fn quorate_attempts_retry(
     }
 }
 
-/// What is left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
+/// The time left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_attempts_remaining_ms(attempts: *const quorate_attempts_t) -> i64 {
     // SAFETY: the crate's contract for callers.
@@ -193,8 +193,8 @@ pub unsafe extern "C" fn quorate_attempts_free(attempts: *mut *mut quorate_attem
     plain((), || drop(unsafe { take(attempts) }));
 }
 
-/// As quorate_ticket_report(), with the response's status and the attempt's `traceparent` header,
-/// which may be NULL.
+/// Reports an attempt like quorate_ticket_report(), and adds the response's status and the attempt's `traceparent`
+/// header, which may be NULL.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
 #[unsafe(no_mangle)]

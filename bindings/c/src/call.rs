@@ -40,7 +40,7 @@ pub struct quorate_call_t {
     pub headers: *const quorate_label_t,
     /// How many headers there are.
     pub header_count: usize,
-    /// Not 0 if `caller` comes from a verified client certificate, and not from a header.
+    /// Whether `caller` comes from a verified client certificate (nonzero) or from a header (0).
     pub verified: i64,
 }
 
@@ -87,7 +87,7 @@ impl Labels for CheckedLabels<'_> {
     }
 }
 
-/// The request's headers, read in place. One that is NULL or not UTF-8 counts as absent.
+/// The request's headers, read in place. A header that is NULL or not UTF-8 counts as absent.
 struct RawHeaders<'a>(&'a [quorate_label_t]);
 
 // SAFETY: the texts are only read, and do not change during the call.
@@ -180,7 +180,7 @@ pub(crate) unsafe fn owned(call: *const quorate_call_t) -> Result<OwnedCall, Err
 pub struct quorate_text_t {
     /// The text, with a NUL after it.
     pub text: *const c_char,
-    /// Its length in bytes.
+    /// The text's length in bytes.
     pub size: usize,
 }
 

@@ -7,7 +7,8 @@ use antidote::Mutex;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::signals::with_signals_blocked;
 
-/// Started at most once, and joined by all who close its owner.
+/// A callback thread that is started at most once, and joined by every caller that closes its
+/// owner.
 pub(crate) struct CallbackThread {
     /// Locked during a join, so that a second caller waits too.
     handle: Mutex<Option<JoinHandle<()>>>,

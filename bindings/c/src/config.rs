@@ -109,9 +109,9 @@ pub struct quorate_config_options_t {
     pub validator: quorate_validator_t,
     /// Passed to the validator until the configuration is closed, or fails to open.
     pub user_data: *mut c_void,
-    /// Not 0 to reject values that are not JSON. They are returned as text all the same.
+    /// Rejects values that are not JSON, if nonzero. Values are still returned as text.
     pub json: i32,
-    /// Not 0 to read the configuration document NAME or NAMESPACE/NAME instead of a prefix.
+    /// Reads the configuration document NAME or NAMESPACE/NAME instead of a prefix, if nonzero.
     // Wide, because a narrow field would lie in the padding of older programs' structs.
     pub document: i64,
 }
@@ -261,9 +261,9 @@ pub unsafe extern "C" fn quorate_config_open(
     }
 }
 
-/// As quorate_config_open(), for a program that validates without a callback. Does not wait, and has no
-/// values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as
-/// long as it is open. `timeout_ms` limits the time until the first candidate is accepted.
+/// Opens a configuration like quorate_config_open(), for a program that validates without a callback. Does not wait,
+/// and has no values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as long as
+/// it is open. `timeout_ms` limits the time until the first candidate is accepted.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, also if `options` has a validator; QUORATE_CLOSED.
 #[unsafe(no_mangle)]
@@ -426,12 +426,12 @@ pub struct quorate_rejection_t {
 /// How fresh a configuration's values are. More fields may follow in a newer library.
 #[repr(C)]
 pub struct quorate_config_status_t {
-    /// QUORATE_STATE_LIVE if they are the cluster's current values; QUORATE_STATE_STALE without
-    /// contact or after a rejection; QUORATE_STATE_SNAPSHOT if they come from the disk.
+    /// QUORATE_STATE_LIVE if the values are the cluster's current values; QUORATE_STATE_STALE without contact or after
+    /// a rejection; QUORATE_STATE_SNAPSHOT if they come from the disk.
     pub state: quorate_state_t,
-    /// The time since they were last confirmed to be current.
+    /// The time since the values were last confirmed to be current.
     pub age_ms: i64,
-    /// Why the servers cannot be followed now, or NULL.
+    /// Why the servers cannot be watched now, or NULL.
     pub error: *const quorate_error_t,
     /// NULL unless the newest values were rejected.
     pub rejection: *const quorate_rejection_t,

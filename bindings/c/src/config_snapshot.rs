@@ -32,7 +32,7 @@ pub struct quorate_config_snapshot_t {
     pub revision: i64,
     /// The values, sorted by key. NULL follows.
     pub values: *const *const quorate_config_value_t,
-    /// How many there are.
+    /// The number of values.
     pub value_count: usize,
 }
 

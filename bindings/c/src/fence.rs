@@ -72,8 +72,7 @@ unsafe fn commit(
     }
 }
 
-/// As quorate_put(), but only while the lock is held, which the server checks in the same
-/// transaction.
+/// Writes a key like quorate_put(), but only while the lock is held, which the server checks in the same transaction.
 ///
 /// Errors: QUORATE_LOCK_LOST, with nothing written, if it was lost or released; otherwise as
 /// quorate_put().
@@ -101,8 +100,8 @@ pub unsafe extern "C" fn quorate_lock_put(
     }
 }
 
-/// As quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about the
-/// transaction's own conditions.
+/// Commits a transaction like quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about
+/// the transaction's own conditions.
 ///
 /// Errors: as quorate_lock_put().
 #[unsafe(no_mangle)]
@@ -123,7 +122,7 @@ pub unsafe extern "C" fn quorate_lock_txn(
     }
 }
 
-/// As quorate_lock_put(), for leadership.
+/// Writes a key only while the leadership is held; see quorate_lock_put().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_leadership_put(
     leadership: *const quorate_leadership_t,
@@ -148,7 +147,7 @@ pub unsafe extern "C" fn quorate_leadership_put(
     }
 }
 
-/// As quorate_lock_txn(), for leadership.
+/// Commits a transaction only while the leadership is held; see quorate_lock_txn().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_leadership_txn(
     leadership: *const quorate_leadership_t,
@@ -167,9 +166,9 @@ pub unsafe extern "C" fn quorate_leadership_txn(
     }
 }
 
-/// As quorate_register(), but the instance is listed only while this program leads. Its metadata has
-/// the fencing token under `quorate.leader.token`. It is deregistered for good when leadership is
-/// resigned, freed or lost; that is no eviction, so use quorate_leadership_notify() to learn of it.
+/// Registers an instance like quorate_register(), but it is listed only while this program leads. Its metadata has the
+/// fencing token under `quorate.leader.token`. It is deregistered for good when leadership is resigned, freed or lost;
+/// that is no eviction, so use quorate_leadership_notify() to learn of it.
 ///
 /// Errors: QUORATE_LOCK_LOST if this is not the leader any more; otherwise as quorate_register().
 #[unsafe(no_mangle)]

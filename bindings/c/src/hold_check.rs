@@ -1,4 +1,4 @@
-//! The limits of a guard: a longest hold, and a health check that the program serves through a queue.
+//! The limits of a guard: a maximum hold time, and a health check that the program serves through a queue.
 
 use std::ffi::c_void;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ opaque!(
 
 pub(crate) struct State {
     limits: HoldLimits,
-    /// At most one for each acquisition.
+    /// The checks that await a report, at most one for each acquisition.
     unreported: Arc<Mutex<Vec<Check>>>,
     _source: Source,
 }

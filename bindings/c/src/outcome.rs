@@ -44,7 +44,7 @@ pub unsafe extern "C" fn quorate_http_outcome(
     }
 }
 
-/// As quorate_http_outcome(), for a gRPC status code and the trailer `grpc-retry-pushback-ms`.
+/// The quorate_outcome_t for a gRPC status code and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_grpc_outcome(
     code: i32,

@@ -1,4 +1,4 @@
-//! Reports to the core who works under a guard, which decides whether a close or an exit releases it.
+//! Reports to the core which threads work under a guard, which decides whether a close or an exit releases it.
 
 use quorate::lock::Fence;
 use quorate::{Error, Worker};

@@ -18,7 +18,7 @@ use crate::route::rounded_up;
 /// The policy of a service. More fields may follow in a newer library.
 #[repr(C)]
 pub struct quorate_policy_t {
-    /// Its revision, as `quorate policy apply` prints it.
+    /// The policy's revision, as `quorate policy apply` prints it.
     pub revision: u64,
     /// The document with its namespace's defaults, as JSON.
     pub json: *const c_char,
@@ -104,10 +104,9 @@ pub unsafe extern "C" fn quorate_admit(
     }
 }
 
-/// As quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to `denied`
-/// or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the
-/// caller does not take the instance for overloaded, and free it with quorate_text_free(). `refused`
-/// may be NULL.
+/// Admits or rejects a call like quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to
+/// `denied` or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller
+/// does not take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_admit_or_refuse(
     client: *const quorate_client_t,

@@ -14,16 +14,16 @@ use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::memory;
 use crate::operation::try_complete;
 
-/// What a provider has established about a request. More fields may follow in a newer library.
+/// An incoming request's caller and the headers to propagate. More fields may follow in a newer library.
 #[repr(C)]
 pub struct quorate_received_t {
-    /// For quorate_admit(), and for the application. Empty if the caller is unnamed.
+    /// The caller's name, for quorate_admit() and for the application. Empty if the caller is unnamed.
     pub caller: *const c_char,
-    /// Whether a certificate names it.
+    /// Whether a verified certificate names the caller.
     pub verified: bool,
     /// The headers for the calls that the request causes, unless they have such a header themselves.
     pub propagated: *const quorate_label_t,
-    /// How many there are.
+    /// The number of propagated headers.
     pub propagated_count: usize,
 }
 
@@ -34,7 +34,7 @@ pub struct quorate_response_t {
     pub status: i32,
     /// The HTTP headers or gRPC trailers. One whose name ends in `-bin` has its bytes, before base64.
     pub headers: *const quorate_label_t,
-    /// How many there are.
+    /// The number of headers.
     pub header_count: usize,
     /// The HTTP body or gRPC message.
     pub body: *const c_char,

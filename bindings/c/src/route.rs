@@ -1,4 +1,4 @@
-//! The facts that a policy adds to a pick: its route, subset and lane, and its timeouts and retries.
+//! The routing details that a policy adds to a pick: its route, subset and lane, and its timeouts and retries.
 
 use std::ffi::{CString, c_char};
 use std::ptr;
@@ -15,19 +15,19 @@ use crate::pick::quorate_pick_t;
 /// Why a pick left the instances that the policy prefers. If several apply, the one named last here.
 #[repr(i32)]
 pub enum quorate_fallback_t {
-    /// It did not.
+    /// The pick needed no fallback.
     QUORATE_FALLBACK_NONE = 0,
     /// The preferred zone has too few healthy instances.
     QUORATE_FALLBACK_ZONE = 1,
     /// The call's lane has no instance.
     QUORATE_FALLBACK_EMPTY_LANE = 2,
-    /// Its target is empty, so it went to another target of the route.
+    /// The call's target is empty, so the call went to another target of the route.
     QUORATE_FALLBACK_EMPTY_SUBSET = 3,
-    /// All targets are empty, so it went to the route's `else`.
+    /// All targets are empty, so the call went to the route's `else`.
     QUORATE_FALLBACK_ELSE = 4,
 }
 
-/// A pick's facts, which outlive its report.
+/// A pick's routing details, which outlive its report.
 pub(crate) struct Routed {
     facts: Option<Arc<RouteFacts>>,
     fallback: Option<Fallback>,
@@ -66,7 +66,7 @@ unsafe fn rules(pick: *const quorate_pick_t) -> CallRules {
     facts.map(|facts| facts.rules()).unwrap_or_default()
 }
 
-/// In whole milliseconds, or -1.
+/// A duration in milliseconds, rounded up; `QUORATE_NO_LIMIT` for `None`.
 pub(crate) fn rounded_up(duration: Option<Duration>) -> i64 {
     duration.map_or(QUORATE_NO_LIMIT, |duration| {
         i64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX)
@@ -151,8 +151,8 @@ pub unsafe extern "C" fn quorate_pick_should_retry(
     should_retry(rules, outcome, attempts_made, elapsed_ms, idempotent)
 }
 
-/// As quorate_pick_should_retry(), with the program's own number of `retries`, which applies unless the
-/// policy gives a number of attempts.
+/// Decides whether to retry like quorate_pick_should_retry(), with the program's own number of `retries`, which applies
+/// unless the policy gives a number of attempts.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pick_should_retry_or(
     pick: *const quorate_pick_t,

@@ -26,7 +26,7 @@ impl Picks {
     }
 }
 
-/// As quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
+/// Picks an instance like quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
 /// are above 0 and belong to this service handle.
 ///
 /// `ticket` is for quorate_ticket_report(). With more than 65536 unreported tickets the oldest counts
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn quorate_ticket_describe(
     }
 }
 
-/// As quorate_pick_report(), for a ticket. Does nothing if the ticket is not open.
+/// Reports a ticket's outcome like quorate_pick_report(). Does nothing if the ticket is not open.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
 #[unsafe(no_mangle)]

@@ -61,12 +61,12 @@ pub struct quorate_work_queue_options_t {
     pub opens_at_size: i64,
     /// A condition: the queue has an item of this name. Default: NULL.
     pub opens_on_item: *const c_char,
-    /// Not 0 for the condition that quorate_work_queue_release() has been called.
+    /// A condition, if nonzero: quorate_work_queue_release() has been called.
     pub opens_on_release: i32,
-    /// Not 0 for a priority queue. A new queue is FIFO otherwise.
+    /// Makes it a priority queue, if nonzero. A new queue is FIFO otherwise.
     pub priority: i32,
-    /// The longest hold: a claim is lost this long after it was granted, and passes on when it is
-    /// unlocked or freed, or a TTL later. Default: 0, no limit.
+    /// The maximum hold time: a claim is lost this long after it was granted, and passes on when it is unlocked or
+    /// freed, or a TTL later. Default: 0, no limit.
     pub max_hold_ms: i64,
     /// A health check whose failure has the same effect. Default: NULL.
     pub check: *const quorate_hold_check_t,
@@ -256,7 +256,7 @@ pub struct quorate_work_item_t {
     pub name: *const c_char,
     /// How often it has been delivered: 1 in its first claim.
     pub deliveries: u32,
-    /// Its priority; 0 in a FIFO queue.
+    /// The item's priority; 0 in a FIFO queue.
     pub priority: u16,
 }
 
@@ -414,7 +414,7 @@ pub unsafe extern "C" fn quorate_work_queue_status_free(
 pub struct quorate_work_item_list_t {
     /// The items. NULL follows.
     pub items: *const *const quorate_work_item_t,
-    /// How many there are.
+    /// The number of items.
     pub item_count: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The core's attempts of one request, for the adapters. Its picks are tickets, like all others.
+//! Retries of one request, for the adapters. Picks are returned as numeric tickets.
 
 use std::sync::Arc;
 

@@ -48,7 +48,7 @@ impl RawClient {
     }
 }
 
-/// A service that the client follows.
+/// A service that the client subscribes to.
 #[derive(uniffi::Object)]
 pub(crate) struct RawService {
     handle: ServiceHandle,

@@ -14,7 +14,7 @@ pub(crate) struct RawFailure {
     pub(crate) message: String,
     pub(crate) retryable: bool,
     pub(crate) next_step: String,
-    /// Of a call that a rate limit rejected.
+    /// The nanoseconds to wait before retrying a call that a limit has rejected.
     pub(crate) retry_after: Option<i64>,
     /// The value for the header `quorate-refused`.
     pub(crate) refused: Option<String>,

@@ -1,4 +1,4 @@
-//! What is held until it is released: a lock, permit, leadership, lease, claim, barrier, participation or run.
+//! Guards: a lock, permit, leadership, lease, claim, barrier, participation or run that is held until it is released.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::queue::RawItem;
 use crate::registration::registration;
 use crate::value::Value;
 
-/// Java keeps it reachable until it is released or lost. One object serves all kinds, because each object
+/// A guard, which Java keeps reachable until it is released or lost. One object serves all kinds, because each object
 /// generates much Kotlin.
 #[derive(uniffi::Object)]
 pub(crate) struct RawGuard(Held);
@@ -29,7 +29,7 @@ enum Held {
     Lease(Holding<Lease>),
 }
 
-/// Evaluates an expression on the holding of any kind.
+/// Evaluates an expression on the guard's `Holding`, whatever its kind.
 macro_rules! any {
     ($guard:expr, $holding:ident => $expression:expr) => {
         match &$guard.0 {
@@ -59,12 +59,12 @@ impl RawGuard {
         any!(self, holding => holding.is_lost()).unwrap_or(true)
     }
 
-    /// Neither released nor lost.
+    /// Whether the guard is neither released nor lost.
     fn is_active(&self) -> bool {
         any!(self, holding => holding.ask(|held| !held.is_lost())) == Ok(Some(true))
     }
 
-    /// `false` after the timeout or a release.
+    /// Waits until the guard is lost. The result is `false` after the timeout or a release.
     fn wait_lost(&self, timeout: Option<i64>) -> Result<i64> {
         let timeout = arguments::timeout(timeout)?;
         any!(self, holding => operation(holding.wait_lost(timeout)?.map(Ok)))

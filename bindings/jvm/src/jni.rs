@@ -88,7 +88,7 @@ fn fallible<E: Into<RawFailure>>(call: impl FnOnce() -> Result<jlong, E>) -> jlo
     })
 }
 
-/// As [`fallible`], for a text. A failure is `null`.
+/// Runs a call that returns text, like [`fallible`]. A failure returns `null`.
 fn fallible_text(env: Env, call: impl FnOnce() -> Result<String, Error>) -> Array {
     guarded(NULL, || match call() {
         Ok(text) => env.array(&text),

@@ -28,7 +28,7 @@ enum State {
 }
 
 static OPERATIONS: Mutex<BTreeMap<i64, State>> = Mutex::new(BTreeMap::new());
-/// Each operation is listed once, until Java's thread comes for it.
+/// The finished operations, each listed once until Java's thread fetches it.
 static FINISHED: Mutex<Vec<i64>> = Mutex::new(Vec::new());
 static HAS_FINISHED: Condvar = Condvar::new();
 

@@ -52,7 +52,7 @@ pub(crate) fn report(ticket: i64, outcome: i32, latency: i64, retry_after: i64) 
     }
 }
 
-/// As [`report`], for an adapter's attempt.
+/// Reports the end of an adapter's attempt, with its verdict and trace; see [`report`].
 pub(crate) fn finish(ticket: i64, verdict: Option<Verdict>, latency: i64, traceparent: &str) {
     if let (Some(pick), Some(verdict)) = (PICKS.remove(ticket), verdict) {
         pick.finish(verdict, optional(latency), traceparent);
@@ -109,7 +109,7 @@ pub(crate) struct RawPick {
     timeout: Option<i64>,
     try_timeout: Option<i64>,
     attempts: Option<i64>,
-    /// Numbers of outcomes.
+    /// The outcomes that are retried, as their numbers.
     retry_on: Option<Vec<i32>>,
     rules: Arc<RawRules>,
 }

@@ -66,7 +66,7 @@ impl RawRegistration {
         revision.unwrap_or(0).cast_signed()
     }
 
-    /// Neither deregistered nor evicted, and its client is open.
+    /// Whether the instance is neither deregistered nor evicted, and its client is open.
     fn is_active(&self) -> bool {
         self.0.ask(Registered::is_active) == Ok(Some(true))
     }
@@ -76,7 +76,8 @@ impl RawRegistration {
         Some(reason.name().to_owned())
     }
 
-    /// `false` after the timeout or a deregistration.
+    /// Waits until the instance is evicted. The result is `false` after the timeout or a
+    /// deregistration.
     fn wait_evicted(&self, timeout: Option<i64>) -> Result<i64> {
         operation(self.0.wait_lost(arguments::timeout(timeout)?)?.map(Ok))
     }

@@ -44,7 +44,7 @@ pub(crate) fn with<T>(number: i64, call: impl FnOnce(&Target) -> T) -> Result<T,
     found.ok_or_else(|| Error::new(ErrorCode::Closed, "the client or service is closed"))
 }
 
-/// As [`with`], for a number that must be a client's.
+/// Calls `call` with the client of this number, like [`with`]. Fails for a service's number.
 pub(crate) fn with_client<T>(number: i64, call: impl FnOnce(&Client) -> T) -> Result<T, Error> {
     with(number, |target| match target {
         Target::Client(client) => Ok(call(client)),

@@ -1,4 +1,4 @@
-//! The core's attempts of one request, for the adapters.
+//! Retries of one request, for the adapters.
 
 use napi_derive::napi;
 use quorate::Pick;
@@ -12,7 +12,7 @@ use crate::values;
 /// How an attempt ended.
 #[napi(object, object_to_js = false)]
 pub struct Verdict {
-    /// To be reported.
+    /// The outcome to report.
     #[napi(ts_type = "Outcome")]
     pub outcome: String,
     /// Milliseconds for which an overloaded instance wants no calls.
@@ -86,7 +86,7 @@ impl Attempts {
         Ok(self.noted(pick))
     }
 
-    /// What is left of the policy's `timeout`.
+    /// The time left of the policy's `timeout`.
     #[napi]
     pub fn remaining_ms(&self) -> Option<f64> {
         self.attempts.remaining().map(values::milliseconds)

@@ -69,10 +69,10 @@ pub struct ConfigFailure {
 /// How current the values are.
 #[napi(object, object_from_js = false, use_nullable = true)]
 pub struct ConfigState {
-    /// Their source.
+    /// The source of the values.
     #[napi(ts_type = "'live' | 'stale' | 'snapshot'")]
     pub state: &'static str,
-    /// Milliseconds since they were last confirmed as current.
+    /// Milliseconds since the values were last confirmed as current.
     pub age_ms: f64,
     /// Why the servers cannot be watched now.
     pub error: Option<ConfigFailure>,

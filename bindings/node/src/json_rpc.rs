@@ -1,4 +1,4 @@
-//! The core's reading of JSON-RPC bodies, for the adapters.
+//! Inspects JSON-RPC bodies, for the adapters.
 
 use std::collections::HashMap;
 

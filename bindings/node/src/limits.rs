@@ -1,4 +1,4 @@
-//! The limits of one acquisition.
+//! The maximum hold time and the health checks of one guard.
 
 use futures::StreamExt;
 use napi::Env;
@@ -10,7 +10,7 @@ use crate::delivery::Deliveries;
 use crate::errors::Result;
 use crate::stream::Stream;
 
-/// A longest hold and health checks, for one call.
+/// A maximum hold time and health checks, for one call.
 #[napi]
 pub struct Limits {
     limits: HoldLimits,
@@ -23,7 +23,7 @@ pub(crate) fn take(limits: Option<&mut Limits>) -> HoldLimits {
 
 #[napi]
 impl Limits {
-    /// Without health checks.
+    /// Creates limits without health checks.
     #[napi(constructor)]
     pub fn new(max_hold_ms: Option<f64>) -> Result<Self> {
         let limits = match max_hold_ms {

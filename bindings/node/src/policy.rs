@@ -44,7 +44,7 @@ impl From<CallDescription> for OwnedCall {
     }
 }
 
-/// What a policy decided for a pick.
+/// The route, timeouts and retries that a policy has chosen for a pick.
 #[napi(object, object_from_js = false, use_nullable = true)]
 pub struct Routing {
     /// The route that matched.
@@ -85,7 +85,7 @@ impl From<&Pick> for Routing {
 /// The policy of a service that is in force in a client.
 #[napi(object, object_from_js = false)]
 pub struct Policy {
-    /// Rises with every change.
+    /// The policy's revision, which rises with every change.
     pub revision: f64,
     /// The document, merged with the namespace's defaults, as JSON text.
     pub json: String,
@@ -146,13 +146,12 @@ impl From<quorate::Refusal> for Refusal {
     }
 }
 
-/// What a provider has established about a request. Each field costs a call into the engine, so usual values are
-/// left out.
+/// An incoming request's caller and headers. Each field costs a call into the engine, so usual values are left out.
 #[napi(object, object_from_js = false)]
 pub struct Received {
     /// The caller, if it is not the claimed one. Empty if it is unnamed.
     pub caller: Option<String>,
-    /// Whether a certificate names it.
+    /// Whether a verified certificate names the caller.
     pub verified: Option<bool>,
     /// The headers for the admission.
     pub headers: Option<HashMap<String, String>>,

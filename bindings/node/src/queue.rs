@@ -23,12 +23,12 @@ pub struct QueueSettings {
     pub ttl_ms: Option<f64>,
     /// An item is set aside after so many deliveries.
     pub max_deliveries: Option<f64>,
-    /// It opens at this size.
+    /// The queue opens when it has this many items.
     pub opens_at_size: Option<f64>,
-    /// It opens when an item has this name.
+    /// The queue opens when it has an item of this name.
     #[napi(ts_type = "string")]
     pub opens_on_item: Option<Text>,
-    /// It opens when a controller releases it.
+    /// The queue opens when a controller releases it.
     pub opens_on_release: Option<bool>,
 }
 
@@ -48,11 +48,11 @@ pub struct ItemDescription {
 /// An item of a work queue.
 #[napi(object, object_from_js = false, use_nullable = true)]
 pub struct QueueItem<'env> {
-    /// Its content.
+    /// The item's value.
     pub value: BufferSlice<'env>,
     /// The name that it was put with.
     pub name: Option<String>,
-    /// Its priority; 0 in a FIFO queue.
+    /// The item's priority; 0 in a FIFO queue.
     pub priority: u32,
     /// How many times it has been claimed.
     pub deliveries: u32,

@@ -11,7 +11,7 @@ use quorate_bridge::serving::{self, Port, Traffic};
 use crate::delivery::Deliveries;
 use crate::errors::Result;
 
-/// `Core.serve` registers it.
+/// A web server's registration and drain state. `Core.serve` registers the server.
 #[napi]
 pub struct Serving {
     pub(crate) core: Arc<serving::Serving>,

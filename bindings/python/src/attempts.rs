@@ -1,4 +1,4 @@
-//! The core's attempts of one request, for the HTTP and gRPC adapters.
+//! Retries of one request, for the HTTP and gRPC adapters.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The core's reading of JSON-RPC bodies, for the HTTP adapters.
+//! Inspects JSON-RPC bodies, for the HTTP adapters.
 
 use std::collections::BTreeMap;
 

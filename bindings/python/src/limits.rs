@@ -1,4 +1,4 @@
-//! The limits of one acquisition.
+//! The maximum hold time and the health checks of one guard.
 
 use antidote::Mutex;
 use pyo3::prelude::*;
@@ -8,7 +8,7 @@ use crate::arguments::{Seconds, duration};
 use crate::registration::Check;
 use crate::stream::Stream;
 
-/// A longest hold, health checks, and a way to stop.
+/// A maximum hold time, health checks, and a way to stop.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Limits(Mutex<HoldLimits>);
 

@@ -14,7 +14,7 @@ use crate::operation::Operation;
 /// A client, or a handle that holds nothing on the servers.
 pub(crate) struct PerProcess<T> {
     original: Inherited<T>,
-    /// By fork depth, so a child never waits on a cell that a thread of its parent was filling.
+    /// One value for each fork depth, so a child never waits on a cell that a thread of its parent was filling.
     copies: [OnceLock<Box<Inherited<T>>>; MAX_DEPTH],
     create: Box<dyn Fn() -> PyResult<T> + Send + Sync>,
 }

@@ -8,7 +8,7 @@ use quorate_bridge::serving::{self, Port, Traffic};
 
 use crate::operation::{Operation, Shared, object};
 
-/// `Core.register` registers it.
+/// A web server's registration and drain state. `Core.register` registers the server.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Serving(pub(crate) Shared<Arc<serving::Serving>>);
 

@@ -22,7 +22,7 @@ struct Slot {
     sender: AtomicI32,
 }
 
-/// By signal number, up to SIGTERM.
+/// The interception state of each signal up to SIGTERM, indexed by its number.
 static SLOTS: [Slot; 16] = [const {
     Slot {
         owner: AtomicU32::new(0),

@@ -19,7 +19,7 @@ struct Candidate {
     reliability: f32,
     /// The latency of its successes, if it is known and worth having.
     usual: Option<f32>,
-    /// The least that its latest calls have all taken.
+    /// The lowest latency among its latest calls.
     delay: f32,
     /// For how long its latest calls have all had no response.
     silence: f32,
@@ -29,7 +29,7 @@ struct Candidate {
 
 /// The limits beyond which a candidate is slow.
 struct Limits {
-    /// By the standard of half of the weight, and by that of a clear majority.
+    /// The latency limit that half of the panel's weight sets. `certain_latency` is the one that 60% sets.
     latency: f32,
     certain_latency: f32,
     backlog: f32,

@@ -11,19 +11,19 @@ use crate::ticket::Tickets;
 use fastrand::Rng;
 use quorate_types::worker;
 
-/// Draws before all endpoints are looked at. With half of them shut, 1 pick in 256 gets that far.
+/// The maximum number of random draws before a full scan. With half of the endpoints unavailable, 1 pick in 256 scans.
 const DRAWS: u32 = 8;
 
-/// Whether a pick may return an endpoint that is shut.
+/// Whether a pick may return an endpoint that is ejected or has a tripped breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PanicRule {
-    /// Yes, below the panic threshold, and when all are shut.
+    /// Yes, below the panic threshold, and when all are unavailable.
     Allowed,
     /// No, because other endpoints can take the call. A probe is still sent.
     Never,
 }
 
-/// What the pools of a service share.
+/// The state and settings that all pools of a service share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shared<'a> {
     pub(crate) tickets: &'a Tickets,
@@ -36,7 +36,7 @@ pub(crate) struct Shared<'a> {
 /// A member, and how it came to be picked.
 type Choice = (usize, Why);
 
-/// One pick under way.
+/// The state of one pick in progress.
 pub(crate) struct Chooser<'a, P> {
     pub(crate) pool: &'a Pool<P>,
     pub(crate) shared: Shared<'a>,
@@ -93,8 +93,9 @@ impl<P> Chooser<'_, P> {
         self.ctx.exclude.is_empty() && member.stats.gate.is_clear()
     }
 
-    /// Whether the member may be called although it is shut. Panic spreads the load so that the healthy few are not
-    /// overrun; one that reports overload protects itself, so calls to the failed ones would be lost for nothing.
+    /// Whether the member may be called although it is ejected or its breaker has tripped. Panic spreads the load so
+    /// that the healthy few are not overrun; one that reports overload protects itself, so calls to the failed ones
+    /// would be lost for nothing.
     fn overrides_gate(&self, member: &Member<P>) -> bool {
         self.panic && (!self.pool.has_overloaded || member.stats.is_overloaded(self.ctx.now))
     }
@@ -249,7 +250,7 @@ impl<P> Chooser<'_, P> {
         (index, self.reason(index))
     }
 
-    /// The mean number of requests under way per endpoint.
+    /// The mean number of requests in flight per endpoint.
     fn queue(&self) -> f32 {
         self.shared.tickets.outstanding() as f32 / self.shared.eligible.max(1) as f32
     }
@@ -263,7 +264,8 @@ impl<P> Chooser<'_, P> {
         }
     }
 
-    /// The draws found nobody: looks at all, by weight, giving up one wish after the other.
+    /// Scans all members after the draws have failed. In order of preference: an available member, one due for a probe,
+    /// an available but excluded one, and any member if the panic rule allows it.
     #[cold]
     fn search(&self, rng: &mut Rng) -> Option<Choice> {
         let admission = |member: &Member<P>| member.stats.gate.admission(self.ctx.now);
@@ -289,7 +291,7 @@ impl<P> Chooser<'_, P> {
         Some((index, Why::Panic))
     }
 
-    /// One of the accepted, by weight, in one pass: each takes the prize from those before with its part of the sum.
+    /// Draws one of the accepted members by weight, in one pass (weighted reservoir sampling).
     fn lottery(&self, rng: &mut Rng, accept: impl Fn(&Member<P>) -> bool) -> Option<usize> {
         let (mut sum, mut winner) = (0.0, None);
         for (index, (member, share)) in self.pool.members.iter().zip(&self.pool.shares).enumerate()

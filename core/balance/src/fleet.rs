@@ -1,5 +1,5 @@
-//! Ejections that the servers decided from the reports of all callers. They use the same gate and the same budget as
-//! the local sweep's, and expire unless the servers repeat them.
+//! Ejections that the servers decided from the reports of all callers. They use the same circuit breaker state and the
+//! same budget as the local sweep's, and expire unless the servers repeat them.
 
 use crate::config::OutlierConfig;
 use crate::gate::{Event, Gate};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(crate) struct FleetEjections {
     ids: Vec<String>,
     until: Moment,
-    /// The endpoints that `apply` shut, and the millisecond in their gates. Other ejections are left alone.
+    /// The endpoints that `apply` has ejected, and the millisecond at which that ends. Other ejections are left alone.
     shut: Vec<Arc<EndpointStats>>,
     shut_until: u64,
 }
@@ -23,7 +23,7 @@ impl FleetEjections {
         (self.ids, self.until) = (ids.to_vec(), until);
     }
 
-    /// Makes the gates agree with the ejections: renews, ends and starts them.
+    /// Applies the servers' ejections to the members: renews, ends and starts them.
     pub(crate) fn apply<P>(&mut self, config: &OutlierConfig, members: &[Member<P>], now: Moment) {
         if now >= self.until {
             self.ids.clear();

@@ -24,7 +24,7 @@ pub(crate) struct Member<P> {
     pub(crate) stats: Arc<EndpointStats>,
     /// Where its statistics are in `slots`.
     pub(crate) slot: u32,
-    /// Nanoseconds on the caller's clock; negative if before its origin.
+    /// When the endpoint came up, in nanoseconds on the caller's clock; negative if before the clock's origin.
     pub(crate) up_since: i64,
 }
 
@@ -55,7 +55,7 @@ impl<P> Member<P> {
     }
 }
 
-/// What a member gets, at the same position.
+/// A member's effective weight, stored at the member's index.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Share {
     /// The weight that counts now. 0 gets nothing.
@@ -91,9 +91,10 @@ pub struct Pool<P> {
     pub(crate) eligible: usize,
     /// Members with a weight.
     pub(crate) weighted: usize,
-    /// Members with a weight whose gate is not closed. Reports keep it current; a rebuild counts again.
+    /// The number of *shut* members: those with a weight that are ejected or have a tripped breaker. Reports keep it
+    /// current; a rebuild counts again.
     shut: AtomicIsize,
-    /// With more shut than this, health is ignored.
+    /// The maximum number of shut members before picks ignore health (panic mode).
     most_shut: isize,
     /// No shut member accepts a call before this millisecond. Saves a scan per pick while all are shut.
     next_due: AtomicU64,
@@ -252,7 +253,7 @@ impl<P> Pool<P> {
         rule == PanicRule::Allowed && self.shut.load(Ordering::Relaxed) > self.most_shut
     }
 
-    /// The gate of the endpoint in `slot` shut (1) or opened (−1) since this was built.
+    /// Records that the endpoint in `slot` has become unavailable (1) or available (−1) since the pool was built.
     pub(crate) fn count_shut(&self, slot: u32, change: isize) {
         let mut members = self.members.iter();
         if members.any(|m| m.slot == slot && m.endpoint.weight > 0) {
@@ -268,7 +269,7 @@ impl<P> Pool<P> {
     }
 }
 
-/// How many of `all` may be shut before health is ignored. All of them never may.
+/// How many of `all` members may be unavailable before health is ignored. Always fewer than `all`.
 fn most_shut(panic_threshold: f64, all: usize) -> isize {
     let healthy = (panic_threshold.clamp(0.0, 1.0) * all as f64)
         .ceil()
@@ -327,7 +328,7 @@ fn sticky_name<P>(member: &Member<P>) -> Arc<str> {
     }
 }
 
-/// Where an endpoint of this age began, on the caller's clock.
+/// The time at which an endpoint of this age came up, in nanoseconds on the caller's clock.
 pub(crate) fn up_since(now: Moment, age: Duration) -> i64 {
     let signed = |nanos: u64| i64::try_from(nanos).unwrap_or(i64::MAX);
     signed(now.as_nanos()).saturating_sub(signed(saturating_nanos(age)))

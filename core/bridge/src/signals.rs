@@ -6,7 +6,7 @@
 
 #![allow(unsafe_code)]
 
-/// Blocking these would only bypass the program's crash handler.
+/// The fault signals, which stay unblocked: blocking them would only bypass the program's crash handler.
 const FAULTS: [i32; 4] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE, libc::SIGILL];
 
 /// Blocks signals on this thread, and returns its previous mask.

@@ -25,7 +25,7 @@ impl<T> Default for Views<T> {
 }
 
 impl<T> Views<T> {
-    /// Without any view.
+    /// An empty cache.
     pub const EMPTY: Self = Self {
         latest: BTreeMap::new(),
         instances: 0,

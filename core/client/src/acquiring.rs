@@ -1,4 +1,4 @@
-//! Acquiring a lock, a permit or a leadership: checks the request, and runs its ticket against the servers.
+//! Acquiring a lock, a permit or a leadership: checks the request, and waits in its queue on the servers.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -39,7 +39,8 @@ impl Client {
         }
     }
 
-    /// As [`admit`](Self::admit), but never waits. On `None`, await [`policy_known`](Self::policy_known) and try again.
+    /// Admits or rejects a call like [`admit`](Self::admit), but never waits. On `None`, await
+    /// [`policy_known`](Self::policy_known) and try again.
     #[must_use]
     pub fn try_admit(&self, service: &str, call: &Call<'_>) -> Option<Result<Admission, Refusal>> {
         let shared = &self.inner.session.shared;
@@ -124,7 +125,7 @@ impl Admission {
         self.permit.audited()
     }
 
-    /// The same as dropping it.
+    /// Ends the call, as dropping the admission does.
     pub fn release(self) {}
 }
 

@@ -107,8 +107,8 @@ impl Client {
     }
 }
 
-/// As [`caller_of_certificate`](crate::caller_of_certificate), for a peer's certificate in DER. Nothing here verifies
-/// it: pass only a certificate that the TLS handshake has verified.
+/// The caller that a peer's certificate in DER identifies; see [`caller_of_certificate`](crate::caller_of_certificate).
+/// Nothing here verifies the certificate: pass only one that the TLS handshake has verified.
 #[must_use]
 pub fn caller_of_certificate_der(certificate: &[u8]) -> Option<String> {
     let uris = quorate_tls::uri_names(certificate);

@@ -85,7 +85,7 @@ impl Once {
         self
     }
 
-    /// A health check and a longest hold, which end the run if the program hangs. Default: none.
+    /// A health check and a maximum hold time, which end the run if the program hangs. Default: none.
     pub fn limits(mut self, limits: HoldLimits) -> Self {
         self.wait.limits = limits;
         self

@@ -241,7 +241,7 @@ impl Security {
     }
 }
 
-/// The error about a missing file would contain the private key.
+/// Rejects PEM contents given as a path, since the error about a missing file would contain the private key.
 fn check_paths<'a>(mut files: impl Iterator<Item = &'a PathBuf>) -> Result<(), Error> {
     if files.any(|file| file.to_string_lossy().contains("-----BEGIN")) {
         return invalid("the TLS options take the path of a PEM file, not its contents");
@@ -267,7 +267,7 @@ mod tests {
     use super::*;
     use crate::Client;
 
-    /// What a builder and these `NAME=value` variables resolve to, or the error.
+    /// The TLS files and authentication that a builder and these `NAME=value` variables resolve to, or the error.
     fn resolved(builder: Builder, variables: &str) -> String {
         let variable = |name: &str| {
             let mut all = variables.split(' ').filter_map(|one| one.split_once('='));

@@ -44,11 +44,11 @@ pub(crate) struct Wait {
 /// How a ticket's wait ended.
 #[derive(Debug)]
 pub(crate) enum Turn {
-    /// It is granted. The token is its create revision.
+    /// The ticket is granted. The token is its create revision.
     Held { key: Vec<u8>, token: i64 },
-    /// It would have to wait.
+    /// The ticket cannot be granted without waiting.
     Busy,
-    /// Its lease ended, or somebody deleted it.
+    /// The ticket's lease has ended, or its key was deleted.
     Gone,
 }
 

@@ -10,7 +10,7 @@ use crate::name;
 pub struct Condition {
     /// Calling services.
     pub callers: Vec<CallerPattern>,
-    /// In upper case.
+    /// HTTP methods, in upper case.
     pub methods: Vec<String>,
     /// Paths.
     pub paths: Vec<PathMatch>,
@@ -41,8 +41,8 @@ impl Condition {
             && self.matches_values(call)
     }
 
-    /// As [`matches`](Self::matches), but also for the other requests that web frameworks give to the same handler,
-    /// so that `HEAD //EXPORT/` does not evade a limit on `GET /export`.
+    /// Whether the call [`matches`](Self::matches), or is a variant that web frameworks give to the same handler, so
+    /// that `HEAD //EXPORT/` does not evade a limit on `GET /export`.
     pub(crate) fn covers(&self, call: &Call<'_>) -> bool {
         let method = call.get_method().unwrap_or_default();
         self.matches_caller(call.get_caller())

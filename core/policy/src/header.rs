@@ -48,9 +48,9 @@ impl<K: AsRef<str> + Sync, V: AsRef<str> + Sync> Headers for BTreeMap<K, V> {
 /// The headers that a policy names, so that an adapter passes no others. Each list is sorted, and in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeaderNames {
-    /// Those that a caller's pick reads.
+    /// The headers that a caller's pick reads.
     pub routes: Vec<String>,
-    /// Those that a provider's admission reads.
+    /// The headers that a provider's admission reads.
     pub limits: Vec<String>,
     /// `propagate_headers`: a provider copies these from a request to the calls that it makes while serving it.
     pub propagated: Vec<String>,

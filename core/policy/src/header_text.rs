@@ -17,8 +17,8 @@ pub fn header_text(value: &[u8]) -> String {
     text
 }
 
-/// As [`header_text`], for a library that decodes headers as Latin-1. Other text comes from the program, and counts
-/// as UTF-8.
+/// The [`header_text`] of a value from a library that decodes headers as Latin-1. Other text comes from the program,
+/// and counts as UTF-8.
 #[must_use]
 pub fn latin1_header_text(value: &str) -> String {
     let bytes: Result<Vec<u8>, _> = value.chars().map(u8::try_from).collect();

@@ -19,7 +19,7 @@ pub struct Policy {
     pub balancer: BalancerOverlay,
     /// Whether an instance that fails for many callers is ejected for all of them.
     pub fleet_ejection: bool,
-    /// Sorted by name.
+    /// The subsets, sorted by name.
     pub subsets: Vec<Subset>,
     /// `None`: the baggage does not affect picks.
     pub lanes: Option<Lanes>,
@@ -27,13 +27,13 @@ pub struct Policy {
     pub zones: Option<Zones>,
     /// Failover to other regions, which the servers apply.
     pub regions: Regions,
-    /// For calls that match no route.
+    /// The timeouts and retries of calls that match no route.
     pub call: CallSettings,
-    /// The first that matches applies.
+    /// The routes, of which the first that matches applies.
     pub routes: Vec<Route>,
-    /// Who may call.
+    /// The lists of allowed and denied callers.
     pub callers: Callers,
-    /// All that match apply.
+    /// The limits, of which all that match apply.
     pub limits: Vec<Limit>,
     /// The request headers that the routes and limits read, and those that are propagated.
     pub headers: HeaderNames,
@@ -78,7 +78,7 @@ impl Policy {
 /// A named group of instances.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Subset {
-    /// Unique within the policy.
+    /// The name, unique within the policy.
     pub name: Arc<str>,
     /// Filters only: it has no `subset` or `consumer`.
     pub selector: Selector,
@@ -137,11 +137,11 @@ impl Default for Regions {
 /// Timeouts and retries. `None` leaves a setting to the caller's code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CallSettings {
-    /// For all attempts together.
+    /// The timeout for all attempts together.
     pub timeout: Option<Duration>,
-    /// For one attempt.
+    /// The timeout for one attempt.
     pub try_timeout: Option<Duration>,
-    /// Including the first.
+    /// The maximum number of attempts, including the first.
     pub attempts: Option<u32>,
     /// The outcomes that are retried.
     pub retry_on: Option<RetryOn>,
@@ -192,9 +192,9 @@ impl FromIterator<Outcome> for RetryOn {
 /// A rule that sends matching calls to subsets.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Route {
-    /// Unique among the routes.
+    /// The name, unique among the routes.
     pub name: Arc<str>,
-    /// `match`.
+    /// The `match` condition.
     pub condition: Condition,
     /// Empty for all instances. Otherwise the weights add up to more than 0.
     pub to: Vec<Target>,
@@ -260,9 +260,9 @@ impl Callers {
 /// A rate or concurrency limit, which providers enforce.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limit {
-    /// Unique among the limits.
+    /// The name, unique among the limits.
     pub name: Arc<str>,
-    /// `match`.
+    /// The `match` condition.
     pub condition: Condition,
     /// The quantity that is limited.
     pub kind: LimitKind,
@@ -349,7 +349,7 @@ pub struct Rollout {
     pub max_error_rate: Option<f64>,
     /// The highest acceptable latency at `percentile`.
     pub max_latency: Option<Duration>,
-    /// From 0 to 1.
+    /// The percentile that `max_latency` applies to, from 0 to 1.
     pub percentile: f64,
     /// The highest acceptable fraction of responses with each [status](quorate_types::status).
     pub max_status_rates: BTreeMap<u32, f64>,
@@ -368,7 +368,7 @@ pub struct Alerts {
     pub refusal_rate: Option<f64>,
     /// Fires when the latency at `percentile` is above this.
     pub latency: Option<Duration>,
-    /// From 0 to 1.
+    /// The percentile that `latency` applies to, from 0 to 1.
     pub percentile: Option<f64>,
     /// The calls that `window` must have for the rates and the latency to count.
     pub min_calls: Option<u64>,

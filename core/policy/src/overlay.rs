@@ -6,7 +6,7 @@ use quorate_balance::{Algorithm, BalancerConfig};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BalancerOverlay {
     pub(crate) algorithm: Option<Algorithm>,
-    /// By the names of [`quorate_balance::Setting`], each within its range.
+    /// The values, by the names of [`quorate_balance::Setting`], each within its range.
     pub(crate) settings: Vec<(&'static str, f64)>,
 }
 

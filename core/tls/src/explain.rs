@@ -103,7 +103,7 @@ fn rejection(alert: AlertDescription) -> String {
     format!("the server rejected the client certificate: {why}")
 }
 
-/// What is wrong with a certificate, as a predicate, and the fix.
+/// Describes a certificate's defect and its fix, as a phrase such as "is not issued by a trusted CA; ...".
 #[must_use]
 pub fn certificate_defect(error: &CertificateError) -> String {
     match error {

@@ -56,7 +56,7 @@ const MAX_WARNINGS: usize = 1_024;
 
 static IS_FORBIDDEN: AtomicBool = AtomicBool::new(false);
 static ACCEPTED: [AtomicU64; FORMS.len()] = [const { AtomicU64::new(0) }; FORMS.len()];
-/// By a hash of the subject and the form.
+/// Whether a warning has been logged, indexed by a hash of the certificate's subject and its legacy form.
 static HAS_WARNED: [AtomicBool; MAX_WARNINGS] = [const { AtomicBool::new(false) }; MAX_WARNINGS];
 
 /// Rejects every legacy form from now on, in the whole process.

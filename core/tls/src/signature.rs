@@ -91,7 +91,7 @@ pub fn verify_handshake(
     verify_signature(version, message, certificate, scheme, signature)
 }
 
-/// As [`verify_handshake`], for a signature that was recorded.
+/// Verifies a recorded handshake signature, like [`verify_handshake`].
 ///
 /// # Errors
 /// The same.

@@ -57,7 +57,7 @@ impl<'a> WorkerId<'a> {
     }
 }
 
-/// As [`Instance::endpoint_id`], where only the id is known. Traffic statistics and ejections use it.
+/// The [`Instance::endpoint_id`] of an instance of which only the id is known. Traffic statistics and ejections use it.
 #[must_use]
 pub fn endpoint_id(id: &str) -> Cow<'_, str> {
     WorkerId::parse(id).map_or(id.into(), WorkerId::endpoint)

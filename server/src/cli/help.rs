@@ -57,10 +57,10 @@ const CONFIG_GROUPS: [Group; 3] = [
 
 const CONNECTION: &str = "Connection and output";
 const USUAL_CONNECTION_FLAGS: &str = "endpoints namespace output credentials user";
-/// Of `serve` and `edge`.
+/// The flags that `-h` shows for `serve` and `edge`.
 const USUAL_SERVER_FLAGS: &str = "config data-dir name listen-client listen-peer advertise-client initial-cluster join \
     secure join-token-file take-clients listen-dns backup-to log-level";
-/// Of the commands that register an instance.
+/// The flags that `-h` hides for the commands that register an instance.
 const RARE_FLAGS: &str = "rise fall probe-ca probe-server-name probe-skip-verify probe-cert probe-key admin delta \
     envoy-threads envoy-log-level";
 const SHORT_EXAMPLES: usize = 3;

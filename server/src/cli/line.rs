@@ -33,7 +33,7 @@ impl Line {
         })
     }
 
-    /// Whatever it does not recognize stays as it is, for clap to report.
+    /// Normalizes a command line. Unrecognized arguments stay as they are, for clap to report.
     pub(super) fn normalize(root: &Command, line: impl IntoIterator<Item = OsString>) -> Self {
         let connection = Connection::augment_args(Command::new("connection"));
         let mut line = line.into_iter().peekable();

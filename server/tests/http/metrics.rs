@@ -1,4 +1,4 @@
-//! What `/metrics` reports after known requests and faults.
+//! The values that `/metrics` reports after known requests and faults.
 
 use std::path::Path;
 

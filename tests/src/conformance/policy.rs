@@ -11,7 +11,7 @@ use crate::server::Server;
 pub enum PolicyChange {
     /// Applies a document.
     Apply {
-        /// Its strings may contain `$variables`.
+        /// The policy document. Its strings may contain `$variables`.
         document: Value,
         /// The variable that gets the revision.
         revision: Option<String>,

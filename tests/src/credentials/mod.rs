@@ -193,7 +193,7 @@ impl Credentials {
         self.authorized_with_timeout(address, CONNECT_TIMEOUT)
     }
 
-    /// As [`authorized`](Self::authorized), with another limit for each connection attempt.
+    /// A channel like that of [`authorized`](Self::authorized), with another limit for each connection attempt.
     ///
     /// # Errors
     /// When the address is invalid.

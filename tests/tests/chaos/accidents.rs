@@ -14,7 +14,7 @@ use quorate_tests::server::binary;
 
 use crate::plan::Accident;
 
-/// Lets the accident happen to a member of a cluster that is otherwise well.
+/// Injects the accident into one member, once the cluster is healthy.
 pub(crate) async fn suffer(cluster: &mut Cluster, accident: Accident, number: usize) -> Result<()> {
     until_well(cluster).await?;
     let (code, cause) = match accident {

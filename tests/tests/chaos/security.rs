@@ -1,5 +1,5 @@
-//! What `CHAOS_SECURE=true` adds: TLS, mutual TLS between members, tokens that keep expiring, and clients without
-//! rights, whom no member may serve at any moment.
+//! The security that `CHAOS_SECURE=true` adds: TLS, mutual TLS between members, tokens that keep expiring, and clients
+//! without rights, whom no member may serve at any moment.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What an operator sees of a cluster that loses members: `status`, `doctor`, errors and readiness.
+//! Health reporting in a cluster that loses members: `status`, `doctor`, errors and readiness.
 
 use std::time::Duration;
 

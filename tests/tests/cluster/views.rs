@@ -55,7 +55,7 @@ fn text<'a>(row: &'a Value, name: &str) -> &'a str {
     row[name].as_str().unwrap_or_default()
 }
 
-/// By id, of the rows that have one.
+/// The status of each row that has one, by instance id.
 fn statuses(all: &Value) -> BTreeMap<&str, &str> {
     let found = rows(all).map(|row| (text(row, "id"), text(row, "status")));
     found.filter(|(_, status)| !status.is_empty()).collect()

@@ -1,4 +1,4 @@
-//! What commands print for people is safe, short and useful; what they print for programs is exact.
+//! Command output is safe, short and useful for people, and exact for programs.
 
 use anyhow::{Result, ensure};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! The order and the times of a drain. Pure.
+//! The phases and timeouts of a web server's drain, as a state machine without I/O.
 
 use std::time::Duration;
 
@@ -8,9 +8,10 @@ pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 const MIN_WAIT: Duration = Duration::from_millis(250);
 /// Calls have stopped if there was none for this long. The registry may delay a push by as much.
 const QUIET: Duration = Duration::from_secs(1);
-/// Calls by address and health probes never stop.
+/// The longest wait for calls to stop. Calls by address and health probes never do.
 const MAX_WAIT: Duration = Duration::from_secs(3);
-/// Nor do calls to a port that other workers keep listed. PM2 kills a worker 1.6 s after its signal.
+/// The longest wait for calls to stop on a port that other workers keep listed. PM2 kills a worker 1.6 s after its
+/// signal.
 const MAX_SHARED_WAIT: Duration = Duration::from_millis(1100);
 
 /// The fate of a process's port when that process ends.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
-/// A program may register just before it listens.
+/// The delay before the check, and its connect timeout. A program may register just before it listens.
 const GRACE: Duration = Duration::from_secs(2);
 
 pub(super) async fn warn_if_absent(address: String, registration: String) {

@@ -23,7 +23,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// How long a stopping server waits for a registration in flight, which the registry may already have.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The server stops regardless, and its instance then expires.
+/// The timeout of the deregistration. The server stops regardless, and its instance then expires.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 /// The interval at which the host reports its traffic during a drain.

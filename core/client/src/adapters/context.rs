@@ -16,8 +16,8 @@ tokio::task_local! {
     static CURRENT: CallContext;
 }
 
-/// What the adapters add to outgoing calls: baggage with its lane, W3C trace context, labels, and the headers
-/// that the policy of the service being served propagates.
+/// The context that the adapters add to outgoing calls: baggage with its lane, W3C trace context, labels, and the
+/// headers that the policy of the service being served propagates.
 ///
 /// The provider's layer sets it for each incoming request. A call uses the context in its request's extensions, or
 /// else that of the enclosing [`scope`](Self::scope). A spawned task inherits none: wrap its future in

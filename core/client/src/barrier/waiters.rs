@@ -27,10 +27,11 @@ const MAX_READ_DELAY: Duration = Duration::from_millis(100);
 /// The shared requests of a client's barrier waiters.
 #[derive(Default)]
 pub(crate) struct Waiters {
-    /// By name. A waiter joins only a read that has not been sent: an earlier one could miss the barrier.
+    /// The pending reads, by barrier name. A waiter joins only a read that has not been sent: an earlier one could miss
+    /// the barrier.
     unsent_reads: Tasks<String, Arc<TxnResult>>,
     sent_reads: Tasks<String, Arc<TxnResult>>,
-    /// By name and create revision.
+    /// The tasks that wait for a barrier's removal, by its name and create revision.
     removals: Tasks<(String, i64), ()>,
 }
 

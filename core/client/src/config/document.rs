@@ -39,7 +39,7 @@ const MAX_REJECTION_CHARS: usize = 400;
 /// `NAME` or `NAMESPACE/NAME`, optionally followed by `?profiles=prod,eu`.
 pub(super) struct Document {
     pub(super) key: ServiceKey,
-    /// Sorted.
+    /// The active profiles, sorted.
     profiles: Vec<String>,
 }
 
@@ -72,7 +72,7 @@ impl Document {
         Ok(Self { key, profiles })
     }
 
-    /// With its namespace, and one spelling of its profiles.
+    /// The document's canonical name, with its namespace and profiles.
     pub(super) fn name(&self) -> String {
         match self.profiles.join(",") {
             list if list.is_empty() => qualified_name(&self.key),
@@ -87,7 +87,7 @@ pub(super) struct Listener<'a> {
     stream: Duplex<ReadConfigRequest, ConfigEvent>,
     id: String,
     opened: Instant,
-    /// As the stream's server knows it, without the age.
+    /// The listener's description as last sent on this stream, without the age.
     described: ConfigListener,
     calls: Option<ConfigCalls>,
     /// The latest update.
@@ -165,7 +165,8 @@ impl<'a> Listener<'a> {
         }
     }
 
-    /// A release must tell an orderly stop from a crash. A program may also exit because it rejects a version.
+    /// Sends the last verdict and whether the program has failed. A release must tell an orderly stop from a crash. A
+    /// program may also exit because it rejects a version.
     pub(super) async fn leave(mut self) {
         if self.stream.login().is_none() {
             return;

@@ -31,7 +31,7 @@ pub(super) struct Subscriber {
     pub(super) client: Client,
     pub(super) shared: Arc<Shared>,
     pub(super) cache: Option<CacheFile>,
-    /// Of opening.
+    /// The timeout for opening the configuration.
     pub(super) timeout: Option<Duration>,
 }
 

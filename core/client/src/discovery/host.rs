@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::driver::disk;
 use crate::engine::view::CacheState;
 
-/// Most spellings of one host that a search subscribes to, from each source.
+/// The maximum number of spellings of one host that a search subscribes to, from each source.
 const MAX_SPELLINGS: usize = 8;
 /// While no spelling has instances, the pause between listings doubles from the first to the second.
 const MIN_LIST_PAUSE: Duration = Duration::from_millis(250);
@@ -64,7 +64,7 @@ impl ServiceHandle {
         }
     }
 
-    /// As [`match_host`](Self::match_host), but searches the servers, the cache directory and the
+    /// Finds the service like [`match_host`](Self::match_host), but searches the servers, the cache directory and the
     /// static instances for at most `limit`. Returns this handle's name if nothing matches.
     ///
     /// # Errors

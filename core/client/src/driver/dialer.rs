@@ -1,4 +1,4 @@
-//! What all connections of a client have in common: flow control, TLS or plaintext, and the identity.
+//! The settings that all connections of a client share: flow control, TLS or plaintext, and the identity.
 
 use std::any::Any;
 use std::sync::Arc;

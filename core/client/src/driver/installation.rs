@@ -41,7 +41,7 @@ pub(super) struct Installation {
     endpoints: usize,
     dialer: Dialer,
     reachability: Arc<Reachability>,
-    /// For an address's report. A call waits for it, and needs time for itself.
+    /// The timeout for an address's report. A call waits for it, and needs time for itself.
     report_timeout: Duration,
     login_timeout: Duration,
     /// The id of the cluster in the last warning.

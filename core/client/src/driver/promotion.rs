@@ -21,20 +21,20 @@ use crate::error::{Failure, Reach};
 
 /// The mean time between two polls.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The same after a poll that got no response.
+/// The mean time to the next poll after a poll that got no response.
 const OUTAGE_INTERVAL: Duration = Duration::from_secs(3);
 /// A poll goes to the other servers too if the first has not responded in this time.
 const HEAD_START: Duration = Duration::from_millis(200);
 
 pub(crate) struct Poller {
     sites: Sites,
-    /// For the report of one cluster.
+    /// The timeout for one cluster's report.
     timeout: Duration,
     random: fastrand::Rng,
     promotions: Promotions,
-    /// By site, the index of the server that responded last.
+    /// The index of the server that responded last, for the primary and the backup cluster.
     preferred: [usize; 2],
-    /// So that a lasting problem is logged once.
+    /// The last warning, kept so that a lasting problem is logged once.
     last_warning: Option<String>,
 }
 

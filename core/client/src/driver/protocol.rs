@@ -12,11 +12,12 @@ use crate::waiting::{event, patient_txn};
 /// How long a protocol may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// It neither waits for other clients nor for an outage to end.
+    /// Waits neither for other clients nor for an outage to end.
     Try,
-    /// It waits for both, once its first request has reached a server.
+    /// Waits for other clients and through outages, once the first request has reached a server.
     Wait,
-    /// It waits for both: the caller has reached a server already.
+    /// Waits for other clients and through outages from the start: the caller has reached a server
+    /// already.
     Continue,
 }
 

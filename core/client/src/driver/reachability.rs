@@ -14,7 +14,7 @@ use crate::notice::notice;
 
 /// The time for an ordinary failover, before the first probe.
 const FAILOVER: Duration = Duration::from_secs(1);
-/// Between probes. The second one that fails causes the warning.
+/// The time between probes. The second one that fails causes the warning.
 const PROBE_INTERVAL: Duration = Duration::from_secs(9);
 
 /// Whether a client reaches a server. It reconnects by itself.

@@ -80,7 +80,7 @@ impl Sites {
         [&self.primary].into_iter().chain(self.backup())
     }
 
-    /// The primary's servers if there is no backup.
+    /// The servers of a site; those of the primary if there is no backup.
     pub(super) fn get(&self, site: Site) -> &Servers {
         match (site, self.backup()) {
             (Site::Backup, Some(backup)) => backup,

@@ -16,7 +16,7 @@ type Opening = Shared<BoxFuture<'static, Result<Socket, Status>>>;
 
 #[derive(Debug)]
 pub(super) enum Transport {
-    /// To a server of any installation.
+    /// A connection whose server may belong to any installation.
     Unchecked(Channel),
     Checked {
         target: Arc<Target>,

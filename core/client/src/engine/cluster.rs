@@ -16,7 +16,7 @@ pub(crate) struct KnownCluster {
     pub(crate) revision: i64,
 }
 
-/// What a response shows about its cluster.
+/// Whether a response comes from the known cluster, or from a restored or replaced one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Unchanged,

@@ -53,7 +53,8 @@ impl ModelStore {
         keys.filter(|key| self.has_changed(key, revision)).collect()
     }
 
-    /// As in etcd, nested comparisons see the state before the transaction, and reads see its writes.
+    /// Applies a transaction to `next`. As in etcd, nested comparisons see the state before the transaction, and reads
+    /// see its writes.
     fn apply(&self, txn: &TxnRequest, next: &mut Self) -> Option<TxnResult> {
         let succeeded = txn.compare.iter().all(|compare| self.holds(compare));
         let ops = if succeeded {

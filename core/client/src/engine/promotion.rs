@@ -21,7 +21,7 @@ impl Site {
     }
 }
 
-/// What a cluster reports about itself.
+/// A cluster's id, revision and standby state, as it reports them.
 #[derive(Clone, Debug)]
 pub(crate) struct Report {
     pub(crate) cluster_id: u64,
@@ -44,16 +44,16 @@ impl Report {
     }
 }
 
-/// What to do about the other cluster.
+/// Whether the client moves to its other cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     Stay,
-    /// It was promoted, but from a third cluster, with this id.
+    /// The other cluster was promoted, but from a third cluster, with this id.
     Unrelated(u64),
     Move,
 }
 
-/// What a client knows about the cluster that it uses.
+/// The latest report of the cluster in use, and the latest known promotion.
 #[derive(Debug, Default)]
 pub(crate) struct Promotions {
     current: Option<Report>,

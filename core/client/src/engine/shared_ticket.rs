@@ -1,4 +1,5 @@
-//! The tickets of shared locks and semaphores. They queue with [exclusive tickets](super::ticket), by create revision.
+//! The wait queue entries (tickets) of shared locks and semaphores. They queue with [exclusive tickets](super::ticket),
+//! by create revision.
 //!
 //! | ticket | key under `<name>/` | granted when |
 //! |---|---|---|
@@ -29,7 +30,7 @@ const PERMITS: &str = "permits=";
 /// Keys per read while skipping those under the name that are not its tickets.
 const PAGE: i64 = 128;
 
-/// With whom a ticket can hold at the same time.
+/// The kind of tickets that can be granted together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sharing {
     Readers,
@@ -37,7 +38,7 @@ pub(crate) enum Sharing {
     Permits(u32),
 }
 
-/// What to do next.
+/// The ticket's next action, which the caller performs, or its result.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Step {
     /// Run this idempotent transaction, then call [`SharedTicket::responded`].
@@ -46,9 +47,9 @@ pub(crate) enum Step {
     Await(Wake),
     /// Granted, with this create revision.
     Held(i64),
-    /// It would have to wait.
+    /// The ticket cannot be granted without waiting.
     Busy,
-    /// Its lease ended, or somebody deleted it.
+    /// The ticket's lease has ended, or its key was deleted.
     Gone,
     /// The semaphore is in use with this other limit. No ticket was created.
     OtherLimit(String),
@@ -85,7 +86,7 @@ pub(crate) struct SharedTicket {
     lease: i64,
     waits: bool,
     phase: Phase,
-    /// Its create revision; 0 while unknown.
+    /// The ticket's create revision; 0 while unknown.
     created: i64,
     /// Older tickets of other kinds were created at this revision at the latest; 0 while unknown.
     newest_rival: i64,

@@ -88,7 +88,8 @@ impl Attempts {
         self.retry_or(last, None)
     }
 
-    /// As [`retry`](Self::retry). `by_default` decides which outcomes are retried unless the policy has `retry_on`.
+    /// Picks the next attempt's instance like [`retry`](Self::retry). `by_default` decides which outcomes are retried
+    /// unless the policy has `retry_on`.
     pub(crate) fn retry_or(&mut self, last: Retry<'_>, by_default: Option<bool>) -> Option<Pick> {
         let (rules, began) = self.first?;
         let (made, elapsed) = (self.retried() + 1, began.elapsed() + TIMER_RESOLUTION);
@@ -115,7 +116,7 @@ impl Attempts {
         self.first.map(|(rules, _)| rules).unwrap_or_default()
     }
 
-    /// What is left of the policy's `timeout`, which limits the request to the end of its response.
+    /// The time left of the policy's `timeout`, which limits the request to the end of its response.
     #[must_use]
     pub fn remaining(&self) -> Option<Duration> {
         let (rules, began) = self.first?;

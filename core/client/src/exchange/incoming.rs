@@ -19,19 +19,20 @@ pub struct Incoming<'a> {
     pub trusts_header: bool,
 }
 
-/// What a provider has established about a request.
+/// An incoming request's caller and the headers to propagate.
 #[derive(Clone, Default)]
 pub struct Received {
-    /// For the admission, and for the `quorate-caller` that the application sees. Empty if the caller is unnamed.
+    /// The caller's name, for the admission and for the `quorate-caller` that the application sees. Empty if the caller
+    /// is unnamed.
     pub caller: String,
-    /// Whether a certificate names it.
+    /// Whether a verified certificate names the caller.
     pub is_verified: bool,
-    /// For the calls that the request causes, unless they have such a header themselves.
+    /// The headers for the calls that the request causes, unless they have such a header themselves.
     pub propagated: Vec<(String, String)>,
 }
 
 impl Incoming<'_> {
-    /// Reads it for a service with this policy.
+    /// Reads the request for a service with this policy.
     #[must_use]
     pub fn read(&self, policy: Option<&Policy>) -> Received {
         // Audit mode changes nothing, and its counts should name the callers that still need a certificate.

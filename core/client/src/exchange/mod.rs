@@ -1,4 +1,5 @@
-//! What the adapters and middlewares of all languages share. A binding only translates to and from its libraries.
+//! The request handling that the adapters and middlewares of all languages share. A binding only translates to and from
+//! its libraries.
 //!
 //! | side | part | decides |
 //! |---|---|---|
@@ -34,24 +35,24 @@ pub const PUSHBACK_TRAILER: &str = "grpc-retry-pushback-ms";
 /// A [`Call`] that owns its texts.
 #[derive(Clone, Default)]
 pub struct OwnedCall {
-    /// As [`Call::method`].
+    /// The HTTP method; see [`Call::method`].
     pub method: String,
-    /// As [`Call::path`].
+    /// The request's path; see [`Call::path`].
     pub path: String,
-    /// As [`Call::baggage`].
+    /// The W3C `baggage` header; see [`Call::baggage`].
     pub baggage: String,
-    /// As [`Call::caller`].
+    /// The calling service; see [`Call::caller`].
     pub caller: String,
-    /// As [`Call::verified`].
+    /// Whether a verified certificate names the caller; see [`Call::verified`].
     pub is_verified: bool,
-    /// As [`Call::labels`].
+    /// The call's labels; see [`Call::labels`].
     pub labels: Vec<(String, String)>,
-    /// As [`Call::headers`].
+    /// The request's headers; see [`Call::headers`].
     pub headers: Vec<(String, String)>,
 }
 
 impl OwnedCall {
-    /// Borrows it.
+    /// A [`Call`] that borrows these fields.
     pub fn call(&self) -> Call<'_> {
         Call::new()
             .method(&self.method)

@@ -13,11 +13,11 @@ use crate::Refusal;
 pub struct Rejected<'a> {
     /// The name of its [`ErrorCode`].
     pub code: &'a str,
-    /// Its message.
+    /// The error's message.
     pub message: &'a str,
-    /// As [`Refusal::retry_after`].
+    /// The time to wait before a retry; see [`Refusal::retry_after`].
     pub retry_after: Option<Duration>,
-    /// As [`Refusal::refused`].
+    /// The value of the header `quorate-refused`; see [`Refusal::refused`].
     pub refused: Option<&'a str>,
 }
 
@@ -32,7 +32,7 @@ impl<'a> From<&'a Refusal> for Rejected<'a> {
     }
 }
 
-/// What a middleware sends.
+/// The response that a middleware sends for a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// The HTTP status or gRPC code.

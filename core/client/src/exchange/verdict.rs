@@ -1,4 +1,4 @@
-//! The end of an attempt, and what it is evidence of.
+//! The result of an attempt, and whether it counts against the instance or is a rejection of this caller.
 
 use quorate_balance::Outcome;
 

@@ -1,4 +1,4 @@
-//! Replacing a holder that hangs: a health check and a longest hold.
+//! Replacing a holder that hangs: a health check and a maximum hold time.
 
 use std::fmt;
 use std::future::pending;

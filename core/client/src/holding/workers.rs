@@ -55,7 +55,7 @@ impl Worker {
 pub(super) struct Workers {
     /// `None` if they are unknown.
     list: Option<Vec<Worker>>,
-    /// A binding names them, because its calls do not run on the program's threads.
+    /// Whether a binding names the workers, because its calls do not run on the program's threads.
     are_named: bool,
 }
 

@@ -30,7 +30,7 @@ pub struct Item {
     pub value: Bytes,
     /// The name that it was put with.
     pub name: Option<String>,
-    /// Its priority; 0 in a FIFO queue.
+    /// The item's priority; 0 in a FIFO queue.
     pub priority: u16,
     /// How often it has been claimed: 1 in its first claim.
     pub deliveries: u32,
@@ -68,7 +68,7 @@ pub struct Claim {
     source: Arc<Source>,
 }
 
-/// What the transactions that end a claim are built from.
+/// The queue, settings and item record from which a claim's final transaction is built.
 struct Source {
     queue: Queue,
     settings: Settings,
@@ -87,7 +87,7 @@ impl fmt::Debug for Source {
 pub struct UndeliveredClaim(Option<Claim>);
 
 impl UndeliveredClaim {
-    /// As [`Claim::into_parts`].
+    /// Delivers the claim as its guard and its item; see [`Claim::into_parts`].
     #[doc(hidden)]
     pub fn into_parts(mut self) -> (LockGuard, Item) {
         let claim = self.0.take().expect("only this and `drop` take it");

@@ -18,7 +18,7 @@ pub(super) struct IdleLeases(Mutex<Pool>);
 
 #[derive(Default)]
 struct Pool {
-    /// Each with the time since when it is idle, oldest first.
+    /// The idle leases, each with the time since when it is idle, oldest first.
     leases: VecDeque<(Lease, Instant)>,
     has_sweeper: bool,
 }

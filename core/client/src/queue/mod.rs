@@ -95,7 +95,7 @@ impl Queue {
         self
     }
 
-    /// A health check and a longest hold, which end a claim if the program hangs. Default: none.
+    /// A health check and a maximum hold time, which end a claim if the program hangs. Default: none.
     pub fn limits(mut self, limits: HoldLimits) -> Self {
         self.limits = limits;
         self

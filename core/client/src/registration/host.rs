@@ -14,7 +14,8 @@ use crate::driver::connector::Route;
 use crate::error::Operation;
 
 impl Client {
-    /// As [`route`](Self::route), with this host's address in the place of loopback if the cluster spans hosts.
+    /// The client's [`route`](Self::route), with this host's address in the place of loopback if the cluster spans
+    /// hosts.
     pub(super) async fn outward_route(&self) -> Result<Route, Error> {
         let route = self.route().await?;
         if !route.is_loopback() {

@@ -8,12 +8,12 @@ use quorate_balance::Outcome;
 use quorate_proto::v1::{TraceSample, TrafficCounts};
 use quorate_types::status;
 
-/// As many as a server keeps.
+/// The maximum number of distinct statuses in a series. Servers have the same limit.
 const MAX_STATUSES: usize = 24;
-/// Of failed attempts, and again of slow ones.
+/// The maximum number of traces kept of failed attempts, and separately of slow ones.
 const MAX_TRACES: usize = 3;
 
-/// What one attempt adds.
+/// The error status and sampled trace of one attempt.
 pub(crate) struct Detail {
     status: Option<u32>,
     trace: Option<Trace>,
@@ -71,9 +71,9 @@ pub(super) fn add_status(statuses: &mut BTreeMap<u32, u64>, code: u32, count: u6
 #[derive(Default)]
 pub(super) struct Details {
     statuses: BTreeMap<u32, u64>,
-    /// The latest first.
+    /// Traces of failed attempts, the latest first.
     failed: Vec<Trace>,
-    /// The slowest first.
+    /// Traces of slow attempts, the slowest first.
     slow: Vec<Trace>,
 }
 

@@ -26,7 +26,7 @@ pub(crate) mod report;
 mod series;
 mod served;
 
-/// Most series of one service, the overflow series included.
+/// The maximum number of series of one service, the overflow series included.
 const MAX_SERIES: usize = 256;
 
 /// A series of one [`Recorder`].

@@ -23,7 +23,7 @@ fn unit_shift(bucket: usize) -> usize {
 pub(super) struct Series {
     /// Calls that ended with ok, fail or timeout.
     buckets: [AtomicU64; BUCKETS],
-    /// By [`Outcome::number`]. Successes are not counted here: they are the rest of the histogram.
+    /// Call counts, indexed by [`Outcome::number`]. Successes are not counted here: they are the rest of the histogram.
     outcomes: [AtomicU64; 6],
     /// Failures that were taken before their bucket had them.
     early: AtomicU64,
@@ -69,7 +69,7 @@ impl Series {
         }
     }
 
-    /// What was counted since the last call, if anything. Only one thread may call it at a time.
+    /// Takes the counts since the last call, if there are any. Only one thread may call it at a time.
     pub(super) fn take(&self) -> Option<v1::TrafficCounts> {
         let mut counts = v1::TrafficCounts::default();
         let mut nanos = 0;

@@ -27,7 +27,7 @@ pub(super) struct Limiter {
     pub(super) share: f64,
     /// Calls that needed this limit since the last report.
     pub(super) demand: u64,
-    /// Those of them that were refused.
+    /// The calls in `demand` that were rejected.
     pub(super) shortfall: u64,
     cells: Cells,
     /// The cell of the call that was last checked, if it matched.
@@ -36,7 +36,8 @@ pub(super) struct Limiter {
 
 #[derive(Debug, Default)]
 struct Cells {
-    /// By a randomly keyed hash, so that long keys take no more memory and collisions cannot be chosen.
+    /// The state of each key, by a randomly keyed hash, so that long keys take no more memory and collisions cannot be
+    /// chosen.
     keyed: HashMap<u64, Cell>,
     /// For a limit without `per`, and for keys beyond `max_keys`.
     shared: Cell,

@@ -36,7 +36,7 @@ pub enum Refusal {
         limit: Arc<str>,
         /// The earliest time at which a retry is likely to be admitted.
         retry_after: Duration,
-        /// As [`Limit::is_per_caller`](crate::Limit::is_per_caller).
+        /// Whether the limit concerns one caller or key; see [`Limit::is_per_caller`](crate::Limit::is_per_caller).
         is_per_caller: bool,
     },
 }

@@ -16,7 +16,7 @@ impl Document {
         Ok(document)
     }
 
-    /// As [`parse`](Self::parse), and also checks the document merged over its namespace's defaults, so that
+    /// Reads a document like [`parse`](Self::parse), and also checks it merged over its namespace's defaults, so that
     /// [`Effective::new`](super::Effective::new) accepts the two. A namespace's document must be valid on its own.
     ///
     /// # Errors

@@ -11,10 +11,10 @@ use super::{MAX_LIMITS, MAX_ROUTES, MAX_SUBSETS, MAX_TARGETS};
 const MILLISECOND: Duration = Duration::from_millis(1);
 const HOUR: Duration = Duration::from_secs(3600);
 const MAX_COUNT: u64 = 1_000_000;
-/// Values of one condition, or entries of a caller list.
+/// The maximum number of values in one condition, or of entries in a caller list.
 const MAX_VALUES: usize = 256;
 const MAX_LABELS: usize = 16;
-/// Of one condition, or to propagate.
+/// The maximum number of headers in one condition, or in `propagate_headers`.
 const MAX_HEADERS: usize = 16;
 
 impl From<Scalar> for Shape {

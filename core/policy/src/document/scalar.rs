@@ -40,7 +40,7 @@ pub(super) enum Scalar {
     /// From 50 to 99.99.
     Percentile,
     Rate,
-    /// Of a subset, route or limit.
+    /// The name of a subset, route or limit.
     Name,
     /// A label's value.
     Text,
@@ -50,7 +50,7 @@ pub(super) enum Scalar {
     Sticky,
     /// A request header's name.
     Header,
-    /// One that may be copied to another request.
+    /// The name of a header that may be copied to another request.
     PropagatedHeader,
     HeaderValue,
     /// The `per` of a limit.

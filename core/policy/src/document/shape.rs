@@ -39,7 +39,7 @@ pub(super) enum Role {
 /// The handling of what a later version may have added.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// It is a problem.
+    /// Unknown fields are reported as problems.
     Strict,
     /// Unknown fields pass through, and a rule with an unknown condition is noted as skipped.
     Lenient,

@@ -21,7 +21,7 @@ const MAX_SIZE: usize = 2 * MAX_DOCUMENT_BYTES;
 pub(super) struct Loaded {
     pub(super) value: Value,
     pub(super) lines: Lines,
-    /// Those that leave the rest of the document readable.
+    /// The problems that leave the rest of the document readable.
     pub(super) problems: Vec<Problem>,
 }
 
@@ -41,7 +41,7 @@ struct Open {
 #[derive(Default)]
 struct Loader {
     open: Vec<Open>,
-    /// With their sizes.
+    /// The anchored values, each with its size.
     anchors: HashMap<usize, (Value, usize)>,
     size: usize,
     root: Option<Value>,

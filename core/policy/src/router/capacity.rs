@@ -15,13 +15,13 @@ use crate::{Policy, Route};
 pub enum Availability {
     /// A route sends calls to it.
     Callable,
-    /// It is starting, draining or down.
+    /// The instance is starting, draining or down.
     NotUp,
-    /// Its weight is 0.
+    /// The instance's weight is 0.
     NoWeight,
-    /// It is ejected for all callers.
+    /// The instance is ejected for all callers.
     Ejected,
-    /// It takes only the calls of its lane.
+    /// The instance takes only the calls of its lane.
     InLane,
     /// No route sends calls to its subsets, or the policy excludes its zone.
     Unrouted,
@@ -49,14 +49,14 @@ pub struct RouteCapacity {
     pub name: Option<String>,
     /// The instances that it sends calls to.
     pub callable: usize,
-    /// Its targets that have a weight, but no instance that can take calls.
+    /// The route's targets that have a weight, but no instance that can take calls.
     pub empty_subsets: Vec<String>,
 }
 
 /// The instances of a service under its policy. In all counts, the workers at one address are one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capacity {
-    /// In the order of the given instances.
+    /// Each instance's availability, in the order of the given instances.
     pub instances: Vec<Availability>,
     /// The same with one entry for the workers at an address, in no order.
     pub endpoints: Vec<Availability>,

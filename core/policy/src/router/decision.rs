@@ -1,4 +1,4 @@
-//! The way of one call through a table: route, lane and split, and the fallbacks from whatever is empty.
+//! Routes one call through a compiled policy: route, lane and split, and the fallbacks from an empty lane or subset.
 
 use fastrand::Rng;
 use quorate_balance::{PickContext, Pool};
@@ -9,7 +9,7 @@ use super::table::{BUCKETS, Leaf, Route, Table, Target};
 use super::zones::{Mode, ZoneChoice};
 use crate::{Call, MissingLane};
 
-/// All chance in a decision.
+/// The random numbers of one routing decision.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Draw {
     /// Chooses the target; below `BUCKETS`.
@@ -33,7 +33,7 @@ impl Draw {
 /// The lane that a call asks for.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lane {
-    /// Its position among the lanes that have instances.
+    /// The lane's position among the lanes that have instances.
     index: Option<usize>,
     pub(super) missing: MissingLane,
 }
@@ -94,7 +94,7 @@ impl<T> Table<T> {
     }
 }
 
-/// A pick with a `hash` must reach the same instance each time, so the hash replaces all chance.
+/// A random number, or one derived from `hash`: a pick with a hash must reach the same instance each time.
 #[inline(always)]
 fn chance(hash: Option<u64>, seed: u64, rng: &mut Rng) -> u64 {
     match hash {
@@ -104,7 +104,7 @@ fn chance(hash: Option<u64>, seed: u64, rng: &mut Rng) -> u64 {
 }
 
 impl<T> Route<T> {
-    /// Where the call goes: to available endpoints if there are any on its way, else to shut ones.
+    /// Where the call goes: to available endpoints if it can reach any, else to unavailable ones.
     #[inline]
     pub(super) fn decide<P>(
         &self,

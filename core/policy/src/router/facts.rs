@@ -1,4 +1,4 @@
-//! What a pick says about the way of its call.
+//! The routing result of a pick: its route, subset, lane, call rules and fallback.
 
 use std::fmt;
 use std::sync::Arc;

@@ -57,9 +57,9 @@ pub type RoutedBalancer<T> = Balancer<Arc<Instance>, Option<Arc<Table<T>>>>;
 /// The program that makes the calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Origin<'a> {
-    /// Its service, as `namespace/name`.
+    /// The caller's service, as `namespace/name`.
     pub caller: Option<&'a str>,
-    /// Its zone.
+    /// The caller's zone.
     pub zone: Option<&'a str>,
 }
 
@@ -68,9 +68,9 @@ pub struct Origin<'a> {
 pub struct Inputs<'a> {
     /// The called service.
     pub service: &'a ServiceKey,
-    /// Its instances, including those that take no calls.
+    /// The service's instances, including those that take no calls.
     pub instances: &'a [Arc<Instance>],
-    /// Its policy.
+    /// The service's policy.
     pub policy: Option<&'a Policy>,
     /// The caller.
     pub origin: Origin<'a>,
@@ -92,8 +92,8 @@ pub fn update<T: Copy>(
     balancer.update_routed(endpoints, config, now, |up| inputs.compile(up, tag));
 }
 
-/// As [`update`], with little work for the instances that are the same as in the last update, `before`. Both lists are
-/// sorted by id.
+/// Updates the balancer like [`update`], with little work for the instances that are the same as in the last update,
+/// `before`. Both lists are sorted by id.
 pub fn update_from<T: Copy>(
     before: &[Arc<Instance>],
     balancer: &RoutedBalancer<T>,
@@ -133,7 +133,7 @@ fn is_remote(instance: &Instance) -> bool {
     regions::priority(instance, Some(0)) != Some(0)
 }
 
-/// As [`update`], if the instances are those of the last update.
+/// Replaces the settings and routes like [`update`]. The instances must be those of the last update.
 pub fn reroute<T: Copy>(
     balancer: &RoutedBalancer<T>,
     inputs: Inputs<'_>,

@@ -26,7 +26,7 @@ pub struct Preview {
     balancer: RoutedBalancer<()>,
 }
 
-/// The way of one call.
+/// The routing decisions for one call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Explanation {
     /// Each decision, in order.
@@ -42,15 +42,15 @@ pub struct Explanation {
 /// Instances that a call can end up at.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Destination {
-    /// Their subset.
+    /// The instances' subset.
     pub subset: Option<String>,
-    /// Their lane.
+    /// The instances' lane.
     pub lane: Option<String>,
     /// Why the call left its target.
     pub fallback: Option<Fallback>,
     /// The probability, from 0 to 1.
     pub share: f64,
-    /// Their ids.
+    /// The instances' ids.
     pub instances: Vec<String>,
 }
 
@@ -93,7 +93,7 @@ impl Preview {
         }
     }
 
-    /// The way of one call, step by step.
+    /// Explains how one call is routed, step by step.
     #[must_use]
     pub fn explain(&self, call: &Call<'_>) -> Explanation {
         let routed = self.balancer.routed();

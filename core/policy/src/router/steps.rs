@@ -1,4 +1,5 @@
-//! The way of a call in words: the steps of `policy explain`, and the reason for `no_endpoints`.
+//! Describes a call's routing in words: the steps of `policy explain`, and the reason for
+//! `no_endpoints`.
 
 use super::decision::Draw;
 use super::table::{BUCKETS, Route, Table};

@@ -50,7 +50,7 @@ pub(super) struct Route<T> {
 #[derive(Debug)]
 pub(super) struct Target<T> {
     pub(super) weight: u32,
-    /// Its buckets end before this one, and start where the previous target's end.
+    /// The exclusive end of the target's buckets, which start at the previous target's end.
     pub(super) end: u32,
     pub(super) leaf: Leaf<T>,
 }
@@ -106,7 +106,7 @@ struct Compiler<'a> {
     /// The positions of the instances outside all lanes.
     base: Vec<usize>,
     lanes: Vec<(Arc<str>, Place)>,
-    /// By the index of the subset; `None` is the whole base.
+    /// The endpoint groups of each subset, by its index; `None` stands for all of `base`.
     subsets: HashMap<Option<usize>, Place>,
     groups: Vec<Group>,
 }

@@ -1,4 +1,4 @@
-//! The router with a real balancer, on a clock and with chance held by the test.
+//! The router with a real balancer, and a clock and random numbers that the test controls.
 
 mod capacity;
 mod changes;
@@ -175,7 +175,7 @@ impl Fixture {
         assert_shares(&self.shares(&Call::new(), &[]), expected);
     }
 
-    /// The ids of the instances that are shut.
+    /// The ids of the instances that are unavailable.
     fn shut(&self) -> Vec<String> {
         let views = self.balancer.endpoints(self.now).into_iter();
         let shut = views.filter(|view| view.state != EndpointState::Serving);

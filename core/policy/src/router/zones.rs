@@ -49,7 +49,7 @@ impl<'a> Preference<'a> {
 /// The groups of one subset or lane.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
-    /// Its instances in all zones that the caller may use.
+    /// The instances of the subset or lane in all zones that the caller may use.
     pub(super) whole: Tier,
     /// The same by priority; empty if they all have the same.
     pub(super) tiers: Box<[Tier]>,
@@ -69,11 +69,11 @@ pub(super) struct Tier {
 /// Which endpoints can take a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// Those with a closed breaker or a probe that is due. Without probes, an empty subset would never recover.
+    /// Endpoints with a closed breaker or a probe that is due. Without probes, an empty subset would never recover.
     Probing,
-    /// Those with a closed breaker.
+    /// Endpoints with a closed breaker.
     Closed,
-    /// All.
+    /// All endpoints, whatever their health.
     Panic,
 }
 

@@ -16,7 +16,8 @@ fn judge<const N: usize>(limits: [(&str, f64); N], measure: impl Fn(u64) -> [f64
     judge_with(&[], limits, measure);
 }
 
-/// As `judge`. Without `BALANCING_SEEDS`, it also runs the `hard` seeds, whose faults few seeds find.
+/// Checks the limits like `judge`. Without `BALANCING_SEEDS`, it also runs the `hard` seeds, whose faults few seeds
+/// find.
 fn judge_with<const N: usize>(
     hard: &[u64],
     limits: [(&str, f64); N],

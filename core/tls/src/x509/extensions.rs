@@ -12,15 +12,17 @@ const URI: u8 = PRIMITIVE + 6;
 /// The default is a certificate without extensions.
 #[derive(Default)]
 pub(super) struct Extensions<'a> {
-    /// One is malformed or repeated. webpki may not mind, so the others are still read.
+    /// Whether an extension is malformed or repeated. webpki may not mind, so the others are still
+    /// read.
     pub(super) is_malformed: bool,
-    /// Its extended key usages are an empty list, or its basic constraints have further fields.
+    /// Whether the extended key usages are an empty list, or the basic constraints have further
+    /// fields.
     pub(super) is_loose: bool,
     pub(super) has_unknown_critical: bool,
     pub(super) has_basic_constraints: bool,
     pub(super) is_ca: bool,
     pub(super) max_intermediates: Option<usize>,
-    /// It has key usages, and keyCertSign is not among them.
+    /// Whether the certificate has key usages, and keyCertSign is not among them.
     pub(super) forbids_signing: bool,
     /// The extended key usages; none allows all.
     pub(super) purposes: Vec<&'a [u8]>,

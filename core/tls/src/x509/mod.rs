@@ -41,7 +41,7 @@ struct Chain<'a> {
     leaf: &'a Certificate<'a>,
     /// The certificates that came with the leaf.
     sent: &'a [CertificateDer<'a>],
-    /// Those of `sent` that can be parsed.
+    /// The certificates in `sent` that can be parsed.
     others: Vec<Certificate<'a>>,
     roots: Vec<Certificate<'a>>,
     usage: Usage,
@@ -60,13 +60,13 @@ pub struct Certificate<'a> {
     pub subject: &'a [u8],
     /// The issuer's name in DER.
     pub issuer: &'a [u8],
-    /// Big-endian, without leading zeros.
+    /// The serial number, big-endian and without leading zeros.
     pub serial: &'a [u8],
-    /// Unix seconds.
+    /// The start of the validity period, in Unix seconds.
     pub not_before: u64,
-    /// Unix seconds; it is still valid in this one.
+    /// The inclusive end of the validity period, in Unix seconds.
     pub not_after: u64,
-    /// The last one in the subject; empty if there is none.
+    /// The last common name in the subject; empty if there is none.
     pub common_name: String,
     pub(crate) key: PublicKey<'a>,
     der: &'a [u8],

@@ -20,9 +20,9 @@ pub(super) const DIRECTORY: u8 = 0xa4;
 pub(super) enum Name<'a> {
     Email(&'a str),
     Dns(&'a str),
-    /// As a constraint, only a domain.
+    /// A URI; in a constraint, only a domain.
     Uri(&'a str),
-    /// As a constraint, followed by a mask.
+    /// An IP address; in a constraint, followed by a mask.
     Ip(&'a [u8]),
 }
 
@@ -38,7 +38,7 @@ impl<'a> Name<'a> {
         })
     }
 
-    /// What every alternative name must satisfy. Name constraints require more.
+    /// Whether this is valid as an alternative name. Name constraints require more.
     pub(super) fn is_well_formed(self) -> bool {
         match self {
             Self::Ip(bytes) => address(bytes).is_some(),
@@ -84,7 +84,7 @@ pub(super) struct Constraints<'a> {
     excluded: Subtrees<'a>,
     /// The tags of the constrained names.
     pub(super) kinds: BTreeSet<u8>,
-    /// One has further fields, or [is loose](is_loose).
+    /// Whether a constraint has further fields, or [is loose](is_loose).
     pub(super) is_loose: bool,
 }
 
@@ -206,7 +206,7 @@ impl<'a> Subtrees<'a> {
 
 #[derive(Default)]
 struct Domains {
-    /// One that begins with a dot covers only subdomains, and an empty one everything.
+    /// Domain suffixes. One that begins with a dot covers only subdomains, and an empty one everything.
     suffixes: BTreeSet<String>,
     /// The suffixes without their first labels.
     parents: BTreeSet<String>,

@@ -49,7 +49,7 @@ impl Roots {
         self
     }
 
-    /// Their names, which help a client to choose its certificate.
+    /// The subject names of the trusted certificates, which help a client to choose its certificate.
     #[must_use]
     pub fn subjects(&self) -> &[DistinguishedName] {
         &self.subjects

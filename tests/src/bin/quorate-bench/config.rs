@@ -1,4 +1,4 @@
-//! What a read of live configuration costs: one of 100 keys, on one thread.
+//! The cost of reading live configuration: one of 100 keys, on one thread.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -12,7 +12,7 @@ use crate::lock::connected;
 use crate::programs::Programs;
 use crate::side::Side;
 
-/// Here and in `tests/bench/config.py`.
+/// The configuration's prefix, which `tests/bench/config.py` uses too.
 const PREFIX: &str = "bench/config/";
 const KEYS: usize = 100;
 const ROUNDS: usize = 10_000;

@@ -1,4 +1,4 @@
-//! What it costs a quiet team that another floods each API in turn.
+//! The latency and failures that a quiet team sees while another team floods each API in turn.
 //!
 //! The server has half of the cores. The teams share the others, where the flood runs only when they are idle, as if it
 //! came from another machine.
@@ -27,7 +27,7 @@ const CONNECTIONS: usize = 16;
 const PASSWORD: &str = "bench-password";
 /// The quiet team's calls, which it makes in turns.
 const CALLS: [&str; 4] = ["get", "put", "register", "discover"];
-/// Between two of them.
+/// The pause between two of the quiet team's calls.
 const PAUSE: Duration = Duration::from_millis(1);
 const WARM_UP: Duration = Duration::from_millis(500);
 

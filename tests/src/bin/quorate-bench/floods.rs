@@ -155,7 +155,7 @@ macro_rules! floods {
     };
 }
 
-/// Each with its name.
+/// The floods, each with its name.
 pub(crate) const FLOODS: &[(&str, Flood)] = floods! { |team, caller|
     "get" => team.repeat(caller, |n| team.get(n));
     "get 1,000 keys" => team.repeat(caller, |n| team.range(n, "flood/".into(), "flood0".into()));

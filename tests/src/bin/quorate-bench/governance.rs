@@ -183,7 +183,7 @@ async fn until_in_force(clients: &[Client], revision: u64) -> Result<()> {
     Ok(())
 }
 
-/// In percent.
+/// The server's CPU use while `during` runs, in percent of one core.
 async fn share_of_a_core(server: &Server, during: impl Future<Output = ()>) -> Result<f64> {
     let (begin, before) = (Instant::now(), server.usage()?.cpu);
     during.await;

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use crate::fleet::{ALL, EACH, PATIENCE, instance, service};
 use crate::load::sequence;
 
-/// In each direction.
+/// The network delay in each direction.
 const DELAY: Duration = Duration::from_millis(40);
 const CHANGES: u64 = 500;
 /// CPU time is counted in ticks of 10 ms, so this resolves 0.03 % of a core.

@@ -23,7 +23,7 @@ const ITEMS: usize = 50 * CONSUMERS;
 const GO_ITEMS: usize = 5 * CONSUMERS;
 const POLL: Duration = Duration::from_millis(100);
 
-/// What one operation costs.
+/// The elapsed time and the server's CPU time of one operation.
 struct Cost {
     time: Duration,
     server_cpu: Duration,
@@ -132,7 +132,7 @@ pub(crate) async fn throughput(ours: &Side, theirs: &Side, go: Option<&Path>) ->
     Ok(())
 }
 
-/// What the waiters wait for.
+/// The recipe that the waiters block on.
 #[derive(Clone, Copy)]
 enum Awaited {
     /// A lock or a permit, by the number of the waiter.

@@ -24,7 +24,7 @@ use crate::registry::address;
 use crate::rows::percentiles;
 
 const STREAMS: u64 = 1_000;
-/// Of the service that changes.
+/// The number of instances of the service that changes.
 const INSTANCES: u64 = 20;
 /// Each stream subscribes to this many of the other services as well.
 const OTHERS_PER_STREAM: u64 = 10;

@@ -29,7 +29,7 @@ impl Outcome {
 #[derive(Debug, Default)]
 struct Job {
     is_required: bool,
-    /// With their fencing tokens.
+    /// The outcome of each attempt, with its fencing token.
     attempts: Vec<(i64, Outcome)>,
 }
 

@@ -44,9 +44,9 @@ const UNEXPECTED: [ErrorCode; 2] = [ErrorCode::Conflict, ErrorCode::InvalidArgum
 pub(crate) struct History {
     items: Completions,
     runs: Completions,
-    /// By replica, in order of arrival.
+    /// Each replica's configuration snapshots, in order of arrival.
     snapshots: [Vec<config::Snapshot>; REPLICAS],
-    /// By operation.
+    /// The number of successes of each operation.
     successes: BTreeMap<&'static str, u64>,
     /// The latest message of each error code.
     errors: BTreeMap<&'static str, String>,

@@ -30,7 +30,7 @@ pub(super) enum Rule {
     JoinToken,
     /// An edge node, which none of the callers is.
     Edge,
-    /// Not served on the client port.
+    /// The operation is for members only, and is not served on the client port.
     Members,
 }
 
@@ -39,7 +39,7 @@ pub(super) enum Outcome {
     Unauthenticated,
     Denied,
     NotServed,
-    /// It got past the checks, and may have failed for another reason.
+    /// The request passed the access checks, and may have failed for another reason.
     Admitted,
 }
 

@@ -42,7 +42,7 @@ fn password(user: &str) -> String {
     }
 }
 
-/// The empty name is a stranger.
+/// A user's credentials; anonymous ones for the empty name.
 fn credentials(user: &str) -> Credentials {
     match user {
         "" => Credentials::default(),

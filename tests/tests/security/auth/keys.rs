@@ -1,4 +1,4 @@
-//! What a user may do with keys and leases, however the operation is packed.
+//! A user's permissions on keys and leases, whichever request carries the operation.
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, stream};

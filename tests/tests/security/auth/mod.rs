@@ -44,7 +44,7 @@ async fn log_in(server: &Server, password: &str) -> Result<String> {
     alice.token(server.address()).await
 }
 
-/// Never logs in again.
+/// A channel that always sends this token, and never logs in again.
 async fn with_token(server: &Server, token: &str) -> Result<Authorized> {
     let channel = Credentials::default().channel(server.address()).await?;
     Authorized::with_token(channel, token)

@@ -50,7 +50,7 @@ async fn until_logged(server: &Server, words: &str) -> Result<()> {
     .await
 }
 
-/// What curl prints, whatever the status of the response.
+/// Runs curl and returns its stdout, whatever the status of the response.
 async fn curl(arguments: &[&str]) -> Result<String> {
     let mut command = tokio::process::Command::new("curl");
     command.args([

@@ -21,7 +21,7 @@ pub(super) fn grpc_code(headers: &HeaderMap) -> Option<u16> {
     Some(Code::from_bytes(headers.get("grpc-status")?.as_bytes()) as u16)
 }
 
-/// Reports when it is dropped.
+/// A request that is being served. Dropping it reports the request's end.
 pub(super) struct Serving {
     /// The client and the service; `None` for an exempt request.
     provider: Option<(Client, Arc<str>)>,

@@ -16,7 +16,7 @@ use crate::traffic::ServedCounts;
 struct State {
     /// `None` while the policy is awaited.
     readiness: Option<Result<(), Error>>,
-    /// Only one that has a policy.
+    /// The revision in force, if it has a policy.
     revision: Option<Arc<Revision>>,
 }
 

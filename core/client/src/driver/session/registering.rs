@@ -104,7 +104,7 @@ impl SessionDriver {
         bound.cloned().collect()
     }
 
-    /// What a check has found.
+    /// Records the result of a registration's health check, and wakes the session's task.
     pub(crate) fn set_health(&self, name: &Name, owner: Owner, healthy: bool) {
         self.shared
             .core
@@ -175,12 +175,13 @@ impl Core {
     }
 }
 
-/// A caller that waits for its answer, and what happens if it stops waiting.
+/// A caller that waits for a server's response. Dropping it cancels the wait.
 struct Waiting {
     driver: SessionDriver,
     ticket: Ticket,
     answer: Option<oneshot::Receiver<Result<u64, Error>>>,
-    /// A registration nobody would know how to end.
+    /// The registration to remove if the wait is cancelled, since the caller then has no handle to
+    /// end it.
     withdraw: Option<(Name, Owner)>,
 }
 

@@ -12,7 +12,7 @@ use super::provider::Provider;
 use crate::engine::session::pair::Sessions;
 use crate::traffic::report;
 
-/// Until a server names an interval. Counts are discarded this often, so that the first report is no spike.
+/// The report interval until a server sets one. Counts are discarded this often, so that the first report is no spike.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 

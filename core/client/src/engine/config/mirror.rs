@@ -36,7 +36,7 @@ pub(crate) fn check_size(keys: usize, bytes: usize, factor: usize) -> Result<(),
 pub(super) struct Mirror {
     /// Whether the values are JSON. They then lose a byte order mark, so that every language's parser accepts them.
     json: bool,
-    /// By the key without the prefix. Keys that are not UTF-8 are counted here, but left out of snapshots.
+    /// The values, by key without the prefix. Keys that are not UTF-8 are counted here, but left out of snapshots.
     values: BTreeMap<Arc<[u8]>, ConfigValue>,
     bytes: usize,
     revision: i64,

@@ -23,7 +23,7 @@ use crate::error::Operation;
 use crate::kv::KeyValue;
 use crate::watch::KeyEvent;
 
-/// Between two checks of a small configuration against the servers.
+/// The time between two checks of a small configuration against the servers.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Unchanged values are written again after this long, so that the next process knows their age.
@@ -86,7 +86,7 @@ struct Round {
     cluster: u64,
     /// Holds for all its states.
     confirmed_at: SystemTime,
-    /// That of the newest state.
+    /// The rejection of the round's newest state, if it was rejected.
     rejection: Option<Rejection>,
 }
 

@@ -55,7 +55,7 @@ pub(crate) enum Readiness {
     Withheld(Error),
 }
 
-/// How the primary cluster's session stands.
+/// The state of the session with the primary cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Contact {
     Connecting,
@@ -65,7 +65,7 @@ pub(crate) enum Contact {
 
 #[derive(Debug)]
 struct Candidate {
-    /// 0: unknown.
+    /// The cluster's id; 0 if unknown.
     cluster: u64,
     revision: Arc<Revision>,
 }
@@ -86,7 +86,7 @@ enum Cache {
     Holds(Option<(u64, u64)>),
 }
 
-/// What a cluster was last told to be in force.
+/// The policy version that the client last confirmed to a cluster.
 #[derive(Clone, Copy, Debug)]
 struct Confirmed {
     /// Whether the cluster has a policy for the service, or the record of its deletion.
@@ -97,9 +97,9 @@ struct Confirmed {
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// By site.
+    /// The candidate policies of the primary and the backup cluster.
     candidates: [Option<Candidate>; 2],
-    /// By site; `None` until it has responded.
+    /// The last confirmation sent to each cluster; `None` until that cluster has responded.
     confirmed: [Option<Confirmed>; 2],
     cache: Cache,
     is_watched: bool,
@@ -120,7 +120,8 @@ impl Entry {
         revisions.max_by_key(|revision| revision.wire.changed_at_ms)
     }
 
-    /// Notes that a cluster is told what is in force. For one without a record, a deletion is the same as no policy.
+    /// Builds and records a confirmation of the policy in force. For a cluster without a record, a deletion is the same
+    /// as no policy.
     fn confirm(
         &mut self,
         service: &ServiceKey,
@@ -178,7 +179,7 @@ impl Entry {
     }
 }
 
-/// See the module.
+/// The policy state of all services that the client uses.
 #[derive(Debug)]
 pub(crate) struct Policies {
     entries: BTreeMap<ServiceKey, Entry>,

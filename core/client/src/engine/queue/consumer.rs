@@ -1,4 +1,4 @@
-//! One consumer's way to a claim.
+//! The state machine by which one consumer claims an item.
 //!
 //! ```text
 //! Read ──► an item is at my rank ──► Fetch its value ──► Claim ──► Claimed
@@ -35,7 +35,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// With fewer waiters, each checks as rarely as with this many.
 const MIN_CHECKERS: u32 = 8;
 
-/// What to do next.
+/// The consumer's next action, which the caller performs.
 pub(crate) enum Step {
     /// Run this, which may be repeated, and call [`Consumer::responded`].
     Run(Txn),

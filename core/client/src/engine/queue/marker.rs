@@ -19,7 +19,7 @@ pub(crate) struct Marker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Written {
     Applied,
-    /// Its comparisons failed.
+    /// The transaction's comparisons failed.
     Rejected,
     /// Another write has used the idempotency key.
     Duplicate,

@@ -5,7 +5,7 @@ use super::settings::Settings;
 use crate::engine::protocol::ranges_in;
 use crate::kv::{KeyValue, Op, Order, RangeOptions, RangeResult, SortBy, TxnResult};
 
-/// What consumers and `status` both need to know.
+/// A queue's claim counts and opening state, which consumers and `status` both read.
 #[derive(Debug)]
 pub(crate) struct Counts {
     pub(crate) owned: u64,

@@ -21,11 +21,11 @@ struct World {
     store: ModelStore,
     keys: Keys,
     settings: Settings,
-    /// Each with its revision.
+    /// The store's events, each with its revision.
     events: Vec<(i64, KeyEvent)>,
     /// Copies of requests that may still arrive.
     delayed: Vec<Txn>,
-    /// By lease.
+    /// Each consumer and its next step, by lease id.
     consumers: BTreeMap<i64, (Consumer, Step)>,
     next_id: i64,
     put: Vec<String>,

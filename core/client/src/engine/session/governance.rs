@@ -54,7 +54,7 @@ impl Governance {
         self.report = self.report_interval.map(|_| report);
     }
 
-    /// As [`report`](Self::report).
+    /// Replaces the unsent demand for fleet limits. It is dropped unless the server supports governance.
     pub(crate) fn demand(&mut self, demand: Option<v1::FleetDemand>) {
         self.demand = demand.filter(|_| self.is_supported == Some(true));
     }

@@ -8,12 +8,13 @@ use quorate_proto::v1::{self, session_command::Body};
 use super::connection::Phase;
 use super::{Request, Session};
 
-/// Most commands in one message, and about how many bytes: well below a proxy's limit for the whole stream.
+/// The maximum number of commands in one message, and its approximate size limit: well below a proxy's limit for the
+/// whole stream.
 const BATCH: usize = 512;
 const BATCH_BYTES: usize = 256 * 1024;
 
 impl Session {
-    /// What to say now, if anything. To be called when the stream has room.
+    /// The next message to send, if any. Call it when the stream has room.
     pub(crate) fn next_message(&mut self, now: Instant) -> Option<v1::SessionRequest> {
         if std::mem::take(&mut self.open_unsent) {
             let open = v1::SessionOpen {

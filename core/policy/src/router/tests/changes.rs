@@ -1,4 +1,4 @@
-//! An update by difference has the result of a whole one.
+//! An incremental update has the same result as a full one.
 
 use proptest::prelude::*;
 use quorate_types::origin::STANDBY_METADATA;

@@ -42,7 +42,7 @@ pub(super) struct Fields {
     pub(super) serial: &'static [u8],
     pub(super) subject: Vec<u8>,
     pub(super) not_after: &'static str,
-    /// By the last number of 2.5.29.*
+    /// The extensions, by the last number of their OID `2.5.29.*`.
     pub(super) extensions: std::collections::BTreeMap<u8, Vec<u8>>,
     pub(super) key: u8,
     pub(super) is_forged: bool,

@@ -1,4 +1,4 @@
-//! Keeps the backup's session in step with the primary's, and decides when it stands in for it.
+//! Keeps the backup's session in step with the primary's, and decides when to fail over to it.
 //!
 //! The primary decides while it is connected: its response ends a call, and only its evictions count. The backup's
 //! acknowledgement ends a call once the primary is down, or is late by the failover delay.
@@ -32,7 +32,7 @@ enum Primary {
 #[derive(Debug)]
 pub(super) struct Backup {
     pub(super) session: Session,
-    /// By site, whether its last stream was rejected.
+    /// Whether the last stream was rejected, for the primary and the backup cluster.
     pub(super) rejects: [bool; 2],
     pub(super) waiting: Waiting,
     /// The services that do not come from the primary alone.
@@ -89,7 +89,8 @@ impl Backup {
         self.first_views.set(service.clone(), now + 2 * self.delay);
     }
 
-    /// Whether an empty view is withheld, because the primary is still filling and the backup's view may be on its way.
+    /// Whether an empty view is withheld, because the primary's view is still incomplete and the backup's view may be
+    /// on its way.
     pub(super) fn withholds(&self, service: &ServiceKey, primary: &View) -> bool {
         primary.is_filling() && primary.instances().is_empty() && self.first_views.contains(service)
     }

@@ -11,7 +11,7 @@ use crate::engine::policies::Contact;
 use crate::engine::promotion::Site;
 use crate::engine::session::governance::{Governance, News};
 
-/// What the servers have decided from the traffic of all clients.
+/// The ejections and limit shares that the servers have computed from the traffic of all clients.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct FleetDecisions {
     pub(crate) ejections: Vec<v1::FleetEjections>,

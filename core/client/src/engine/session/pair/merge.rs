@@ -1,4 +1,4 @@
-//! One service's instances while the primary is unreachable or still filling.
+//! One service's instances while the primary is unreachable or its view is still incomplete.
 //!
 //! A switch between clusters removes no instance by itself:
 //! 1. The backup's view leads. What it removes, under the rules of [`crate::engine::view`], is gone.
@@ -110,7 +110,7 @@ impl Merge {
         }
     }
 
-    /// For the disk. It has no version, so it is never the base of a delta.
+    /// The merged view, for the disk cache. It has no version, so it is never the base of a delta.
     pub(super) fn to_snapshot(&self) -> v1::ServiceSnapshot {
         v1::ServiceSnapshot {
             version: Some(v1::ViewVersion::default()),

@@ -2,7 +2,8 @@
 //!
 //! Callers act on the primary's session, whose redo log stays the one record of what is wanted. The backup's session
 //! copies that log ([`backup`]) and subscribes to the same services, so that its views are current when the primary
-//! becomes unreachable. While it is, or is still filling after a restart, callers see a [`merge`] of both views.
+//! becomes unreachable. While it is, or its views are still incomplete after a restart, callers see a [`merge`] of both
+//! views.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub(crate) struct Shown<'a> {
     pub(crate) refused: Option<&'a Error>,
 }
 
-/// The sessions: see the module.
+/// The client's sessions with its primary cluster and any backup cluster.
 #[derive(Debug)]
 pub(crate) struct Sessions {
     pub(crate) primary: Session,
@@ -157,7 +158,8 @@ impl Sessions {
         }
     }
 
-    /// The disk cache and the configured instances belong to the primary's view.
+    /// Subscribes to a service in both sessions. The disk cache and the configured instances belong to the primary's
+    /// view.
     pub(crate) fn follow(
         &mut self,
         now: Instant,
@@ -222,7 +224,7 @@ impl Sessions {
         })
     }
 
-    /// What the disk keeps of a service, and of which cluster.
+    /// The cluster id and the snapshot of a service, for the disk cache.
     pub(crate) fn snapshot(&self, service: &ServiceKey) -> Option<(u64, v1::ServiceSnapshot)> {
         if let Some(backup) = &self.backup
             && let Some(merge) = backup.merges.get(service)

@@ -44,7 +44,7 @@ fn removal(id: &str, reason: v1::RemovalReason) -> v1::Removal {
 }
 
 impl Bench {
-    /// Follows `web`; no cluster has responded yet.
+    /// Subscribes to `web`; no cluster has responded yet.
     fn new(configured: Vec<Instance>) -> Self {
         let settings = Settings {
             client_id: "client".to_owned(),

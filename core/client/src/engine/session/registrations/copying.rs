@@ -44,7 +44,7 @@ impl Registrations {
         entry.wanted.as_ref().map(|_| entry.owner)
     }
 
-    /// Wants for `name` what `original` wants.
+    /// Copies the desired state of the registration `name` from `original`.
     pub(crate) fn copy(&mut self, original: &Self, name: &Name) {
         let entry = original.entries.get(name);
         let wanted = entry.and_then(|entry| Some((entry.owner, entry.wanted.as_ref()?)));
