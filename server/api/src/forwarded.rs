@@ -26,7 +26,7 @@ pub const PORT: &str = "quorate-edge-port";
 /// Present if the request must not write.
 pub const READ_ONLY: &str = "quorate-edge-read-only";
 
-/// What an edge node reports about a request's client.
+/// A request's client, as the forwarding edge node describes it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Forwarded {
     pub(crate) source: Option<IpAddr>,

@@ -25,7 +25,8 @@ pub type IsLocal = fn(&http::Method, &str) -> bool;
 
 /// The server calls these methods of every front end, also of one that its settings leave off.
 pub trait FrontEnd {
-    /// Its flags of `quorate serve`. One that has a variable is also a key of the configuration file.
+    /// The flags that the front end adds to `quorate serve`. A flag with an environment variable is also a key of the
+    /// configuration file.
     fn flags(&self) -> Vec<Arg> {
         Vec::new()
     }
@@ -44,7 +45,7 @@ pub trait FrontEnd {
         true
     }
 
-    /// Its requests that need no member. An edge node forwards all others.
+    /// Selects the requests that an edge node serves itself. It forwards all others to a member.
     fn local_requests(&self) -> IsLocal {
         |_, _| false
     }
@@ -70,7 +71,7 @@ pub trait FrontEnd {
     fn stop(&mut self) {}
 }
 
-/// What a front end gets at its start, and where it adds its parts.
+/// The server as a starting front end sees it: its settings and service, and the routes and tasks to add to.
 pub struct Host<'a> {
     pub config: &'a Config,
     pub service: Service,
@@ -83,7 +84,7 @@ pub struct Host<'a> {
     pub connections: Arc<ConnectionLimit>,
     /// Resolves when this member may serve clients.
     pub may_serve: Shared<BoxFuture<'static, ()>>,
-    /// They run until the server has drained.
+    /// Background tasks, which run until the server has drained.
     pub tasks: &'a mut Tasks,
     /// The client port's frequent gRPC services, which it dispatches first.
     pub router: Router,

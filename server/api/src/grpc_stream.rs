@@ -64,7 +64,7 @@ pub fn install(response: http::Response<Body>) -> http::Response<Body> {
     install_with(response, Form::Etcd)
 }
 
-/// As [`install`], with the form of the error for an oversized request.
+/// Does the work of [`install`], and sets the form of the stream's error for an oversized request.
 pub(super) fn install_with(mut response: http::Response<Body>, form: Form) -> http::Response<Body> {
     if let Some(RealBody(body, encoder_form)) = response.extensions_mut().remove() {
         encoder_form.get_or_init(|| form);
@@ -76,7 +76,7 @@ pub(super) fn install_with(mut response: http::Response<Body>, form: Form) -> ht
 struct Encoder<S> {
     /// `None` after the end or the first error.
     messages: Option<S>,
-    /// For the trailers, until they are sent.
+    /// The status for the trailers, until they are sent.
     status: Option<Status>,
     /// Set when the body is installed.
     form: Arc<OnceLock<Form>>,

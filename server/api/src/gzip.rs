@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::request_body::{BoxError, RequestBody};
 
-/// What all open gzip requests together may inflate to.
+/// Maximum total size that all open gzip requests may inflate to.
 const TOTAL_BYTES: usize = 512 << 20;
 /// DEFLATE's highest ratio.
 const MAX_RATIO: usize = 1032;
@@ -56,7 +56,7 @@ impl GzipBudget {
 struct Reserving {
     body: RequestBody,
     budget: GzipBudget,
-    /// What has arrived of the next message's prefix.
+    /// The bytes of the next message's prefix that have arrived.
     prefix: Vec<u8>,
     /// The bytes of the current message that have not arrived.
     remaining: usize,

@@ -30,7 +30,7 @@ pub struct SocketOptions {
 #[derive(Debug)]
 pub struct Listening {
     socket: Socket,
-    /// For TCP, with port 0 resolved.
+    /// The bound TCP address, with port 0 resolved.
     pub address: Option<SocketAddr>,
     file: Option<SocketFile>,
 }
@@ -204,7 +204,8 @@ pub fn bind(
     })
 }
 
-/// A connection that broke while waiting is nothing; out of descriptors needs time to pass.
+/// Logs a failed accept and pauses, since file descriptors may have run out. Does nothing if the call was interrupted,
+/// or only that connection broke.
 pub async fn pause_after(error: &io::Error) {
     let broken = [
         io::ErrorKind::ConnectionAborted,

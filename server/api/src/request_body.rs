@@ -33,7 +33,7 @@ impl<B: Body> RequestBody<B> {
         request.map(|body| Self::Remote { body, deadline })
     }
 
-    /// For a stream of requests, which may pause for any time.
+    /// Removes the deadline, for a stream of requests, which may pause for any time.
     pub fn without_deadline(mut self) -> Self {
         if let Self::Remote { deadline, .. } = &mut self {
             *deadline = None;

@@ -34,7 +34,7 @@ pub struct Router {
     others: Routes,
     budget: Arc<Budget>,
     browsers: Arc<BrowserPolicy>,
-    /// Only on a member's client port.
+    /// The routes for requests that edge nodes forward. Set only on a member's client port.
     forwarded: Option<Arc<Destinations>>,
 }
 
@@ -98,7 +98,7 @@ impl Router {
         &self.budget
     }
 
-    /// Adds one that tonic has generated, and so is always ready.
+    /// Adds a gRPC service that tonic has generated, and so is always ready.
     pub fn add_service<S>(&mut self, service: S)
     where
         S: Service<Request<RequestBody>, Future = Answer>

@@ -7,7 +7,7 @@ use quorate_server_base::receivers::{Kind, Receiver, Receivers};
 
 use super::ServeArguments;
 
-/// Of each kind.
+/// Maximum number of receivers of each kind: webhooks and Alertmanagers.
 const MAX_RECEIVERS: usize = 8;
 const DEFAULT_REPEAT: Duration = Duration::from_secs(4 * 3600);
 

@@ -56,7 +56,7 @@ macro_rules! settings {
         }
 
         impl ServeArguments {
-            /// These settings, and those of `below` where these say nothing.
+            /// Merges two layers of settings: `below` supplies the values that are unset here.
             pub(super) fn over(self, below: Self) -> Self {
                 Self {
                     config: self.config,
@@ -249,8 +249,8 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     max_cluster_version: NonZeroU32,
 
-    /// What requests to Consul's and Nacos's APIs mean where earlier releases differed from those servers. Use the same
-    /// value on every member [default: current; legacy in a cluster that began below cluster version 6]
+    /// Behaviour of Consul's and Nacos's APIs where earlier releases differed from those servers. Use the same value on
+    /// every member [default: current; legacy in a cluster that began below cluster version 6]
     #[arg(long, env = "QUORATE_PROTOCOL_RULES", value_name = "RULES", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     protocol_rules: ProtocolRules,
@@ -314,8 +314,8 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     discovery_password_file: PathBuf,
 
-    /// What to do if all initial members have already registered under --discovery-token or --discovery. Keep the flag
-    /// on later starts, because it sets the member's role [default: exit]
+    /// Action to take if all initial members have already registered under --discovery-token or --discovery. Keep the
+    /// flag on later starts, because it sets the member's role [default: exit]
     #[arg(long, env = "QUORATE_DISCOVERY_FALLBACK", value_name = "ACTION", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     discovery_fallback: Fallback,

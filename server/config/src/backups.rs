@@ -16,7 +16,7 @@ pub struct BackupSettings {
     /// Public keys, as they were given.
     pub encrypt_to: Vec<String>,
     pub interval: Duration,
-    /// At least 1.
+    /// Number of backups to keep, at least 1.
     pub keep: usize,
     /// `None`: the log is not archived.
     pub log_interval: Option<Duration>,

@@ -13,16 +13,16 @@ use crate::ListenAddress;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FrontEndSettings {
     pub(crate) flags: Vec<Arg>,
-    /// By the name of the flag.
+    /// The given values, by flag name.
     values: BTreeMap<String, Vec<OsString>>,
 }
 
 /// A front end's own port for HTTP. It has the client port's TLS settings, threads and limit on connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrontEndPort {
-    /// Its name in the ready file and the banner.
+    /// The port's name in the ready file and the banner.
     pub name: &'static str,
-    /// Who connects to it, and the flag that sets it, for error messages.
+    /// The kind of client that connects to the port. Error messages name it together with `flag`.
     pub purpose: &'static str,
     pub flag: &'static str,
     pub addresses: Vec<ListenAddress>,
@@ -61,7 +61,7 @@ impl FrontEndSettings {
         }
     }
 
-    /// These settings, and those of `below` where these have none.
+    /// Merges two layers of settings: `below` supplies the values that are unset here.
     pub(crate) fn over(self, mut below: Self) -> Self {
         below.values.extend(self.values);
         Self {

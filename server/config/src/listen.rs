@@ -5,7 +5,7 @@ use std::str::FromStr;
 use quorate_server_base::address;
 use quorate_types::input;
 
-/// What a port accepts.
+/// Whether a port accepts plaintext, TLS or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     Plaintext,
@@ -60,7 +60,7 @@ impl ListenAddress {
         address::socket_path(&self.address)
     }
 
-    /// Its URL, with the port as it was given.
+    /// The address as a URL, with the port as it was given.
     pub fn url(&self) -> String {
         match (self.socket_path(), self.transport) {
             (_, Transport::Tls) => address::with_tls(&self.address),

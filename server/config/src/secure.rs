@@ -78,7 +78,7 @@ enum TokenSource {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SecureSettings {
-    /// By a flag or, after [`Config::make_secure`], by the data directory.
+    /// Whether secure mode is on: by a flag or, after [`Config::make_secure`], by the data directory.
     pub enabled: bool,
     pub ca: Option<CaFiles>,
     pub extra_hosts: Vec<String>,
@@ -134,12 +134,12 @@ impl SecureSettings {
         })
     }
 
-    /// Of the member's certificate.
+    /// The lifetime of the member's certificate.
     pub fn lifetime(&self) -> Duration {
         self.lifetime.unwrap_or(DEFAULT_LIFETIME)
     }
 
-    /// Of an edge node's certificate. The error is one sentence.
+    /// The lifetime of an edge node's certificate. The error is one sentence.
     pub fn edge_lifetime(&self) -> Result<Duration, String> {
         let lifetime = Some(self.lifetime.unwrap_or(DAY));
         let lifetime = lifetime.filter(|lifetime| *lifetime <= authority::MAX_EDGE_LIFETIME);

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 const CAPACITY: usize = 256;
 /// A queue with no more messages counts as idle.
 const IDLE_LENGTH: usize = 16;
-/// As between members.
+/// Timeout of a registry request, the same as between members.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Outbox {

@@ -1,4 +1,4 @@
-//! What a person who starts a server in a terminal is told.
+//! The startup banner, for a person who runs a server in a terminal.
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,7 +9,7 @@ use quorate_server_config::{Config, LogFormat, Transport};
 use crate::log_output::print_within;
 use crate::logging::queue::MAX_WAIT;
 
-/// Says where the server answers and how to try it; nothing when logs are for programs.
+/// Prints the server's addresses and commands to try. Prints nothing if the log format is JSON.
 pub(super) fn print(
     config: &Config,
     client: &[SocketAddr],

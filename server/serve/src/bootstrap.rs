@@ -1,9 +1,9 @@
-//! How a member comes to its cluster: from the flags of its first start to its identity.
+//! Bootstrap: derives a member's identity from the flags of its first start.
 //!
-//! Founders derive ids as etcd derives them, so that all come to the same ones without asking each other. Who comes
-//! later asks those that are there ([`joining`]). Founders that the flags don't name are found by DNS ([`srv`]), or by
-//! a list that another cluster keeps ([`gathering`]). With [`automatic`], the other servers' state decides between
-//! founding and joining. A join token is first exchanged for a certificate ([`enrollment`]).
+//! Initial members derive their ids as etcd does, so all get the same ones without communicating. A later member
+//! contacts the existing ones ([`joining`]). Initial members that the flags do not name are found by DNS ([`srv`]), or
+//! in a list that another cluster keeps ([`gathering`]). With [`automatic`], the other servers' state decides between
+//! bootstrapping and joining. A join token is first exchanged for a certificate ([`enrollment`]).
 
 pub(crate) mod automatic;
 pub(crate) mod enrollment;
@@ -116,7 +116,7 @@ async fn found(cluster: &InitialCluster, config: &Config) -> Result<Identity, St
     Ok(cluster.identity())
 }
 
-/// What a member is, by its flags and how it came to its cluster.
+/// The member's role: the configured one, or the discovery fallback's if the member joined an existing cluster.
 pub(crate) fn role(config: &Config, identity: &Identity) -> Role {
     let fallback = config
         .discovery
@@ -128,8 +128,7 @@ pub(crate) fn role(config: &Config, identity: &Identity) -> Role {
     role.filter(|_| is_surplus).unwrap_or(config.role)
 }
 
-/// Has a member added to the cluster it came to later, unless it is there. Without anybody to ask, somebody else does
-/// that.
+/// Asks an existing cluster to add this member, unless it already has. Does nothing if no member's address is known.
 ///
 /// # Errors
 /// One sentence.
@@ -143,7 +142,7 @@ pub(crate) async fn join(node: &Node, config: &Config, identity: &Identity) -> R
     joining::join(node, config, &members).await
 }
 
-/// Who founds a cluster decides in it.
+/// Rejects an initial member that is not a voter.
 fn refuse_idle_founder(role: Role) -> Result<(), String> {
     if role == Role::Voter {
         return Ok(());
@@ -155,7 +154,7 @@ fn refuse_idle_founder(role: Role) -> Result<(), String> {
     )
 }
 
-/// How the cluster of a member begins, if it has no log yet.
+/// Whether a member without a log bootstraps alone, bootstraps with others, or joins.
 pub(crate) fn founding(identity: &Identity) -> Founding {
     match identity.origin() {
         Origin::Alone => Founding::Alone,

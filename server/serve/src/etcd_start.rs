@@ -8,7 +8,8 @@ use quorate_server_base::address;
 use quorate_server_config::{Config, InitialClusterState, PeerUrl, Transport};
 use quorate_server_data_dir::InitialCluster;
 
-/// As [`InitialCluster::of`], with etcd's tolerance.
+/// Reads the initial cluster with [`InitialCluster::of`]. As in etcd, a member that has data ignores invalid bootstrap
+/// flags.
 ///
 /// # Errors
 /// One sentence.

@@ -16,7 +16,7 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the marks are saved while they change.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a round of comparisons means for this member.
+/// The outcome of a round of history comparisons for this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Admitted,

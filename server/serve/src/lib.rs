@@ -1,9 +1,8 @@
-//! A server from its start to its end.
+//! Runs a server, from startup to shutdown.
 //!
-//! Order of the start: addresses (nothing is touched if one is taken), data directory, state and
-//! log, client threads, the comparison with the other members' histories, the cluster to join, and last the ready
-//! file. The end goes the other way round. In a cluster, ready means that it serves; whether there is a leader is
-//! for the others to say too.
+//! Order of startup: addresses (nothing is touched if one is taken), data directory, state and log, client threads, the
+//! comparison with the other members' histories, joining the cluster, and last the ready file. Shutdown is in reverse
+//! order. A ready member serves requests, but its cluster may have no leader yet.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
@@ -45,7 +44,7 @@ use self::signals::StopSignals;
 use crate::bootstrap::{joining, restart};
 use crate::listener::Listeners;
 
-/// How long abandoned lock tickets may take to be given up at the end, and work on the disk that nobody waits for.
+/// How long shutdown waits for detached tasks, such as the release of abandoned lock waits and background disk work.
 const CHORES_WITHIN: Duration = Duration::from_secs(2);
 
 /// Sets the labels of the request metrics. A server does so at its start.

@@ -50,7 +50,7 @@ const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A server that answers.
+/// A running server.
 pub(super) struct Server {
     pub(super) member: Member,
     auth: Auth,
@@ -61,10 +61,10 @@ pub(super) struct Server {
     health: HealthReporter,
     threads: ClientThreads,
     front_ends: Vec<Box<dyn FrontEnd>>,
-    /// Of the sockets that front ends serve themselves.
+    /// The addresses of the sockets that front ends serve themselves.
     addresses: Vec<(&'static str, Vec<SocketAddr>)>,
     accepting: listener::Accepting,
-    /// Watching over time: leases, history, and the registry's sessions.
+    /// The background tasks that maintain leases, history, and the registry's sessions.
     keepers: Tasks,
     stopping: CancellationToken,
 }
@@ -364,8 +364,7 @@ impl Server {
         })
     }
 
-    /// Comes to the cluster it is to join, and says that it answers, to programs and to people. Returns only if that
-    /// fails.
+    /// Joins the cluster if necessary, and announces that the server is ready. Returns only on failure.
     pub(super) async fn open(
         &self,
         config: &Config,
@@ -432,7 +431,7 @@ impl Server {
         std::future::pending().await
     }
 
-    /// Returns when it is to drain and end: at a signal, or when it is a member no longer.
+    /// Returns when the server must drain and stop: at a signal, or when it is no longer a member.
     pub(super) async fn until_end(
         &self,
         mut signals: StopSignals,
@@ -467,7 +466,7 @@ impl Server {
         }
     }
 
-    /// Ends in order: the leadership first, then newcomers, then who waits, then who is being answered, then the log.
+    /// Shuts down in order: leadership, new connections, waiting requests, requests in flight, and last the log.
     pub(super) async fn drain(mut self, drain_timeout: Duration) -> Result<(), Failure> {
         self.member.draining().cancel();
         set_health(&self.health, ServingStatus::NotServing).await;

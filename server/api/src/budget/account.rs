@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use super::share::Share;
 use super::{Budget, Gate, StreamKind};
 
-/// What a connection may buffer outside the server's total, so that small responses touch no shared counter.
+/// Bytes that a connection may buffer outside the server's total, so that small responses touch no shared counter.
 const ALLOWANCE: usize = 16 << 10;
 /// A read up to this size does not queue behind large ones, unless its connection has a backlog.
 const SMALL_READ: usize = 256 << 10;
@@ -36,7 +36,7 @@ pub struct Account {
     pub source: OnceLock<IpAddr>,
     /// The connection in its thread's scheduler, which knows its sender.
     pub client: OnceLock<quorate_scheduler::Client>,
-    /// That of its sender at the time when it first needed room in a pool.
+    /// The share of the sender that the connection had when it first needed room in a pool.
     share: OnceLock<Arc<Share>>,
     /// Set before the first request, if the connection uses TLS.
     pub tls: OnceLock<quorate_server_node::tls::Session>,

@@ -24,7 +24,7 @@ pub struct Scope {
     account: Option<Arc<Account>>,
     /// Room that was taken for the bytes that come next.
     holds: Vec<Hold>,
-    /// If an edge node has forwarded the request.
+    /// The client as an edge node describes it, if one has forwarded the request.
     forwarded: Option<Forwarded>,
 }
 
@@ -37,7 +37,7 @@ impl Scope {
         }
     }
 
-    /// For a task that goes on with the current request.
+    /// A scope for a task that continues the current request.
     pub(crate) fn inherit() -> Self {
         Self {
             forwarded: Self::forwarded(),

@@ -13,16 +13,16 @@ use tokio::sync::Mutex;
 pub(super) struct Share {
     is_root: bool,
     pub(super) reserved: AtomicUsize,
-    /// Beyond each connection's allowance.
+    /// Bytes buffered beyond each connection's allowance.
     pub(super) buffered: AtomicUsize,
     /// Only the holder of one of these waits in the server's queue, so senders take turns there.
     pub(super) read_queue: Mutex<()>,
-    /// By `StreamKind`.
+    /// The queues of the sender's streams, indexed by `StreamKind`.
     pub(super) stream_queues: [Mutex<()>; 2],
 }
 
 impl Share {
-    /// Whether it may buffer more, in a pool with this `total`.
+    /// Whether the sender may buffer more, in a pool with this `total`.
     pub(super) fn may_buffer(&self, total: usize, limit: usize) -> bool {
         self.usage(total, &self.buffered).admits(1, limit)
     }

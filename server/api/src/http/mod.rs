@@ -70,7 +70,7 @@ pub fn wants_websocket(headers: &HeaderMap) -> bool {
     upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
-/// A path nobody has, answered in the language of who asks.
+/// Responds to an unknown path: `Unimplemented` for gRPC, and otherwise a 404 with a hint.
 pub async fn nothing_here(request: Request) -> Response {
     if is_grpc(request.headers()) {
         return Status::unimplemented("").into_http();

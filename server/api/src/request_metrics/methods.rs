@@ -20,11 +20,11 @@ const CALLS: [&str; 6] = [
 /// The requests that one front end serves.
 #[derive(Clone, Copy, Default)]
 pub struct Methods {
-    /// Its RPCs. They are searched in order, so the frequent ones come first.
+    /// The gRPC methods. They are searched in order, so the frequent ones come first.
     pub rpcs: &'static [&'static str],
-    /// Those of them that are timed until their stream ends, each with its `grpc_type`.
+    /// The RPCs that are timed until their stream ends, each with its `grpc_type`.
     pub streams: &'static [(&'static str, &'static str)],
-    /// Its HTTP routes. The first match counts; `?NAME` matches only a request with that query parameter.
+    /// The HTTP routes. The first match counts; `?NAME` matches only a request with that query parameter.
     pub routes: &'static [&'static str],
     /// The RPC that it transcodes the requests for a path into.
     pub transcoded: Option<fn(&str) -> Option<&'static str>>,
@@ -65,10 +65,10 @@ pub fn rpc_type(rpc: &str) -> &'static str {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Api {
     Grpc,
-    /// As one of many in a message of the SDKs' `Calls` stream.
+    /// One of the calls batched in a message of the SDKs' `Calls` stream.
     Calls,
     Http,
-    /// As JSON, through etcd's gateway.
+    /// A JSON request to etcd's gateway.
     Gateway,
 }
 
@@ -93,11 +93,11 @@ impl Api {
     }
 }
 
-/// What a request asks for.
+/// The RPC or HTTP route of a request, and the API that it arrived through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Method {
     pub api: Api,
-    /// Into the API's methods. Their count stands for all others.
+    /// Position in the API's list of methods. The list's length stands for any unlisted method.
     pub(super) index: u16,
 }
 

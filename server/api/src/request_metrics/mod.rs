@@ -26,7 +26,7 @@ pub use self::methods::{Api, Method, Methods, label, rpc_type};
 /// nginx's status for a request that its client abandoned.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
-/// One for each client thread.
+/// The tables of counters, one for each client thread.
 static TABLES: Mutex<Vec<Arc<Table>>> = Mutex::new(Vec::new());
 
 thread_local! {
@@ -34,7 +34,7 @@ thread_local! {
 }
 
 struct Table {
-    /// By API and method.
+    /// The counters, indexed by API and method.
     rows: [Box<[Row]>; Api::ALL.len()],
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
@@ -252,7 +252,7 @@ pub fn durations() -> impl Iterator<Item = (Method, Cow<'static, str>, Distribut
 #[derive(Default)]
 pub struct RpcCounts {
     pub started: u64,
-    /// By code. `OK` is always there, so that queries can subtract from `started`.
+    /// Finished calls by status code. `OK` is always there, so that queries can subtract from `started`.
     pub handled: BTreeMap<Cow<'static, str>, u64>,
     pub durations: Distribution,
 }

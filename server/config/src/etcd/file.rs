@@ -164,7 +164,7 @@ fn text_of(value: &Node) -> Option<String> {
     }
 }
 
-/// As [`Kind::decode`], for a value that must have the flag's type in YAML.
+/// Decodes a YAML value like [`Kind::decode`]. `None` also if its YAML type does not match the flag's.
 fn decode(kind: Kind, value: &Node, text: &str) -> Option<String> {
     let plain = match value {
         Node::Plain(plain) => plain.as_str(),

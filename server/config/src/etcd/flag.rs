@@ -11,7 +11,7 @@ use crate::ServeArguments;
 pub struct Flag {
     pub name: &'static str,
     pub(super) kind: Kind,
-    /// As it would be typed.
+    /// The default value, as it would be typed on the command line.
     pub default: &'static str,
     pub meaning: Meaning,
     /// Earlier releases, which had no TLS, took any value. So without TLS a wrong one is only a warning.
@@ -58,7 +58,7 @@ pub(super) struct Given {
     pub(super) flag: &'static Flag,
     /// The flag, variable or key, as the user wrote it.
     pub(super) source: String,
-    /// As the user wrote it.
+    /// The value, as the user wrote it.
     pub(super) text: String,
     /// `None` if etcd rejects the text.
     pub(super) decoded: Option<String>,
@@ -121,7 +121,7 @@ impl Kind {
         is_valid.then(|| text.to_owned())
     }
 
-    /// What etcd accepts, for a warning.
+    /// Describes the values that etcd accepts, for a warning.
     pub(super) fn expected(self) -> String {
         match self {
             Self::Text | Self::Obsolete => "a string",

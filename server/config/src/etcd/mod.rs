@@ -28,7 +28,7 @@ pub use self::help::help;
 pub use self::options::{EtcdOptions, LogRotation, LogTarget};
 use self::settings::EtcdSettings;
 
-/// What a command line asks for.
+/// The action that an etcd command line requests.
 #[derive(Debug)]
 pub enum EtcdRequest {
     Serve(Box<EtcdSettings>),

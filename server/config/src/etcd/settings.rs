@@ -17,16 +17,16 @@ use crate::{
     WATCH_PROGRESS_INTERVALS, fixed,
 };
 
-/// What an etcd would have been started with.
+/// etcd's settings, translated into those of `quorate serve`.
 #[derive(Debug)]
 pub struct EtcdSettings {
     pub arguments: ServeArguments,
-    /// Each is a sentence.
+    /// Warnings about the given values, one sentence each.
     pub warnings: Vec<String>,
 }
 
 impl EtcdSettings {
-    /// Of several values for one flag, the last counts.
+    /// Builds the settings from the given values and etcd's defaults. If a flag is repeated, the last value wins.
     pub(super) fn of(
         given: &[Given],
         from_file: bool,
@@ -189,7 +189,7 @@ fn add_http_addresses(to: &mut ServeArguments) {
     }
 }
 
-/// etcd has no bounds for these.
+/// Clamps the settings that have bounds here and none in etcd.
 fn clamp(to: &mut ServeArguments) {
     fn within<T: Copy + Ord + std::fmt::Debug>(
         value: &mut T,

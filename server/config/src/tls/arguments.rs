@@ -16,7 +16,7 @@ macro_rules! settings {
         }
 
         impl TlsArguments {
-            /// These settings, and those of `below` where these have none.
+            /// Merges two layers of settings: `below` supplies the values that are unset here.
             pub(crate) fn over(self, below: Self) -> Self {
                 Self { $($name: self.$name.or(below.$name),)* }
             }

@@ -14,7 +14,7 @@ use super::{Config, ListenAddress, PeerUrl, Transport};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// Also for metrics.
+    /// The client port's settings, which the metrics addresses also use.
     pub client: PortTls,
     pub peer: PortTls,
     pub min_version: TlsVersion,
@@ -177,12 +177,12 @@ impl Config {
             && [self.client_transport(), self.peer_transport()] == [Transport::Plaintext; 2]
     }
 
-    /// What the peer addresses accept, taken together.
+    /// Whether the peer addresses, taken together, accept plaintext, TLS or both.
     pub fn peer_transport(&self) -> Transport {
         Transport::of_all(&self.listen_peer)
     }
 
-    /// What the client addresses accept, taken together.
+    /// Whether the client addresses, taken together, accept plaintext, TLS or both.
     pub fn client_transport(&self) -> Transport {
         Transport::of_all(&self.listen_client)
     }

@@ -25,9 +25,9 @@ pub enum TlsVersion {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CipherSuite {
     Tls12(rustls::CipherSuite),
-    /// Those of TLS 1.3 are always on.
+    /// A TLS 1.3 suite. These are always enabled.
     Tls13,
-    /// One that etcd accepts, with CBC, RC4 or without forward secrecy.
+    /// A suite that etcd accepts, but that uses CBC or RC4, or lacks forward secrecy.
     Obsolete(String),
 }
 

@@ -63,7 +63,8 @@ impl Relayed {
         Response::from_parts(head, tonic::body::Body::new(body))
     }
 
-    /// gRPC has trailers for it. In HTTP, only an aborted response shows that it is incomplete.
+    /// Ends the body with an error, which gRPC sends in trailers. In HTTP, only an aborted response shows
+    /// that it is incomplete.
     fn fail(&mut self, error: ServiceError) -> Result<Frame<Bytes>, Status> {
         self.body = None;
         let (status, mut trailers) = (Status::from(error), HeaderMap::new());

@@ -29,29 +29,29 @@ use super::sharing::Channel;
 
 pub(super) const LISTEN: &str = "/quorate.v1.Configs/ListenConfig";
 const RPCS: [&str; 2] = [LISTEN, "/quorate.v1.Configs/ReadConfig"];
-/// Users share them.
+/// Maximum number of followers, shared among all users.
 const MAX_FOLLOWERS: usize = 1_000;
 /// A copy stays for so long after its last reader, which may be restarting.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A longer first request is forwarded without being read.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// Of a gRPC message.
+/// Length of a gRPC message's prefix: a compression flag and a length.
 const PREFIX_BYTES: usize = 5;
 
 type Interests = HashMap<Name, Weak<Interest>>;
 
-/// With their number by user.
+/// The followed documents, and the number of followers of each user.
 #[derive(Default)]
 pub(super) struct Followers(Mutex<(Interests, Tally<String>)>);
 
-/// Its follower has one reference, and so does each open stream.
+/// A user's interest in a document. The follower holds one reference, and so does each open stream.
 struct Interest {
-    /// With the time of that request.
+    /// The channel with the credentials of the latest request, and the time of that request.
     latest: Mutex<(Channel, Instant)>,
 }
 
-/// Whether it is a request for what a program gets of a document.
+/// Whether a request reads a document's content, as a program does.
 pub(crate) fn is_read(head: &Parts) -> bool {
     RPCS.contains(&head.uri.path()) || http_name(head).is_some()
 }

@@ -138,7 +138,7 @@ impl Forwarder {
         Ok(())
     }
 
-    /// Whether it has had time to move to another member, and has found none.
+    /// Whether the edge node has had time to move to another member, and has found none.
     pub(crate) async fn is_cut_off(&self) -> bool {
         self.link.await_connection().await.is_err()
     }

@@ -20,7 +20,7 @@ use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
-/// A member that hangs is noticed after their sum.
+/// A member that hangs is noticed after this ping interval plus the ping's timeout.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// These bound what is buffered for a client that does not read. h2 takes a lower ratio for a flood of small messages.
@@ -32,14 +32,14 @@ const MAX_IDLE: usize = 256;
 
 pub(super) struct Pool {
     tls: watch::Receiver<Outgoing>,
-    /// By the number of the client's connection.
+    /// The connections in use, keyed by the number of the client's connection.
     leased: Mutex<HashMap<usize, Weak<Lease>>>,
     idle: Mutex<Vec<(Instant, Connection)>>,
 }
 
 struct Connection {
     url: String,
-    /// It runs the connection's task.
+    /// The thread that runs the connection's task.
     thread: ThreadId,
     sender: SendRequest<Body>,
     closed: CancellationToken,
@@ -115,7 +115,7 @@ impl Pool {
         })
     }
 
-    /// Not a tonic channel, which would replace the client's host and user agent, and has no HTTP/1.
+    /// Opens a socket to a member. A tonic channel would replace the client's host and user agent, and has no HTTP/1.
     async fn socket(&self, url: &str) -> Result<TokioIo<Revocable<Stream>>, ServiceError> {
         let tls = self.tls.borrow().clone();
         let opened = tokio::time::timeout(CONNECT_WITHIN, Box::pin(connect(url, tls))).await;
@@ -135,7 +135,7 @@ impl Lease {
         Ok(self.connection().await?.sender.clone())
     }
 
-    /// Is cancelled when the member closes the connection or hangs.
+    /// Returns a token that is cancelled when the member closes the connection or hangs.
     pub(super) async fn closed(&self) -> Result<CancellationToken, ServiceError> {
         Ok(self.connection().await?.closed.clone())
     }

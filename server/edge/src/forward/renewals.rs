@@ -17,7 +17,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::sharing::{Channel, Hub, closed};
 
-/// Of one client stream.
+/// Maximum number of renewals in flight for one client stream.
 const MAX_IN_FLIGHT: usize = 256;
 /// Without a response for this long, the edge node looks for another upstream. An ordinary election is shorter.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -28,7 +28,7 @@ use tower::Service;
 use super::{Forwarder, KEEP_ALIVE, WATCH, renewals, watch};
 use crate::node::connection::Connection;
 
-/// All that a member's response depends on.
+/// The request headers that a member's response depends on.
 const HEADERS: [&str; 4] = ["token", "authorization", "hasleader", "quorate-progress"];
 /// Hubs share connections, below any usual `--max-streams-per-connection`.
 const HUBS_PER_CONNECTION: usize = 16;
@@ -41,7 +41,7 @@ type Sender = [Option<HeaderValue>; 4];
 pub(super) struct Channel {
     pub(super) forwarder: Arc<Forwarder>,
     sender: Sender,
-    /// Whose connection it uses.
+    /// The client number under which the channel leases a connection from the pool.
     client: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Has the members know the clients that have certificates.
+//! Authenticates an edge node's clients to the members by their certificates.
 
 use http::{HeaderMap, HeaderValue};
 use quorate_server_api::{Scope, caller};

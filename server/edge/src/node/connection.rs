@@ -18,9 +18,10 @@ use tonic::{Code, Request, Status, Streaming};
 
 use crate::outbox::Outbox;
 
-/// For the connection, the login and the first message together.
+/// Timeout for the connection, the login and the first message together.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// A member that hangs is left after their sum, well before its replicas would expire the edge node's instances.
+/// A member that hangs is abandoned after this ping interval plus the ping's timeout, well before its replicas
+/// would expire the edge node's instances.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -33,10 +34,10 @@ pub struct Login {
 
 /// An open stream.
 pub(crate) struct Connection {
-    /// Of the member's client port.
+    /// The URL of the member's client port.
     pub(crate) url: String,
     pub(crate) channel: Channel,
-    /// The first that the member has sent.
+    /// The first status that the member has sent.
     pub(crate) status: UpstreamStatus,
     pub(crate) outbox: Outbox,
 }

@@ -23,7 +23,7 @@ use super::link::Link;
 const HEAD_START: Duration = Duration::from_millis(250);
 /// The members that a round tries first.
 const MAX_CANDIDATES: usize = 8;
-/// In a hello, which must stay below the largest message.
+/// Maximum total size of the tickets in a hello, which must stay below the message size limit.
 const MAX_TICKET_BYTES: usize = 6 << 20;
 
 pub(super) struct Dialer {
@@ -34,7 +34,7 @@ pub(super) struct Dialer {
     pub(super) node: EdgeNode,
 }
 
-/// What the edge node knows of its cluster; the default before its first connection.
+/// The cluster's last known status and catalog version; the default before the first connection.
 #[derive(Default)]
 pub(super) struct Known {
     pub(super) status: UpstreamStatus,

@@ -13,23 +13,24 @@ use tokio::sync::watch;
 const MAX_MEMBER_URLS: usize = 32;
 const MAX_STANDBYS: usize = 16;
 
-/// The operator's part: `--join`, or the join token.
+/// The addresses that the operator has given, in `--join` or in the join token.
 #[derive(Clone, Default)]
 pub struct Seeds {
     pub urls: Vec<String>,
-    /// Of the token's CA.
+    /// The pin of the CA in the join token.
     pub pin: Option<Vec<u8>>,
 }
 
-/// The members' part, which `--state-file` stores.
+/// The cluster's identity and addresses as learned from its members. `--state-file` stores them.
 #[derive(Clone, Default, PartialEq)]
 pub struct Learned {
-    /// With the highest epoch so far.
+    /// The cluster's identity, with the highest epoch so far.
     pub cluster: ClusterIdentity,
-    /// Of the last *rival*: a cluster that was seen as a primary while this one worked. It may be a clone or a drill.
+    /// The epoch of the last *rival*: a cluster that was seen as a primary while this one worked. It may be a clone
+    /// or a drill.
     pub rival_epoch: u64,
     pub members: Vec<String>,
-    /// The URLs of each.
+    /// The URLs of each standby cluster.
     pub standbys: Vec<Vec<String>>,
 }
 
@@ -89,7 +90,7 @@ impl Directory {
         self.seeds.lock().urls.clone()
     }
 
-    /// Those of a server's advertised URLs that can lead to it from this host. The edge node has got them from `via`.
+    /// Filters a server's advertised URLs, received from `via`, down to those that can reach it from this host.
     pub(super) fn dialable(&self, advertised: &[String], via: &str) -> Vec<String> {
         // Credentials that were meant for TLS are never sent without it.
         let needs_tls = self

@@ -25,14 +25,14 @@ use super::replica::Replica;
 
 const MIN_RETRY: Duration = Duration::from_millis(100);
 const MAX_RETRY: Duration = Duration::from_secs(2);
-/// Between two warnings that no member is reached.
+/// Interval between two warnings that no member is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// A member that is cut off has taken three election timeouts to notice, so leases have little time left.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(250);
-/// Between two searches for a member with a leader.
+/// Minimum interval between two searches for a member with a leader.
 const MIN_SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(4);
-/// On average, between two tries to return to the preferred member.
+/// Average interval between attempts to return to the preferred member.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(300);
 /// The upstream's requests about governance that are handled at a time. Further ones fail.
 const MAX_IN_FLIGHT: usize = 256;

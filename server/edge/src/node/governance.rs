@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use super::connection::Connection;
 use crate::MAX_SUBSCRIBERS;
 
-/// Of the reports that wait for the upstream. Users share it.
+/// Maximum total size of the reports that wait for the upstream, shared among all users.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 /// A larger report is dropped: the upstream would end the stream.
 const MAX_REPORT_BYTES: usize = 4 << 20;
@@ -42,9 +42,9 @@ pub(super) struct Reports {
 
 #[derive(Default)]
 struct Queue {
-    /// With their arrival and their size.
+    /// The queued reports, each with its arrival time and size.
     reports: VecDeque<(Instant, usize, EdgeClientReport)>,
-    /// By user.
+    /// The size of the queued reports, by user.
     bytes: Tally<String>,
 }
 

@@ -1,4 +1,5 @@
-//! What an edge node's parts share of its connection: the current stream, and the tickets of its clients' users.
+//! The connection state that an edge node's parts share: the current stream, and the tickets of its clients'
+//! users.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,13 +20,14 @@ use super::connection::Connection;
 
 /// How long a client's request waits while the edge node moves to another member.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A password may wait for its turn.
+/// Timeout for identifying a client. A password check may have to queue.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So that a flood of wrong credentials leaves the upstream room for the registry's requests.
+/// Limits concurrent checks of credentials, so that a flood of wrong ones leaves the upstream room for the
+/// registry's requests.
 pub(super) const MAX_IDENTIFYING: usize = 64;
 
-/// The newest count, at the edge node and at its upstream.
+/// Maximum number of tickets per user, at the edge node and at its upstream. The newest are kept.
 pub(crate) const MAX_TICKETS_PER_USER: usize = 16;
 
 pub(crate) struct Link {
@@ -38,7 +40,7 @@ pub(crate) struct Link {
     pub(super) identifying: Semaphore,
     /// Signals that the upstream does not respond to lease renewals.
     pub(crate) stalled: Notify,
-    /// By user, the oldest first.
+    /// Each user's tickets, oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
 }
 
@@ -47,7 +49,7 @@ impl Link {
         self.current.borrow().clone()
     }
 
-    /// Each user's newest first.
+    /// The tickets of all users, each user's newest first.
     pub(super) fn tickets(&self) -> Vec<String> {
         let all = self.tickets.lock();
         let of_age = |age| {

@@ -1,4 +1,4 @@
-//! An edge node's side.
+//! An edge node's side of the stream to its upstream member.
 //!
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
 //! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it;
@@ -60,9 +60,9 @@ pub struct Options {
     pub tls: watch::Receiver<Outgoing>,
     pub probe_tls: quorate_tls::Connector,
     pub login: Option<Login>,
-    /// Without its id.
+    /// The edge node's description, without its id.
     pub node: v1::EdgeNode,
-    /// Without the ids.
+    /// The registry's options, without the ids.
     pub registry: RegistryOptions,
 }
 
@@ -72,7 +72,7 @@ pub struct EdgeNode {
     pub edge: Edge,
     pub registry: Registry,
     pub auth: Auth,
-    /// Its own user, if it has one.
+    /// The edge node's own user, if it has one.
     pub user: Option<String>,
     pub(crate) directory: Arc<Directory>,
     pub(crate) link: Arc<Link>,
@@ -82,7 +82,7 @@ pub struct EdgeNode {
 }
 
 impl EdgeNode {
-    /// Returns when it can serve. It waits for as long as no member responds.
+    /// Joins the cluster, and returns when the edge node can serve. Waits for as long as no member responds.
     ///
     /// # Errors
     /// The members reject it.
@@ -195,7 +195,7 @@ impl EdgeNode {
         });
     }
 
-    /// Resolves when it cannot go on.
+    /// Resolves when the edge node cannot go on.
     pub async fn failure(&mut self) -> Failure {
         match self.tasks.join_next().await {
             Some(Ok(Err(failure))) => failure,

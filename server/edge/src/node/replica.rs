@@ -24,11 +24,12 @@ pub(super) struct Replica {
     pub(super) feed: AuthFeed,
     pub(super) catalog: watch::Sender<Catalog>,
     pub(super) status: watch::Sender<UpstreamStatus>,
-    /// Of the cluster's catalog. The copy counts its own versions.
+    /// The version of the cluster's catalog that was copied. The local copy numbers its versions
+    /// separately.
     pub(super) catalog_version: u64,
     /// The pages of a change that has not arrived in full.
     pub(super) pending: BTreeMap<String, Option<Vec<u8>>>,
-    /// By member: its last state, and the task of its replicator.
+    /// Each member's last state and replicator task, by member id.
     pub(super) members: HashMap<u64, (u64, AbortOnDropHandle<()>)>,
 }
 

@@ -20,10 +20,11 @@ use tonic::transport::Channel;
 use super::directory::{Directory, Findings, distinct};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Between rounds while the edge node has no primary with a leader.
+/// Minimum interval between rounds while the edge node has no primary with a leader.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
-/// On average, while it has one: a promotion does not stop the old primary.
+/// Average interval between rounds while the primary has a leader. Rounds continue because a promotion does not stop
+/// the old primary.
 const QUIET_INTERVAL: Duration = Duration::from_secs(30);
 /// An edge node notices a lost upstream within this time.
 const CONFIRMATION: Duration = Duration::from_secs(5);

@@ -9,7 +9,8 @@ use quorate_server_node::agent::{self, ConnectedAgents};
 use super::Inner;
 use super::stream::Connection;
 
-/// In flight at all edge nodes of a member. Each may occupy one of another member's 4,096 requests.
+/// Maximum number of probes in flight at all edge nodes of a member. Each may occupy one of another
+/// member's 4,096 requests.
 pub(super) const MAX_PROBES: usize = 1_024;
 
 impl ConnectedAgents for Inner {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::stream::Connection;
 
-/// By the edge node's id, the oldest first. An edge node has two for a moment if it tries two addresses of this member, or
-/// if its former connection has broken unnoticed. Either may be the one that stays.
+/// The open streams by edge node id, oldest first. An edge node has two for a moment if it tries two addresses of this
+/// member, or if its former connection has broken unnoticed. Either may be the one that stays.
 #[derive(Default)]
 pub(super) struct Connections(HashMap<u64, Vec<Arc<Connection>>>);
 

@@ -30,7 +30,7 @@ use crate::MAX_SUBSCRIBERS;
 
 /// For one edge node: the shares that wait to be sent, and the ended sessions that wait for their next shares.
 const MAX_SESSIONS: usize = 100_000;
-/// Of an edge node's census. It lists 200 clients at most.
+/// Maximum size of an edge node's census. It lists 200 clients at most.
 const MAX_CENSUS_BYTES: usize = 1 << 20;
 
 /// The state of one connection.
@@ -42,7 +42,7 @@ pub(super) struct Governed {
     subscribers: Mutex<Option<(Vec<TrafficSubscribers>, Held)>>,
 }
 
-/// A newer one replaces an unsent one, so a slow edge node delays nobody.
+/// The decisions that wait to be sent. A newer one replaces an unsent one, so a slow edge node delays nobody.
 #[derive(Default)]
 struct Decisions {
     ejections: HashMap<ServiceKey, FleetEjections>,

@@ -39,14 +39,14 @@ use self::relay::Replicators;
 use self::shares::{Pool, Queues};
 use self::stream::Connection;
 
-/// Of an edge node. The registry's requests are about 1 MiB at most.
+/// Maximum size of a message from an edge node. The registry's requests are about 1 MiB at most.
 const MAX_MESSAGE_BYTES: usize = 8 << 20;
-/// Of all edge nodes' requests in flight and unsent responses.
+/// Maximum total size of all edge nodes' requests in flight and unsent responses.
 const MAX_BUFFERED_BYTES: usize = 512 << 20;
-/// Of all edge nodes' lists of subscribers.
+/// Maximum total size of all edge nodes' lists of subscribers.
 const MAX_SUBSCRIBER_BYTES: usize = 128 << 20;
 
-/// Cheap to clone.
+/// A member's service for edge nodes; cheap to clone.
 #[derive(Clone)]
 pub struct Upstream(Arc<Inner>);
 
@@ -55,7 +55,7 @@ struct Inner {
     registry: Registry,
     auth: Auth,
     connections: Mutex<Connections>,
-    /// One connection can carry many.
+    /// The limit on edge nodes' streams. One connection can carry many.
     streams: Pool,
     buffered: Pool,
     subscribers: Pool,

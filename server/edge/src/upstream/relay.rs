@@ -25,7 +25,7 @@ use super::stream::Connection;
 const MAX_EDGES: usize = 20_000;
 /// A data node forgets an edge node that has sent no request for so long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Below the edge node's own timeout.
+/// Timeout of a request that is relayed to another member. It is below the edge node's own timeout.
 const PEER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// This data node's replicator toward each edge node that has sent it a request lately.

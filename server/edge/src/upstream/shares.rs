@@ -14,7 +14,7 @@ const MAX_RELAYED: usize = 64;
 
 pub(super) type Credential = Arc<str>;
 
-/// Something bounded, which is shared by [`quorate_share::Usage::admits`].
+/// A limited resource, which is shared by [`quorate_share::Usage::admits`].
 pub(super) struct Pool {
     limit: usize,
     held: Arc<Mutex<Tally<Credential>>>,

@@ -43,9 +43,9 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Requests of one edge node that are handled at a time. Further ones fail.
 const MAX_IN_FLIGHT: usize = 512;
-/// Of one edge node's requests in flight and unsent responses. Further ones fail.
+/// Maximum total size of one edge node's requests in flight and unsent responses. Further ones fail.
 const MAX_BUFFERED_BYTES: usize = 128 << 20;
-/// Between two looks for a new challenge.
+/// Interval between checks for a new challenge.
 const CHALLENGE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ADDRESSES: usize = 8;
 const MAX_TEXT: usize = 300;
@@ -60,7 +60,7 @@ pub(super) struct Connection {
     pub(super) governed: Governed,
     pub(super) forwarding_key: String,
     pub(super) credential: Credential,
-    /// Of its first request to the registry.
+    /// The epoch in the edge node's first request to the registry.
     pub(super) epoch: OnceLock<u64>,
     outlook: AttachedOutlook,
     buffered: Pool,
@@ -400,7 +400,7 @@ impl Listed {
     }
 }
 
-/// What an edge node says of itself, within bounds.
+/// The edge node's description from its hello, with texts made printable and limited in length.
 fn description(hello: &EdgeHello) -> EdgeNode {
     let given = hello.node.clone().unwrap_or_default();
     let addresses = given.addresses.iter().take(MAX_ADDRESSES);

@@ -15,8 +15,8 @@ use crate::node::link::MAX_TICKETS_PER_USER;
 pub(super) struct Users {
     auth: Auth,
     own: Identity,
-    /// By name, the oldest first: one certificate or session may end before another. Only valid ones are added, and
-    /// [`check`](Self::check) removes the others.
+    /// The proven identities by user name, oldest first: one certificate or session may end before another. Only valid
+    /// ones are added, and [`check`](Self::check) removes the others.
     proven: RwLock<HashMap<String, Vec<Identity>>>,
     pub(super) attached: AttachedEdge,
 }
@@ -48,7 +48,8 @@ impl Users {
         known.push(identity);
     }
 
-    /// Fails unless the edge node may still be one. Call it after each change of rights. True if a user has no proof left.
+    /// Drops invalid identities, and returns whether a user lost its last one. Fails if the edge node's own user may no
+    /// longer act as an edge node. Call it after each change of rights.
     pub(super) fn check(&self) -> Result<bool, AuthError> {
         let mut proven = self.proven.write();
         let before = proven.len();

@@ -29,9 +29,9 @@ use self::node::Node;
 use self::service::ConsulService;
 use self::settings::ConsulArguments;
 
-/// In the ready file and the banner.
+/// The port's name in the ready file and the banner.
 const PORT: &str = "consul";
-/// The changes that wait for a quorum.
+/// The directory of the changes that wait for a quorum.
 const PENDING_DIRECTORY: &str = "consul-pending";
 
 /// Consul's HTTP API.

@@ -57,7 +57,7 @@ impl Node {
 #[serde(default)]
 pub(crate) struct External {
     pub(crate) indexes: Indexes,
-    /// By ID.
+    /// The reported checks, by ID.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) checks: BTreeMap<String, ReportedCheck>,
 }
@@ -79,7 +79,7 @@ impl Indexes {
     }
 }
 
-/// As in Consul, no server runs it: its definition is for a monitor of the user's.
+/// A check whose status a client reports. As in Consul, no server runs it: its definition is for an external monitor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ReportedCheck {

@@ -135,10 +135,10 @@ pub(crate) struct Given {
     /// The service's name, if it is too long for the stored one to spell.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) name: Option<String>,
-    /// If it is a URL, of which the instance has only the host.
+    /// The given address, if it is a URL, of which the instance has only the host.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) address: Option<String>,
-    /// In Consul's unit, if one is too large for an instance.
+    /// The weights in Consul's unit, if one is too large for an instance.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) weights: Option<[u16; 2]>,
     #[serde(skip_serializing_if = "is_default")]
@@ -148,7 +148,7 @@ pub(crate) struct Given {
     pub(crate) has_no_address: bool,
 }
 
-/// On disk and in responses. The aliases are for requests.
+/// An entry of `TaggedAddresses`, on disk and in responses. The aliases are for requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct TaggedAddress {
@@ -158,7 +158,7 @@ pub(crate) struct TaggedAddress {
     port: u16,
 }
 
-/// As [`TaggedAddress`].
+/// A region and a zone, on disk and in responses. The aliases are for requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Locality {
@@ -168,7 +168,7 @@ pub(crate) struct Locality {
     zone: String,
 }
 
-/// On disk.
+/// A check of a registration, as stored on disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Check {
     pub(crate) id: String,
@@ -185,11 +185,11 @@ pub(crate) struct Check {
     pub(crate) details: CheckDetails,
 }
 
-/// On disk.
+/// The further settings of a check, as stored on disk.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CheckDetails {
-    /// Of a TTL check, unless that is the only check, and its instance can have that TTL.
+    /// The TTL of a TTL check. Unset if that is the only check and the instance's own TTL can express it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ttl_ms: u32,
     /// The failures in a row that make a probe warning, if they are fewer than make it critical.

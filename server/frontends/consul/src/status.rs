@@ -22,7 +22,8 @@ pub(crate) struct CheckState {
     pub(crate) output: String,
 }
 
-/// By check ID. A check without a state has had no result yet, and is critical.
+/// The states of a registration's checks, by check ID. A check without a state has had no result yet, and is
+/// critical.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct States(pub(crate) BTreeMap<String, CheckState>);
 

@@ -16,7 +16,7 @@ use quorate_server_service::Service;
 use tonic::Streaming;
 use tonic::codec::CompressionEncoding;
 
-/// Strangers may send logins, which then wait in a queue.
+/// Maximum size of an authentication request. It is small because unauthenticated logins wait in a queue.
 const MAX_AUTH_MESSAGE: usize = 16 << 10;
 
 struct Grpc(Service);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::directory::Directory;
 use crate::invalid;
 
-/// Eureka sends 250.
+/// Maximum number of entries in a peer's batch. Eureka sends 250.
 const MAX_BATCH: usize = 1_000;
 
 pub(crate) enum Change {

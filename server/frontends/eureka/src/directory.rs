@@ -22,7 +22,8 @@ const PAUSE_FACTOR: u32 = 10;
 pub(crate) const DELTA_RETENTION: Duration = Duration::from_secs(180);
 /// How long a snapshot's responses are kept, so that its deltas shrink. A namespace is kept for ten times as long.
 const RESPONSE_RETENTION: Duration = Duration::from_secs(30);
-/// Of one service. A client that misses a removal finds a wrong hash, and reads everything.
+/// Maximum number of removals remembered per service. A client that misses a removal finds a wrong hash, and reads
+/// everything.
 const MAX_REMOVED: usize = 1_000;
 
 pub(crate) struct Directory {
@@ -46,7 +47,7 @@ struct Comparison {
 }
 
 pub(crate) struct Snapshot {
-    /// By the name in upper case, which several may share.
+    /// The services, sorted by application name. That name is in upper case, so several may share it.
     pub(crate) services: Vec<Arc<Listed>>,
     made: Instant,
     pub(crate) responses: Responses,
@@ -56,10 +57,10 @@ pub(crate) struct Snapshot {
 pub(crate) struct Listed {
     pub(crate) key: Arc<ServiceKey>,
     pub(crate) app: String,
-    /// With whether authentication is on.
+    /// The service's version, and whether authentication is on.
     version: (ServiceVersion, bool),
     pub(crate) live: Vec<Arc<Entry>>,
-    /// With the time at which this member noticed it.
+    /// The removed instances, each with the time at which this member noticed the removal.
     pub(crate) removed: Vec<(Instant, Arc<Entry>)>,
 }
 

@@ -27,7 +27,7 @@ use quorate_server_service::list_clients;
 use self::directory::Directory;
 use self::peers::Peer;
 
-/// In the ready file and the banner, and the stage in `policy explain`.
+/// The port's name in the ready file and the banner, and the stage in `policy explain`.
 const PORT: &str = "eureka";
 const WEIGHTS: &str = "the split is in the metadata entry 'weight', which Spring obeys only with spring.cloud.loadbalancer.configurations=weighted";
 

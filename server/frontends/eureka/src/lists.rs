@@ -22,7 +22,7 @@ use tokio::sync::OnceCell;
 use crate::directory::{DELTA_RETENTION, Entry, Listed, Snapshot};
 use crate::xml;
 
-/// Of one snapshot: their number and their size.
+/// Maximum number, and total size, of the cached responses of one snapshot.
 const MAX_RESPONSES: usize = 1_024;
 const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
@@ -36,11 +36,11 @@ pub(crate) enum Format {
 pub(crate) enum Query {
     All,
     Delta,
-    /// In upper case.
+    /// One application, by its name in upper case.
     Application(String),
     /// The field, and a name in it.
     Vip(&'static str, String),
-    /// In any application, or in one.
+    /// One instance, in any application, or in one.
     Instance(Option<String>, String),
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Request {
 
 type Response = Arc<OnceCell<Option<Bytes>>>;
 
-/// By the request and the indexes of the services that its user may not discover.
+/// Cached responses, keyed by the request and the indexes of the services that its user may not discover.
 #[derive(Default)]
 pub(crate) struct Responses(Mutex<HashMap<(Request, Vec<usize>), Response>>);
 

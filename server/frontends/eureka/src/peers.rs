@@ -32,7 +32,7 @@ pub(crate) static FAILING: AtomicI64 = AtomicI64::new(0);
 pub(crate) struct Peer {
     target: Target,
     path: String,
-    /// What the peer has from this member, and when its next heartbeat is due.
+    /// The instances that this member has sent to the peer, each with the time at which its next heartbeat is due.
     sent: HashMap<Name, (Arc<Entry>, Instant)>,
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::invalid;
 
-/// This also bounds the depth.
+/// Maximum number of nodes in an XML document. This also bounds the depth.
 const MAX_NODES: u32 = 500;
 
 pub(crate) fn read(text: &str) -> Result<Value, Error> {

@@ -31,7 +31,7 @@ use quorate_server_service::{Service, Trusted, list_clients};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::watch;
 
-/// In the ready file and the banner. The first is also the stage in `policy explain`.
+/// The ports' names in the ready file and the banner. The first is also the stage in `policy explain`.
 const HTTP_PORT: &str = "nacos";
 const GRPC_PORT: &str = "nacos-grpc";
 /// Clients derive the second port from the first.
@@ -62,7 +62,7 @@ pub struct Nacos {
     is_listening: bool,
 }
 
-/// What the handlers share.
+/// The state that all handlers share.
 struct Api {
     service: Service,
     server: Trusted,

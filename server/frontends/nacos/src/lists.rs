@@ -18,7 +18,7 @@ use crate::{Api, MAX_CACHE_BYTES, absent_if_probe};
 /// HTTP clients poll again after this time. Nacos has 10 s, but also pushes over UDP.
 const CACHE_MS: u32 = 2_000;
 
-/// With their total size.
+/// The cached lists of instances, with their total size.
 #[derive(Default)]
 pub(crate) struct Cache(Mutex<(HashMap<ServiceKey, Arc<List>>, usize)>);
 
@@ -26,7 +26,7 @@ pub(crate) struct Cache(Mutex<(HashMap<ServiceKey, Arc<List>>, usize)>);
 #[derive(Default)]
 pub(crate) struct List {
     version: Option<ServiceVersion>,
-    /// As stored, and as read.
+    /// The service's settings as stored in the catalog. `settings` is their parsed form.
     stored_settings: Option<String>,
     settings: Option<Settings>,
     bytes: usize,

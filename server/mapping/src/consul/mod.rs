@@ -30,7 +30,7 @@ const MAX_META_ENTRIES: usize = 64;
 const MAX_META_KEY: usize = 128;
 const MAX_META_VALUE: usize = 512;
 
-/// From best to worst. On disk.
+/// The status of a check, ordered from best to worst. It is stored on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckStatus {
@@ -54,7 +54,8 @@ impl CheckStatus {
         all.into_iter().find(|status| status.name() == name)
     }
 
-    /// Of an instance without checks. Consul has no passing weight of 0, and most of its clients ignore weights.
+    /// The status of an instance without checks. Consul has no passing weight of 0, and most of its clients ignore
+    /// weights.
     pub fn of(is_up: bool, weight: u32) -> Self {
         if is_up && weight > 0 {
             Self::Passing

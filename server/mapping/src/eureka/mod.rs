@@ -36,7 +36,7 @@ const KEPT: [&str; 8] = [
     "asgName",
 ];
 
-/// In the order of a list's hash.
+/// An instance's status in Eureka. The variants are in the order of a list's hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Status {
@@ -65,7 +65,7 @@ impl Status {
 #[serde(default)]
 pub struct Record {
     host: String,
-    /// The plain and the secure one, each with whether it is enabled.
+    /// The plain and the secure port, each with whether it is enabled.
     ports: [(u16, bool); 2],
     /// Distinguishes `UNKNOWN` from `DOWN`.
     is_unknown: bool,

@@ -5,11 +5,11 @@ use regex_automata::meta::Regex;
 use super::{Expression, Match, Test};
 
 const MAX_BYTES: usize = 4 << 10;
-/// Of parentheses and `not`.
+/// Maximum nesting depth of parentheses and `not`.
 const MAX_DEPTH: usize = 32;
 const MAX_SELECTOR_PARTS: usize = 16;
 const MAX_PATTERNS: usize = 8;
-/// Of a compiled pattern, and of the cache of its searches.
+/// Maximum size of a compiled pattern, and of the cache of its searches.
 const MAX_PATTERN_BYTES: usize = 64 << 10;
 
 type Parsed<T> = Result<T, String>;

@@ -19,9 +19,9 @@ use crate::name::{escape, unescape};
 
 /// The application that a configuration belongs to.
 pub const APP: &str = "appName";
-/// Its description.
+/// The field with a configuration's description.
 pub const DESCRIPTION: &str = "desc";
-/// Its comma-separated tags for searches, which select no listeners.
+/// The field with a configuration's comma-separated tags for searches, which select no listeners.
 pub const TAGS: &str = "configTags";
 /// All fields, as responses name them. Nothing checks a content against `schema`.
 pub const FIELDS: [&str; 8] = [
@@ -36,13 +36,13 @@ pub const FIELDS: [&str; 8] = [
 ];
 /// The attribute with `GROUP@@DATA_ID`, if the document's name is shortened.
 const FULL_NAME: &str = "name";
-/// Nacos stores any other as `text`.
+/// The known content types. Nacos stores any other as `text`.
 const TYPES: [&str; 7] = ["properties", "xml", "json", "html", "yaml", "toml", "unset"];
-/// In characters.
+/// Maximum length of a `dataId`, in characters.
 const MAX_DATA_ID: usize = 256;
 const MAX_GROUP: usize = 128;
 
-/// Those of [`FIELDS`] that are given. An empty one differs from an absent one.
+/// The given values of [`FIELDS`], by name. An empty field differs from an absent one.
 pub type Fields = BTreeMap<&'static str, String>;
 
 /// Reads the fields from a request's parameters, or from an object of a response.

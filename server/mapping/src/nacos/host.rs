@@ -15,14 +15,16 @@ use crate::invalid;
 const RECORD: &str = "nacos.instance";
 /// Nacos's weight, where the registry's scale has only an approximation.
 pub(super) const EXACT_WEIGHT: &str = "nacos.weight";
-/// Of an instance that has registered as disabled: the status that the registry shows once an update enables it.
+/// The metadata key, on an instance that registered as disabled, of the status that the registry shows once an update
+/// enables it.
 const STATUS_IF_ENABLED: &str = "nacos.disabled";
 /// The lowest number in the id of a connection's worker. It is above the process ids of the SDKs' workers.
 pub const FIRST_WORKER: u32 = 1 << 30;
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
-/// Nacos checks it only over HTTP.
+/// Maximum weight of an instance. Nacos checks it only over HTTP.
 pub const MAX_WEIGHT: f64 = 10_000.0;
-/// In ms. Nacos's consumers stop calling an instance after that long without a beat.
+/// The metadata key of the heartbeat timeout, in ms. Nacos's consumers stop calling an instance after that long
+/// without a beat.
 pub const BEAT_TIMEOUT: &str = "preserved.heart.beat.timeout";
 pub const BEAT_INTERVAL: &str = "preserved.heart.beat.interval";
 const DEFAULT_BEAT_TIMEOUT_MS: u64 = 15_000;
@@ -39,7 +41,7 @@ struct Record {
     persistent: bool,
 }
 
-/// In a request. Any field may be `null`.
+/// An instance in a request. Any field may be `null`.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Host {
@@ -50,12 +52,12 @@ pub struct Host {
     pub healthy: Option<bool>,
     pub enabled: Option<bool>,
     pub cluster_name: Option<String>,
-    /// Its name in a beat.
+    /// The cluster's name as a heartbeat sends it, used if `cluster_name` is absent.
     pub cluster: Option<String>,
     pub metadata: Option<BTreeMap<String, Value>>,
 }
 
-/// What keeps an instance registered.
+/// The mechanism that keeps an instance registered.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Kind {
     /// With how long the instance outlasts the connection.
@@ -64,7 +66,7 @@ pub enum Kind {
     Persistent,
 }
 
-/// In a response.
+/// An instance in a response.
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Shown {

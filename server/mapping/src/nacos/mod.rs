@@ -11,9 +11,9 @@ pub mod update;
 /// The cluster's `--protocol-rules`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Rules {
-    /// As in Nacos.
+    /// Requests behave as in Nacos.
     #[default]
     Current,
-    /// As in earlier releases.
+    /// Requests behave as in earlier releases of Quorate.
     Legacy,
 }

@@ -20,7 +20,8 @@ const MAX_NAMESPACE: usize = 64;
 const MAX_GROUP: usize = 128;
 const MAX_NAME: usize = 512;
 
-/// As a client has spelled it. Clients look responses up by their own spelling.
+/// The name of a service or a configuration, as a client has spelled it. Clients look responses up by their
+/// own spelling.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Name {
     /// The namespace's id.

@@ -16,7 +16,8 @@ pub struct Change {
     pub metadata: Option<(Edit, Metadata)>,
 }
 
-/// Of the entries that updates have added. The registered ones stay below them.
+/// An operation on the metadata entries that updates have added. The entries from the registration stay
+/// underneath.
 #[derive(Clone, Copy)]
 pub enum Edit {
     Replace,

@@ -36,9 +36,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Without an upstream it renews this often: the members may no longer accept its certificate.
 const DISCONNECTED_INTERVAL: Duration = Duration::from_secs(10);
-/// Between two readings of the token's file.
+/// Interval between two readings of the token's file.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
-/// Between the attempts at two addresses.
+/// Delay between the attempts at two addresses.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 pub(super) struct Enrollment {

@@ -1,5 +1,5 @@
-//! Turns an accepted socket into a connection that may be served: tells TLS from plaintext by the first byte, and
-//! shakes hands within the limits on what strangers can spend.
+//! Turns an accepted socket into a connection that may be served: tells TLS from plaintext by the first byte, and runs
+//! the handshake within the resource limits for unauthenticated clients.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ const MAX_HANDSHAKES: usize = 1024;
 /// The content type of a TLS handshake record. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 22;
 
-/// What one listen address accepts.
+/// The TLS settings, protocols and handshake limit of one listen address.
 pub(super) struct Port {
     /// `None`: only plaintext.
     acceptor: Option<Arc<Acceptor>>,
@@ -69,7 +69,7 @@ pub(crate) struct Accepted {
     pub(super) from: IpAddr,
     pub(super) place: OwnedSemaphorePermit,
     pub(super) port: Arc<Port>,
-    /// What is served on it, if not the routes of its thread.
+    /// The routes for this connection; `None` selects those of its thread.
     pub(super) routes: Option<Arc<Router>>,
 }
 

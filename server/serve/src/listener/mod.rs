@@ -219,7 +219,7 @@ pub(crate) async fn reject_all(listeners: Vec<SharedListener>, status: Status) -
 }
 
 impl Accepting {
-    /// Closes the sockets; returns when all who were connected are on their way to be served.
+    /// Closes the sockets, and returns when all established connections have been handed over to be served.
     pub(crate) async fn stop(mut self) {
         self.stopping.cancel();
         for task in self.tasks.drain(..) {

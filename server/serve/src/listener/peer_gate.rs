@@ -1,4 +1,4 @@
-//! Admits connections to the peer port, so that strangers can neither keep members out nor delay Raft.
+//! Admits connections to the peer port, so that unauthenticated clients can neither keep members out nor delay Raft.
 //!
 //! A connection takes one of the members' places only after its handshake. Until then it is in a pool of its own, in
 //! which the source with the most connections makes way for a new one.
@@ -29,8 +29,8 @@ struct Pending {
     task: AbortHandle,
 }
 
-/// The dealer for the peer sockets, the connections that are admitted, and the future that passes them on. The sockets
-/// belong to the runtime that polls it; the handshakes run on `handshakes`.
+/// Returns the connection acceptor for the peer sockets, the connections that are admitted, and the future that passes
+/// them on. The sockets belong to the runtime that polls it; the handshakes run on `handshakes`.
 pub(super) fn new(
     handshakes: Handle,
 ) -> (Dealer, ReceiverStream<Connection>, impl Future<Output = ()>) {

@@ -5,7 +5,7 @@ use http::{HeaderMap, Response, StatusCode};
 use tonic::Status;
 use tonic::body::Body;
 
-/// What a client address serves.
+/// The protocols that a client address serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocols {
     All,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// Further lines are dropped.
+/// Maximum size of an output's queue. Further lines are dropped.
 const MAX_QUEUED_BYTES: u64 = 4 << 20;
 /// Callers wait for an output for at most this part of each [`PERIOD`].
 pub(crate) const MAX_WAIT: Duration = Duration::from_millis(100);

@@ -1,7 +1,8 @@
-//! Whether this server is alive, and whether it is of use. For load balancers and for whoever restarts processes.
+//! Liveness and readiness checks, for load balancers and process supervisors.
 //!
-//! Alive is one that answers from its own state: restarting it would help nobody who waits for a leader. Ready is one
-//! that also reaches a majority. The registry has a readiness of its own, because it works without one.
+//! A server is alive if it responds from its own state: a restart would not help one that only lacks a leader. It is
+//! ready if it also reaches a majority. The registry has its own readiness check, because it works without a
+//! majority.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::Watched;
 
-/// How long a majority may take to answer. Who asks has rarely more patience.
+/// Timeout for reaching a majority. Health probes rarely wait longer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 type Check = (&'static str, Result<(), ServiceError>);
@@ -80,7 +81,7 @@ fn is_learner(member: &Member) -> bool {
     members.any(|one| one.id == node.member_id && one.is_learner)
 }
 
-/// As etcd's: `{"health":"true"}`, or `"false"` and the reason.
+/// Serves `/health` in etcd's format: `{"health":"true"}`, or `"false"` and the reason.
 pub(super) async fn health(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
@@ -108,8 +109,8 @@ pub(super) async fn health(
     (status, Json(json!({ "health": health, "reason": reason })))
 }
 
-/// Whether writes are refused for want of space. `exclude=NOSPACE` is for those who don't care. Other than in etcd, a
-/// member whose data is doubted ends, and the others are well.
+/// Whether a `NOSPACE` alarm is active and the query lacks `exclude=NOSPACE`. Unlike in etcd, a `CORRUPT` alarm does
+/// not count: the affected member exits, and the others are healthy.
 fn lacks_space(alarms: &[AlarmMember], query: &str) -> bool {
     let is_on = |known: &AlarmMember| known.alarm() == AlarmType::Nospace;
     alarms.iter().any(is_on) && query.split('&').all(|part| part != "exclude=NOSPACE")

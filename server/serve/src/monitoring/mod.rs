@@ -23,7 +23,7 @@ use quorate_server_node::peers::PeerLinks;
 
 pub(crate) use self::methods::METHODS;
 
-/// What there is to know of this server.
+/// The parts of the server that the monitoring endpoints read.
 #[derive(Clone)]
 struct Watched {
     member: Member,

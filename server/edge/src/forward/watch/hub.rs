@@ -24,7 +24,7 @@ use crate::forward::sharing::{Channel, closed};
 const MAX_BACKLOG_BYTES: usize = 1 << 20;
 const MAX_WATCHES_PER_CLIENT: usize = 1_000;
 const MAX_WATCHES: usize = 50_000;
-/// What a queued response takes beside its encoded size, about.
+/// Approximate memory of a queued response beyond its encoded size, in bytes.
 const RESPONSE_OVERHEAD: usize = 256;
 /// The watch id of the response to a progress request.
 const ALL_WATCHES: i64 = -1;
@@ -52,9 +52,9 @@ pub(super) enum Event {
 struct Client {
     events: UnboundedSender<(Event, usize)>,
     backlog: Arc<AtomicUsize>,
-    /// By the client's watch id: the id on the hub's stream, and the first revision that was withheld.
+    /// Maps each of the client's watch ids to the id on the hub's stream, and the first revision that was withheld.
     watches: HashMap<i64, (i64, Option<i64>)>,
-    /// It has read too slowly, and is about to detach.
+    /// Whether the client has read too slowly, and is about to detach.
     is_behind: bool,
 }
 
@@ -75,7 +75,7 @@ impl Client {
 }
 
 struct Shared {
-    /// With the id 0.
+    /// The request that creates the watch, with the watch id set to 0.
     request: WatchCreateRequest,
     /// Each client's number and watch id.
     subscribers: HashSet<(u64, i64)>,
@@ -87,7 +87,7 @@ struct Hub {
     requests: UnboundedSender<RequestUnion>,
     clients: HashMap<u64, Client>,
     watches: HashMap<i64, Shared>,
-    /// By the encoded request.
+    /// The ids of the shared watches, keyed by the encoded request.
     ids: HashMap<Vec<u8>, i64>,
     last_id: i64,
     /// The watches that the member has not confirmed, in order, each with its first subscriber.

@@ -25,7 +25,7 @@ use super::sharing::{Channel, Hub};
 
 /// A larger request is not shared: one over the member's limit would end the hub's stream.
 const MAX_SHARED_BYTES: usize = 4 << 10;
-/// As many as a member takes on one stream.
+/// Maximum number of client-chosen watch ids that one stream tracks. A member has the same limit.
 const MAX_CHOSEN_IDS: usize = 100_000;
 
 type Responses = BoxStream<'static, Result<WatchResponse, Status>>;
@@ -59,7 +59,7 @@ struct Client {
     channel: Channel,
     url: String,
     requests: Streaming<WatchRequest>,
-    /// As in etcd, the watches go on after the client has closed its side.
+    /// Whether the client may send more requests. As in etcd, the watches go on after the client has closed its side.
     has_more: bool,
     ids: Ids,
     /// `None` before the first shared watch.
@@ -207,7 +207,7 @@ impl futures::Stream for Outgoing {
 #[derive(Default)]
 struct Ids {
     next: i64,
-    /// The client's own, from `next` on.
+    /// The ids that the client has chosen itself, from `next` on.
     chosen: BTreeSet<i64>,
 }
 

@@ -48,7 +48,8 @@ pub(super) async fn fallback(State(api): State<Api>, method: Method, uri: Uri) -
     route(&api, &format!("{method} {}", segments.join("/")))
 }
 
-/// Not 404, which Consul's clients take for a key that does not exist.
+/// Counts and rejects an unimplemented route. The status is not 404, which Consul's clients take for a key that does
+/// not exist.
 pub(super) fn route(api: &Api, route: &str) -> Rejection {
     api.consul.count_unserved(route);
     let why = if route.contains("/connect") {

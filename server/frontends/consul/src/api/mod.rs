@@ -38,7 +38,7 @@ use crate::service::ConsulService;
 const WRONG_METHOD: &str =
     "invalid_argument: the method is not allowed; use PUT for changes, and GET for queries\n";
 
-/// What the handlers share.
+/// The state that all handlers share.
 #[derive(Clone)]
 struct Api {
     consul: ConsulService,

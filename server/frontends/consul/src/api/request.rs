@@ -29,7 +29,7 @@ pub(super) struct Query {
     pub(super) namespace: String,
     /// Only in a [`Listing`].
     pub(super) is_anonymous: bool,
-    /// That of the region which `dc` names. The agent's routes are always about this region.
+    /// The origin of the instances in the region that `dc` names. The agent's routes are always about this region.
     pub(super) origin: Option<String>,
     pub(super) filter: Option<Filter>,
     parameters: Vec<(String, String)>,

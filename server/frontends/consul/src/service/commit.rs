@@ -27,14 +27,15 @@ pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_HELD: usize = 10_000;
 
 pub(super) struct Change {
-    /// Of the instance.
+    /// The namespace and ID of the instance.
     pub(super) name: Name,
     pub(super) user: Permitted,
     /// A right that the user needs on the new registration's service, beside `register`.
     pub(super) right: ServiceRight,
     /// The first states of new checks.
     pub(super) first: States,
-    /// What the instance was when it was chosen for a client's ID. The change fails if it has another host by now.
+    /// The registration at the time when it was chosen for a client's ID. The change fails if the instance has another
+    /// host by now.
     pub(super) chosen: Option<Version>,
     pub(super) edit: Edit,
 }

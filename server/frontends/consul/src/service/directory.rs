@@ -78,9 +78,9 @@ pub(super) struct Directory {
     pub(super) catalog: Catalog,
     pub(super) overrides: Arc<Vec<v1::Override>>,
     pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
-    /// By the instance's ID.
+    /// The registrations, by instance ID.
     pub(super) by_id: HashMap<Name, Arc<Registration>>,
-    /// Without the external ones, whose IDs belong to their node.
+    /// The registrations by the ID that clients use, without the external ones, whose IDs belong to their node.
     pub(super) by_client_id: Users,
     pub(super) by_check: Users,
     pub(super) by_node: Users,
@@ -88,7 +88,7 @@ pub(super) struct Directory {
     pub(super) spellings: HashMap<Name, BTreeSet<ServiceKey>>,
     /// The changes that are not stored yet. The maps above include them.
     pub(super) held: HashMap<Name, Held>,
-    /// What the catalog has under the IDs of those changes.
+    /// The catalog's registrations that the changes in `held` hide.
     shadowed: HashMap<Name, Arc<Registration>>,
     /// The subjects of held changes that have lost their instance's ID. Their live instances have yet to be removed.
     pub(super) displaced: Vec<Arc<Registration>>,

@@ -83,7 +83,7 @@ struct State {
     /// Orders the passes that copy the health of nodes to their instances.
     node_turn: tokio::sync::Mutex<()>,
     queue: batch::Queue,
-    /// Those that are not confirmed yet.
+    /// The heartbeats that are not confirmed yet.
     heartbeats: Mutex<publish::Heartbeats>,
     last_beats: Mutex<repair::LastBeats>,
     /// These order this member's work on one client's ID, on one instance's definition, and on one live instance. Each is

@@ -44,7 +44,7 @@ struct Checks {
 
 struct Probed {
     defined: DefinedCheck,
-    /// In a row.
+    /// Number of consecutive successes.
     successes: u32,
     failures: u32,
     verdict: Option<CheckState>,
@@ -133,7 +133,7 @@ impl Monitor for Checks {
         })
     }
 
-    /// As in Consul, a warning counts as a success.
+    /// Counts a probe's result. As in Consul, a warning counts as a success.
     fn record(&mut self, probe: usize, outcome: Outcome) -> bool {
         let one = &mut self.probes[probe];
         let settings = one.defined.probe.as_ref().and_then(|it| it.probe.as_ref());

@@ -184,7 +184,7 @@ impl State {
         Some(all)
     }
 
-    /// Those that a new registration starts with.
+    /// The failing checks of a registration's nodes, which a new registration starts with.
     pub(super) async fn node_failures(&self, one: &Registration) -> Failures {
         let nodes =
             self.directory()

@@ -17,7 +17,7 @@ const NO_ADDRESS: &str = "unknown.invalid:0";
 
 #[derive(Clone, Default)]
 pub(super) struct Nodes {
-    /// The external ones.
+    /// The external nodes, by name.
     pub(super) by_name: Users,
     pub(super) by_host: Users,
 }
@@ -43,7 +43,7 @@ impl Nodes {
         }
     }
 
-    /// Those that apply to the instance with this record and address.
+    /// The stored nodes that apply to the instance with this record and address.
     pub(super) fn of(
         &self,
         namespace: &str,
@@ -124,7 +124,7 @@ impl Registration {
         self.record.node.as_ref().is_some_and(|node| node.is_server)
     }
 
-    /// Its node, as far as it has recorded that.
+    /// The node that the registration records, or else one named after the host in its address.
     pub(super) fn node(&self) -> Node {
         let host = host_of(&self.instance.address);
         self.record

@@ -34,7 +34,7 @@ pub(crate) struct Reader<'a> {
     watch: Option<RegistryWatch>,
     has_waited: bool,
     has_legacy_rules: bool,
-    /// Those in the last read.
+    /// The servers that the last read included.
     servers: Option<Arc<[Server]>>,
 }
 
@@ -124,7 +124,8 @@ impl Reader<'_> {
         Ok(views.into())
     }
 
-    /// As [`read`](Self::read), with the instances of one origin if there is one, and with the servers.
+    /// Reads like [`read`](Self::read), limited to the instances of `origin` if it is given. Adds the servers' own
+    /// service where the query covers it.
     pub(crate) async fn read_from(&mut self, origin: Option<&str>) -> Result<Views, Error> {
         let views = self.read_origin(origin).await?;
         let has_servers = match &self.subject {

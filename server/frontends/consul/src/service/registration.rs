@@ -39,8 +39,9 @@ impl DefinedCheck {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) service: ServiceKey,
-    /// Its TTL is that of a single TTL check. Its status and weight follow from `record`. Its revision is the catalog
-    /// version that stored it, which distinguishes it from an earlier one that is otherwise the same.
+    /// The registry instance. Its TTL is that of a single TTL check. Its status and weight follow from `record`. Its
+    /// revision is the catalog version that stored it, which distinguishes it from an earlier one that is otherwise
+    /// the same.
     pub(crate) instance: Instance,
     pub(crate) record: Record,
     pub(crate) probe: Option<v1::Probe>,
@@ -182,7 +183,7 @@ impl Registration {
         old.set_checks(checks).ok().map(|()| old)
     }
 
-    /// Its instance's ID, which is unique in the namespace.
+    /// The instance's ID, which is unique in the namespace.
     pub(super) fn name(&self) -> Name {
         Name::new(self.service.namespace(), &self.instance.id)
     }
@@ -193,7 +194,7 @@ impl Registration {
         Name::new(self.service.namespace(), id)
     }
 
-    /// Its node's name, in lower case.
+    /// The name of the registration's node, in lower case.
     pub(super) fn node_name(&self) -> Name {
         Name::of_node(
             self.service.namespace(),

@@ -15,7 +15,7 @@ use super::publish::register;
 use super::{Name, Registration, State};
 use crate::status::States;
 
-/// What this member last published for each registration whose only check is a TTL, by its identity.
+/// The check states that this member last published for each registration whose only check is a TTL, by its identity.
 pub(super) type LastBeats = HashMap<Name, (Arc<Registration>, States, Instant)>;
 
 impl State {

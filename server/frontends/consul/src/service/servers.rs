@@ -47,7 +47,7 @@ impl ConsulService {
         self.state.servers().iter().map(with_node).collect()
     }
 
-    /// In the default namespace.
+    /// The stored node with this name in the default namespace.
     pub(crate) fn stored_node(&self, name: &str) -> Option<Node> {
         Some(
             self.state

@@ -22,7 +22,7 @@ use crate::status::States;
 
 pub(crate) struct ServiceView {
     pub(crate) key: ServiceKey,
-    /// As Consul's clients spell it.
+    /// The service's name, as Consul's clients spell it.
     pub(crate) name: String,
     /// Sorted by ID.
     pub(crate) entries: Vec<Entry>,
@@ -30,13 +30,13 @@ pub(crate) struct ServiceView {
 }
 
 pub(crate) struct Entry {
-    /// After overrides.
+    /// The instance, with overrides applied.
     pub(crate) instance: v1::Instance,
     /// `None` unless it was registered through Consul's API.
     pub(crate) record: Option<Record>,
     pub(crate) tags: Vec<String>,
     pub(crate) states: States,
-    /// The worst of its checks', whatever its maintenance mode.
+    /// The worst status of the instance's checks, regardless of maintenance mode.
     pub(crate) status: CheckStatus,
     /// The registration that has its node's metadata, and those whose checks apply to it.
     pub(crate) stored_node: Option<Arc<Registration>>,
@@ -49,7 +49,7 @@ pub(super) struct Stamp {
     revision: u64,
     registrations: Option<Registrations>,
     overrides: Arc<Vec<v1::Override>>,
-    /// Not compared: most changes of nodes concern other services.
+    /// The stored nodes. Equality ignores them, because most changes of nodes concern other services.
     nodes: Arc<Nodes>,
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct DnsSockets(Vec<(Listening, UdpSocket)>);
 /// Serves DNS until it is dropped.
 pub(crate) struct DnsThreads {
     runtime: Option<Runtime>,
-    /// With port 0 resolved.
+    /// The bound addresses, with port 0 resolved.
     pub(crate) addresses: Vec<SocketAddr>,
 }
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::responder::{Responder, counters};
 
 const MAX_CONNECTIONS: usize = 1024;
-/// For the next query to arrive and its response to be written.
+/// Time allowed for the next query to arrive and its response to be written.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection needs a place among the client connections, which have file descriptors, and may fill a quarter of them.

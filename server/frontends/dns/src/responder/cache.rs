@@ -16,9 +16,9 @@ const MAX_COST: usize = 250_000;
 pub(super) struct Cache<V = ServiceVersion>(RwLock<Entries<V>>);
 
 struct Entries<V> {
-    /// Each with its number.
+    /// Each service's version, records and insertion number.
     services: HashMap<ServiceKey, (V, Arc<Records>, u64)>,
-    /// By holder and number, so each holder's oldest comes first.
+    /// The cached services by holder and insertion number, so each holder's oldest comes first.
     order: BTreeMap<(String, u64), ServiceKey>,
     last_number: u64,
     costs: Tally<String>,

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use quorate_dns::{Records, Rejection};
 use quorate_share::Tally;
 
-/// For one name. It leaves time for a second name within the 5 s that most clients wait.
+/// Timeout for resolving one name. It leaves time for a second name within the 5 s that most clients wait.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const RESEND_INTERVAL: Duration = Duration::from_secs(1);
 /// Lookups in flight, shared among namespaces. It is well below the number of queries that may wait, so slow names

@@ -57,7 +57,7 @@ impl FromStr for Domain {
 }
 
 impl Domain {
-    /// Its length on the wire.
+    /// The domain's length in wire format, in bytes.
     pub(crate) fn encoded_len(&self) -> usize {
         self.0.len() + 2
     }

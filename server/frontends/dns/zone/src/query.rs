@@ -37,7 +37,7 @@ pub struct Query {
 
 #[derive(Debug)]
 pub(crate) struct Question {
-    /// On the wire, in the client's letter case.
+    /// The queried name in wire format, in the client's letter case.
     pub(crate) name: Vec<u8>,
     pub(crate) kind: RecordType,
     pub(crate) class: DNSClass,

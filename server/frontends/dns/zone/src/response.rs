@@ -18,7 +18,7 @@ const MAX_POINTER: usize = 0x3fff;
 pub struct Response {
     /// The message, without TCP's length prefix.
     pub bytes: Vec<u8>,
-    /// Its response code.
+    /// The response code in the message.
     pub code: Code,
     /// Whether it lacks records of the answer.
     pub is_truncated: bool,

@@ -18,9 +18,9 @@ const SOA_TIMERS: [u32; 4] = [1, 3600, 600, 86_400];
 /// The settings of the zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zone {
-    /// Its apex.
+    /// The domain at the zone's apex.
     pub domain: Domain,
-    /// For every record and negative response, in seconds.
+    /// The TTL for every record and negative response, in seconds.
     pub ttl: u32,
 }
 

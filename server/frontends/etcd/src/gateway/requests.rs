@@ -55,7 +55,7 @@ pub(super) fn stream(route: &'static Route, body: RequestBody, max_bytes: usize)
 struct Objects {
     body: RequestBody,
     unread: Bytes,
-    /// Of one object.
+    /// Maximum size of one JSON object.
     max_bytes: usize,
     is_first: bool,
 }

@@ -4,10 +4,10 @@ use http::Method;
 use percent_encoding::percent_decode;
 use quorate_v2::{Code, Path, V2Action, V2Error, V2Write, Wait};
 
-/// As for a lease. etcd's clock overflows a little above it.
+/// Maximum TTL of a key, the same as for a lease. etcd's clock overflows a little above it.
 const MAX_TTL_SECONDS: u64 = 9_000_000_000;
 
-/// What a request asks for.
+/// The operation that a request for `/v2/keys` performs.
 #[derive(Debug, PartialEq)]
 pub(super) enum Operation {
     Get {

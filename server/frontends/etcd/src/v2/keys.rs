@@ -57,7 +57,8 @@ pub(super) async fn handle(
     }
 }
 
-/// As in etcd, any other body is ignored.
+/// Whether the request is a PUT or POST with a URL-encoded form. As in etcd, any other body is
+/// ignored.
 fn has_form(request: &Parts) -> bool {
     let kind = request.headers.get(CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()?.split(';').next());

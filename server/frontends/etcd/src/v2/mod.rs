@@ -55,7 +55,8 @@ pub(crate) fn add(v2: V2Service, browsers: &Arc<BrowserPolicy>, routes: Routes) 
     routes.into_axum_router().merge(router).into()
 }
 
-/// Rejects a stranger before the body is read, and passes a known caller on as an extension.
+/// Rejects an unauthenticated caller before the body is read, and passes a known caller on as an
+/// extension.
 async fn admit(
     State(v2): State<V2Service>,
     Calling(caller): Calling,

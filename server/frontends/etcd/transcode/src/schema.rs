@@ -19,14 +19,14 @@ pub struct Route {
 /// A message type.
 pub struct Message {
     pub(crate) name: &'static str,
-    /// At most 64.
+    /// The message's fields, at most 64.
     pub(crate) fields: &'static [Field],
 }
 
 pub(crate) struct Field {
     pub(crate) number: u32,
     pub(crate) name: &'static str,
-    /// Also accepted in requests.
+    /// The field's name in camel case, which requests may also use.
     pub(crate) camel_case: &'static str,
     pub(crate) kind: Kind,
     pub(crate) is_repeated: bool,

@@ -26,7 +26,7 @@ pub struct Writer {
 
 struct Object {
     message: &'static Message,
-    /// Its end in the input.
+    /// The offset in the input at which the object ends.
     end: usize,
     /// The field that was written last.
     last: Option<&'static Field>,

@@ -6,7 +6,7 @@ use quorate_mapping::nacos::config::export::{File, MAX_ITEMS};
 use rawzip::path::EntryPath;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveWriter};
 
-/// Of all contents together.
+/// Maximum total size of the files in an archive.
 pub(super) const MAX_BYTES: usize = 64 << 20;
 
 pub(super) fn read(zip: &[u8]) -> Result<Vec<File>, Box<dyn std::error::Error>> {

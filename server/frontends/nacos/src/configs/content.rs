@@ -1,4 +1,4 @@
-//! What a client reads and listens to. It knows a content by its MD5.
+//! Reads configurations and listens for their changes. A client identifies a content by its MD5.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use crate::{Api, MAX_CACHE_BYTES, Rules, absent_if_probe};
 /// How often a listener compares again while this member cannot read the configuration.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// By document and index.
+/// Cached contents, by document and the index of the chosen version.
 type Contents = HashMap<(ServiceKey, u64), Arc<OnceCell<Arc<Content>>>>;
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    /// With their total size.
+    /// The cached contents, with their total size.
     contents: Mutex<(Contents, usize)>,
     /// Whether this member has had the cluster's newest state since its start.
     has_caught_up: AtomicBool,
@@ -150,7 +150,8 @@ impl Api {
         Ok(Some(Arc::clone(shared.get_or_try_init(read).await?)))
     }
 
-    /// What this listener gets. It needs no quorum, but `None` does: clients then delete their copies.
+    /// Reads the content that this listener gets. Only the result `None` needs a quorum, because clients then delete
+    /// their copies.
     pub(crate) async fn read(
         &self,
         caller: &Caller,
@@ -172,7 +173,8 @@ impl Api {
         absent_if_probe(found, &name.name)
     }
 
-    /// As [`read`](Self::read). A request that names a tag gets a gray version, or nothing.
+    /// Reads like [`read`](Self::read), except that a request with a tag gets a gray version or nothing. Legacy rules
+    /// ignore the tag.
     pub(super) async fn read_tagged(
         &self,
         caller: &Caller,

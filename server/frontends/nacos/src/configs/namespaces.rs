@@ -129,7 +129,7 @@ async fn is_described(api: &Api, request: &Request<'_>, stored: &str) -> Result<
         .any(|one| one.namespace == stored))
 }
 
-/// By their names in Quorate.
+/// The namespaces that the caller can see, in Nacos's JSON, keyed by their names in Quorate.
 async fn all(api: &Api, request: &Request<'_>) -> Result<BTreeMap<String, Value>, Error> {
     let caller = &request.caller;
     let (documents, _) = api.current_documents(caller, ALL_NAMESPACES).await?;

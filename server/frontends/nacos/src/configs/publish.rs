@@ -22,7 +22,7 @@ pub(super) struct Publication<'a> {
 }
 
 impl Api {
-    /// Also a deleted one, by the newest state.
+    /// Reads the newest state of a document, even a deleted one.
     pub(super) async fn document(
         &self,
         caller: &Caller,
@@ -32,7 +32,7 @@ impl Api {
         Ok(self.service.local_config(caller, key)?.unwrap_or_default())
     }
 
-    /// For a change of several documents, before the first.
+    /// Checks the right to write a document. A change of several documents checks all before it writes the first.
     pub(super) fn require_write(&self, caller: &Caller, key: &ServiceKey) -> Result<(), Error> {
         let allowed = self.service.permit(caller)?.require(key, WriteConfig);
         allowed.map_err(|error| {
@@ -153,7 +153,7 @@ impl Api {
         }
     }
 
-    /// Of a version as its author wrote it.
+    /// The MD5 of a version's content as its author wrote it.
     pub(super) fn md5_of(
         &self,
         caller: &Caller,

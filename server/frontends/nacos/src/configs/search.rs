@@ -25,7 +25,7 @@ pub(super) struct Found {
     fields: Fields,
 }
 
-/// With the names of all versions of the API.
+/// A configuration's summary, with the field names of all versions of the API.
 pub(super) fn summary(name: &Name, id: u64, fields: &Fields) -> Value {
     let Name {
         namespace,
@@ -106,7 +106,7 @@ impl Api {
         Ok(found)
     }
 
-    /// In any namespace.
+    /// Finds configurations by their ids, in any namespace.
     pub(super) async fn configs_by_id(
         &self,
         caller: &Caller,
@@ -163,7 +163,7 @@ pub(super) async fn selected(
     ))
 }
 
-/// Without their contents.
+/// Lists configurations without their contents.
 pub(super) async fn all(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let (all, _) = selected(api, request).await?;
     Ok(request.data(

@@ -23,7 +23,7 @@ use crate::names::Name;
 use crate::{Api, Rules, failed, invalid, signature};
 
 const MAX_ZIP_BYTES: usize = 32 << 20;
-/// Of one publication, which is one Raft entry.
+/// Maximum number of documents in one publication, which is one Raft entry.
 const BATCH_DOCUMENTS: usize = 200;
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -40,7 +40,8 @@ struct Source {
     group: Option<String>,
 }
 
-/// What Nacos's clients get, so with inherited values, and each one's id.
+/// Reads the configurations as Nacos's clients get them, including inherited values. Returns each
+/// with its id.
 async fn items(
     api: &Api,
     caller: &Caller,

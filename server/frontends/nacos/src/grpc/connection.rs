@@ -37,7 +37,7 @@ pub(crate) const MAX_TOPICS: usize = 10_000;
 const MAX_LABELS: usize = 32;
 const MAX_LABEL_BYTES: usize = 128;
 
-/// By the number of their TCP connection.
+/// The connected clients, keyed by the number of their TCP connection.
 #[derive(Default)]
 pub(crate) struct Connections(Mutex<HashMap<usize, Arc<Connection>>>);
 
@@ -46,17 +46,17 @@ pub(crate) type Pushes = BoxStream<'static, Result<Payload, Error>>;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Topic {
-    /// With the clusters.
+    /// A service, and the clusters that the client subscribes to.
     Service(Name, String),
     Config(Name),
 }
 
 pub(crate) struct Connection {
-    /// For operators.
+    /// The client's name, as shown to operators.
     pub(crate) name: String,
     pub(crate) application: Option<String>,
     pub(crate) is_java: bool,
-    /// Of its instances: longer than it takes the client to reconnect and register them again.
+    /// The TTL of the connection's instances: longer than it takes the client to reconnect and register them again.
     pub(crate) ttl: Ttl,
     pub(crate) listener: v1::ConfigListener,
     pub(crate) clock: Arc<Clock>,

@@ -16,7 +16,7 @@ use crate::names::{self, Name, PUBLIC};
 use crate::naming::services::{not_found, settings};
 use crate::{Api, Rules, invalid};
 
-/// Of a page of services with their instances.
+/// Maximum size of a page of services with their instances.
 const MAX_PAGE_BYTES: usize = 16 << 20;
 
 struct Service {
@@ -106,7 +106,7 @@ async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
     })
 }
 
-/// As in Nacos, equal programs on one host are one subscriber.
+/// Lists a service's subscribers. As in Nacos, equal programs on one host are one subscriber.
 async fn subscribers(api: &Api, request: &Request<'_>, name: &Name) -> Result<Value, Error> {
     let (total, named) = Box::pin(api.service.subscribers(&request.caller, &name.key()?)).await?;
     let distinct = BTreeSet::from_iter(named.iter().map(|one| {
@@ -178,7 +178,7 @@ impl Service {
         })
     }
 
-    /// With the names that the fields have in all routes.
+    /// A cluster's settings in JSON, under the field names of all routes.
     fn cluster(&self, name: &str) -> Value {
         let cluster = self.settings.cluster(name);
         json!({
@@ -188,7 +188,7 @@ impl Service {
         })
     }
 
-    /// Likewise.
+    /// The service's settings in JSON, under the field names of all routes.
     fn fields(&self) -> Value {
         let Self { name, settings, .. } = self;
         json!({

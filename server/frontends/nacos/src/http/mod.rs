@@ -29,7 +29,8 @@ use crate::{Api, configs, unidentified};
 pub(crate) const MAX_MESSAGE: usize = 1_024;
 pub(crate) const JSON: [(http::HeaderName, &str); 1] =
     [(CONTENT_TYPE, "application/json;charset=UTF-8")];
-/// In seconds. While authentication is off, clients log in this often, and so notice when it is turned on.
+/// A token's TTL in seconds. While authentication is off, clients log in this often, and so notice when it is turned
+/// on.
 const OPEN_TOKEN_TTL: u64 = 30;
 
 pub(crate) fn set_token(caller: &mut Caller, token: Option<&str>) {
@@ -151,7 +152,8 @@ pub(crate) async fn within_budget(encode: impl Fn() -> String) -> String {
     held.send()
 }
 
-/// Not 404, which clients take for a configuration that does not exist.
+/// The error for an unimplemented route. Its status is not 404, which clients take for a configuration that does not
+/// exist.
 pub(crate) fn unsupported() -> Error {
     let why = "Quorate does not implement this part of Nacos's API; the guide 'Moving from Nacos' lists the routes that it has";
     Error::new(ErrorCode::Unimplemented, why)

@@ -17,7 +17,7 @@ use crate::naming::updates::no_instance;
 use crate::{Api, invalid};
 
 const BEAT_ACCEPTED: u32 = 10_200;
-/// These make the client register again, in v1 and in v3.
+/// The response codes that make the client register again, in v1 and in v3.
 const BEAT_UNKNOWN: u32 = 20_404;
 const INSTANCE_NOT_FOUND: u32 = 21_003;
 

@@ -25,11 +25,11 @@ pub(crate) struct Request<'a> {
     parts: &'a Parts,
     parameters: Vec<(String, String)>,
     pub(crate) caller: Caller,
-    /// Until it is read. In a mutex, because a body is not `Sync`.
+    /// The body, until it is read. In a mutex, because a body is not `Sync`.
     body: parking_lot::Mutex<Option<Body>>,
     /// The field `file` of a multipart form.
     pub(crate) file: Option<Bytes>,
-    /// Of the API: 1, 2 or 3.
+    /// The version of the API: 1, 2 or 3.
     pub(crate) version: u8,
     rules: Rules,
 }
@@ -78,7 +78,7 @@ impl<'a> Request<'a> {
         read.map_err(|_| invalid(format!("a form has at most {} MiB", MAX_FORM_BYTES >> 20)))
     }
 
-    /// Its fields take precedence over the query. Does nothing if there is no such form.
+    /// Reads a multipart form, if the body is one. Its fields take precedence over the query.
     pub(crate) async fn read_multipart(&mut self, max_bytes: usize) -> Result<(), Error> {
         let boundary = multer::parse_boundary(self.header(CONTENT_TYPE.as_str())).ok();
         let body = self
@@ -156,13 +156,13 @@ impl<'a> Request<'a> {
         given.map_or("", |(_, value)| value)
     }
 
-    /// Also an empty value.
+    /// A parameter's value, even if it is empty.
     pub(crate) fn given(&self, name: &str) -> Option<&str> {
         let given = self.parameters.iter().find(|(own, _)| own == name);
         given.map(|(_, value)| value.as_str())
     }
 
-    /// Of a parameter that may be repeated.
+    /// All values of a parameter that may be repeated.
     pub(crate) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
         let given = self.parameters.iter().filter(move |(own, _)| own == name);
         given.map(|(_, value)| value.as_str())
@@ -218,7 +218,7 @@ impl<'a> Request<'a> {
         )
     }
 
-    /// The number, from 1, and the size.
+    /// The requested page number, counted from 1, and the page size.
     pub(crate) fn page(&self, max_size: usize) -> Result<(usize, usize), Error> {
         Ok((
             self.number("pageNo")?.unwrap_or(1),

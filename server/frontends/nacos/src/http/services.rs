@@ -119,7 +119,8 @@ pub(super) async fn change(
     )
 }
 
-/// It decides what the servers' probes request, so it needs the right to operate.
+/// Changes a cluster's settings. They decide what the servers' probes request, so this needs the right to
+/// operate.
 pub(super) async fn change_cluster(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let (caller, name) = (&request.caller, request.name("serviceName"));
     let key = name.key()?;

@@ -28,7 +28,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::Grpc;
 
-/// Size from which a message of answers is full.
+/// Size at which a message of responses is full.
 const MESSAGE_BYTES: usize = 256 << 10;
 /// A transaction with more operations than this may return many values.
 const FEW_OPERATIONS: usize = 4;
@@ -67,7 +67,7 @@ impl Calls for Grpc {
     }
 }
 
-/// The answers of one stream. Calls are taken only while the client reads them, and are dropped with the stream.
+/// The responses of one stream. Calls are taken only while the client reads them, and are dropped with the stream.
 struct Exchange {
     service: Service,
     /// The sender of every call on the stream.
@@ -77,10 +77,10 @@ struct Exchange {
     rest: std::vec::IntoIter<CallRequest>,
     end: BoxFuture<'static, ServiceError>,
     begun: FuturesUnordered<BoxFuture<'static, Held<CallAnswer>>>,
-    /// By number.
+    /// The running calls, by call number.
     in_flight: HashMap<u64, (AbortHandle, Timer)>,
     takes_more: bool,
-    /// Why it takes no more: said when all that was begun is answered.
+    /// The error that ends the stream. It is sent after the responses to all calls that have begun.
     last_word: Option<Status>,
 }
 

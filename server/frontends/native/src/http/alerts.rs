@@ -79,7 +79,7 @@ struct AlertHistory {
 
 #[derive(Serialize, ToSchema)]
 struct Silences {
-    /// By namespace, service and alert.
+    /// The silences, sorted by namespace, service and alert.
     silences: Vec<SilenceDocument>,
     /// Whether the caller's rights may hide some silences.
     filtered: bool,

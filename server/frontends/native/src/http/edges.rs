@@ -19,7 +19,7 @@ use super::{Api, fields};
 
 const DEFAULT_LIMIT: u32 = 20;
 const MAX_LIMIT: u32 = 200;
-/// Each has up to 1,000 called services.
+/// Maximum number of pages of the call graph to read. Each has up to 1,000 called services.
 const MAX_PAGES: usize = 20;
 
 pub(super) fn routes() -> Routes<Api> {

@@ -27,7 +27,7 @@ pub(super) fn bytes(name: &str, text: &str, hex: &str) -> Result<Vec<u8>, HttpEr
     }
 }
 
-/// As [`bytes`], but not empty.
+/// Reads a parameter with [`bytes`], and rejects an empty value.
 pub(super) fn required(name: &str, text: &str, hex: &str) -> Result<Vec<u8>, HttpError> {
     let found = Some(bytes(name, text, hex)?).filter(|found| !found.is_empty());
     found.ok_or_else(|| {

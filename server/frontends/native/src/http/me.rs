@@ -36,7 +36,7 @@ struct Me {
     server: MeServer,
 }
 
-/// What identified the user. A token may be in a header or in the cookie.
+/// The kind of credential that identified the user. A token may be in a header or in the cookie.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum MeLogin {

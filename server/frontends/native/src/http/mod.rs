@@ -44,7 +44,7 @@ use quorate_server_api::http::HttpApi;
 use quorate_server_api::http::routing::Group;
 use quorate_server_service::{RegistryService, Service};
 
-/// What the handlers share.
+/// The state that the registry's handlers share.
 #[derive(Clone)]
 struct Api {
     registry: RegistryService,

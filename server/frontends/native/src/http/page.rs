@@ -30,7 +30,7 @@ pub(super) fn check_search(search: &str) -> Result<(), HttpError> {
     Ok(())
 }
 
-/// As [`budget::read`], for a document that is no protobuf message.
+/// Runs a read within the response budget, through [`budget::read`], and responds with its result as JSON.
 pub(super) async fn read<T: Serialize, F: Future<Output = Result<T, HttpError>>>(
     mut handler: impl FnMut() -> F,
 ) -> Result<Response, HttpError> {

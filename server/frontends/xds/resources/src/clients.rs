@@ -1,4 +1,5 @@
-//! What a server reports about xDS clients, and the command line reads: their listing, and their steps in an explanation.
+//! The types in which a server reports on xDS clients to the command line: their listing, and their stages in a
+//! policy's explanation.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -15,7 +16,7 @@ pub const XDS_STAGES: [&str; 3] = [ENVOY_STAGE, GRPC_STAGE, SIDECAR_STAGE];
 /// The xDS clients of one member.
 #[derive(Deserialize, Serialize, ToSchema)]
 pub struct XdsClients {
-    /// Those that need attention come first.
+    /// The clients, starting with those that need attention.
     pub clients: Vec<XdsClient>,
     /// How many there are without the limit.
     pub total: usize,

@@ -10,9 +10,9 @@ use crate::translate::retries::{is_declared_safe, retries};
 /// A field of a policy that does not work as it does in an SDK.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Its path in the document, with routes by name: `routes.main.sticky`.
+    /// The field's path in the document, with routes by name: `routes.main.sticky`.
     pub field: String,
-    /// What the client does instead.
+    /// A description of the client's actual behaviour.
     pub reason: &'static str,
 }
 
@@ -111,7 +111,7 @@ impl List<'_> {
         }
     }
 
-    /// Of a route's settings, only those that differ from the top `call` count.
+    /// Adds the gaps of call settings. For a route, only the settings that differ from the top-level `call` count.
     fn call(&mut self, field: &str, call: &CallSettings, route: Option<&Route>) {
         let inherited = route.map(|_| self.policy.call).unwrap_or_default();
         let has_retry_on = route.map_or(call.retry_on.is_some(), |it| it.has_own_retry_on);

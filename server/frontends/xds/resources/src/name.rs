@@ -32,9 +32,9 @@ pub(crate) fn with_slashes(listener: &str) -> String {
 /// The instances of a service that form one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Group {
-    /// All that are in no lane.
+    /// All instances that are in no lane.
     Base,
-    /// Those of a subset that are in no lane.
+    /// The instances of a subset that are in no lane.
     Subset(String),
     /// The same, for the calls of one route.
     RouteSubset {
@@ -43,7 +43,7 @@ pub enum Group {
         /// The subset's name.
         subset: String,
     },
-    /// Those of a lane.
+    /// The instances of a lane.
     Lane(String),
 }
 

@@ -29,9 +29,9 @@ pub enum Dialect {
 pub struct Profile {
     /// The kind of client.
     pub dialect: Dialect,
-    /// Its own service, as `namespace/name`.
+    /// The client's own service, as `namespace/name`.
     pub caller: Option<String>,
-    /// Its zone.
+    /// The zone that the client runs in.
     pub zone: Option<String>,
     /// Whether it can call sidecars with mutual TLS.
     pub mtls: bool,

@@ -50,7 +50,7 @@ impl Kind {
 /// A named resource, encoded once for all streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// Its type.
+    /// The xDS resource type.
     pub kind: Kind,
     /// Unique within the type.
     pub name: String,

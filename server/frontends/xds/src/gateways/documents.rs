@@ -16,7 +16,7 @@ pub(crate) fn get(catalog: &Catalog, key: &ServiceKey) -> Option<Gateway> {
     decode(&name, catalog.get(&name)?)
 }
 
-/// As [`get`], with the error `NotFound`.
+/// Reads a gateway with [`get`], and fails with `NotFound` if there is none.
 pub(crate) fn require(catalog: &Catalog, key: &ServiceKey) -> Result<Gateway, Error> {
     get(catalog, key).ok_or_else(|| {
         let why =

@@ -36,7 +36,7 @@ type Feeds = HashMap<ServiceKey, Arc<Feed>>;
 /// The client of a stream.
 struct Reporter {
     profile: Profile,
-    /// As [`responses::counts_metrics`].
+    /// Whether the client counts ORCA metrics in its load reports; see [`responses::counts_metrics`].
     counts_metrics: bool,
 }
 

@@ -39,7 +39,7 @@ use self::shared::Shared;
 
 /// How long a stream may be open without its first request.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Of the fields of a node that are read: its names, its locality and its metadata.
+/// Maximum total size of the fields of a node that are read: its names, its locality and its metadata.
 const MAX_NODE_BYTES: usize = 256 << 10;
 
 /// The operations of the control plane; cheap to clone.
@@ -49,7 +49,7 @@ pub(crate) struct XdsService {
     shared: Arc<Xds>,
 }
 
-/// What the streams of one member share.
+/// The state that all xDS streams of one member share.
 struct Xds {
     /// For the documents of gateways.
     catalog: watch::Receiver<Catalog>,

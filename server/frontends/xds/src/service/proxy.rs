@@ -35,7 +35,7 @@ pub(super) struct Key {
     catalog_version: u64,
     policy_changed_at_ms: u64,
     instances: usize,
-    /// Of each upstream, unless it is denied.
+    /// The version of each upstream's routes; `None` if the upstream is denied.
     routes: Vec<Option<u64>>,
 }
 
@@ -43,13 +43,13 @@ pub(super) struct Proxy {
     pub(super) role: Role,
     /// The catalog that was looked at last.
     catalog: Option<Catalog>,
-    /// Of the catalog that `document` was read from.
+    /// The version of the catalog that `document` was read from.
     catalog_version: u64,
     document: Option<Gateway>,
     upstreams: Vec<ServiceKey>,
     /// Keeps the resources in the cache.
     shared: Option<Arc<Mutex<Option<Made>>>>,
-    /// As in the resources that were made last.
+    /// The upstreams that the latest resources leave out as too costly, each with the cause.
     pub(super) omitted: Vec<(ServiceKey, String)>,
 }
 

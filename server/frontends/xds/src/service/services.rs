@@ -30,7 +30,7 @@ pub(super) struct Services {
     pub(super) account: Account,
     consumer: Consumer,
     followed: HashMap<ServiceKey, Followed>,
-    /// Those whose newest policy the client has yet to acknowledge.
+    /// The services whose newest policy the client has yet to acknowledge.
     unconfirmed: HashSet<ServiceKey>,
     /// Only the sources that have news are polled.
     pub(super) events: SelectAll<BoxStream<'static, Event>>,
@@ -40,7 +40,7 @@ struct Followed {
     feed: Arc<Feed>,
     /// Whether the stream calls the service, and whether it provides it.
     roles: (bool, bool),
-    /// What the stream's resources were last made from.
+    /// The service's state that the stream's resources were last made from.
     state: Option<Arc<State>>,
     translation: Option<SharedTranslation>,
     events: AbortHandle,

@@ -14,7 +14,7 @@ const APPLICATIONS: &str = ".meta.yml";
 /// Nacos's words for a listed configuration without a file.
 const NO_FILE: &str = "未在文件中找到: ";
 
-/// Of one import.
+/// Maximum number of configurations in one import.
 pub const MAX_ITEMS: usize = 10_000;
 
 /// A path and its text.
@@ -23,11 +23,11 @@ pub type File = (String, String);
 /// One configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// Its folder.
+    /// The configuration's group, which is its folder in the export.
     pub group: String,
-    /// Its file's name.
+    /// The configuration's `dataId`, which is its file name.
     pub data_id: String,
-    /// Its file's text.
+    /// The configuration's content, which is the file's text.
     pub content: String,
     /// From the metadata.
     pub fields: Fields,

@@ -16,7 +16,7 @@ pub struct Entry {
     pub operation: &'static str,
     /// The version whose content the entry has.
     pub version: u64,
-    /// Who made the change, and when.
+    /// The author and time of the change.
     pub signature: Signature,
 }
 

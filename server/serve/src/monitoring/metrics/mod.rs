@@ -37,7 +37,7 @@ use quorate_server_service::User;
 
 use super::Watched;
 
-/// What members and edge nodes both have metrics of.
+/// The sources of the metrics that members and edge nodes have in common.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) id: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// All of them. A member writes the same parts among its own, in the order of the reference page.
+    /// Writes all common metrics. A member writes the same parts among its own, in the order of the reference page.
     pub(crate) fn write(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
         cluster::build(to)?;
         self.discovery(user, to)?;
@@ -85,7 +85,7 @@ pub(crate) fn respond(scrape: impl Collector) -> Response {
 #[derive(Debug)]
 struct Scrape {
     watched: Watched,
-    /// `None` for a stranger.
+    /// The scraping user; `None` for an unauthenticated request.
     user: Option<User>,
     replica: traffic::ReplicaState,
 }

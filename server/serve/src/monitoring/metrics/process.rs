@@ -1,11 +1,11 @@
-//! The metrics of what this process uses.
+//! The metrics of this process's resource usage.
 
 use std::fmt;
 
 use quorate_server_api::sheet::Sheet;
 use quorate_server_node::process::Usage;
 
-/// Under the names that Prometheus' own libraries have.
+/// Writes the metrics under the names that Prometheus' own libraries have.
 pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
     to.counter(
         "quorate_log_lines_dropped",
@@ -53,7 +53,7 @@ pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
     Ok(())
 }
 
-/// In seconds since the Unix epoch.
+/// The system's boot time, in seconds since the Unix epoch.
 fn boot_time() -> Option<f64> {
     let stat = std::fs::read_to_string("/proc/stat").ok()?;
     let seconds = stat.lines().find_map(|line| line.strip_prefix("btime "));

@@ -20,7 +20,7 @@ use super::request::Query;
 use crate::node::ReportedCheck;
 use crate::service::{Object, Verb};
 
-/// In one request. Each is planned against all registrations of its node.
+/// Maximum number of checks in one request. Each is planned against all registrations of its node.
 const MAX_CHECKS: usize = 64;
 
 type Reply = Result<Json<bool>, Rejection>;

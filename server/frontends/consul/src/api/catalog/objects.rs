@@ -66,7 +66,7 @@ pub(super) struct CheckBody {
 pub(in crate::api) struct Operations<'a> {
     pub(super) api: &'a Api,
     query: &'a Query,
-    /// If the body names one.
+    /// The namespace, if the body names one.
     namespace: Option<String>,
     pub(super) all: Vec<Operation>,
 }
@@ -209,7 +209,8 @@ impl<'a> Operations<'a> {
     }
 }
 
-/// With Consul's spellings. A value of another type would make Go's client fail on every list that has the check.
+/// Validates a check's definition, and returns it with Consul's spellings. A value of another type would make Go's
+/// client fail on every list that has the check.
 fn definition(given: Map<String, Value>) -> Result<Map<String, Value>, Error> {
     let mut all = Map::new();
     for (field, value) in given {
@@ -240,7 +241,7 @@ fn definition(given: Map<String, Value>) -> Result<Map<String, Value>, Error> {
     Ok(all)
 }
 
-/// As Go prints it, in whole milliseconds.
+/// Formats a duration as Go does, truncated to whole milliseconds.
 fn go_duration(time: Duration) -> String {
     let ms = time.as_millis().min(i64::MAX as u128 / 1_000_000);
     let seconds = (ms % 60_000) as f64 / 1_000.0;

@@ -59,7 +59,8 @@ impl<'a> Listed<'a> {
         }
     }
 
-    /// Those that it was given, and that of its maintenance mode.
+    /// The checks in the instance's registration, and the check that stands for its maintenance
+    /// mode.
     pub(crate) fn registered_checks(self) -> Vec<Check<'a>> {
         let states = &self.entry.states;
         let state = |id: &str| {
@@ -75,7 +76,8 @@ impl<'a> Listed<'a> {
             .unwrap_or_default()
     }
 
-    /// The same, after one that stands for its status if the servers run none for it.
+    /// The registered checks, preceded by one that stands for the instance's status if the servers
+    /// run none for it.
     pub(crate) fn checks(self) -> Vec<Check<'a>> {
         let (entry, mut checks) = (self.entry, self.registered_checks());
         let is_unchecked = entry
@@ -100,7 +102,7 @@ impl<'a> Listed<'a> {
         checks
     }
 
-    /// Its node's checks. Those that the servers run have no output here.
+    /// The checks of the instance's node. Those that the servers run have no output here.
     pub(crate) fn node_checks(self) -> Vec<Check<'a>> {
         let (record, blank) = (self.entry.record.as_ref(), self.blank());
         let status = |id: &str| {

@@ -147,7 +147,7 @@ impl<'a> Listed<'a> {
         }
     }
 
-    /// As it was registered.
+    /// The service document for the agent routes, with the address as it was registered.
     pub(super) fn agent_service(self) -> AgentService<'a> {
         let (entry, given) = (self.entry, self.given());
         let tagged = given.map(|given| &given.tagged_addresses);
@@ -177,7 +177,8 @@ impl<'a> Listed<'a> {
         }
     }
 
-    /// As the catalog has it. Only an external instance is sure to have its node's address, and may leave out its own.
+    /// The service document for the catalog. Only an external instance is sure to have its node's address, and may
+    /// leave out its own.
     pub(super) fn node_service(self) -> AgentService<'a> {
         let service = self.agent_service();
         if self.entry.external().is_none() {

@@ -18,7 +18,7 @@ pub(super) type Reply = Result<Response, Failure>;
 
 pub(super) enum Failure {
     Rejected(Error),
-    /// One whose status or text Consul's clients match.
+    /// An error whose status or text Consul's clients match.
     Exact(StatusCode, String),
 }
 

@@ -23,7 +23,7 @@ pub(super) struct Draft<'a> {
     servers: &'a [Arc<Registration>],
     /// The registrations that outlast the deletion of their node, because an agent of Consul's would restore them.
     pub(super) live: &'a [Name],
-    /// By the instance's ID.
+    /// The changed registrations, by instance ID.
     changed: BTreeMap<String, Changed>,
 }
 
@@ -37,10 +37,10 @@ pub(super) struct Changed {
 /// Why a registration changes. Of several causes, the last in this order counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Cause {
-    /// The right on nodes covers it.
+    /// The health of its node has changed. This needs no right on the registration's service.
     NodeHealth,
     Edit,
-    /// It becomes the user's.
+    /// The user defines the registration, and becomes its owner.
     Definition,
 }
 

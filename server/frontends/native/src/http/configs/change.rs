@@ -112,14 +112,14 @@ impl Plan {
 #[serde(deny_unknown_fields)]
 #[schema(as = ConfigPublications, examples(json!({"documents": {"orders.yaml": {"content": "limit: 10\n"}}})))]
 pub(super) struct Publications {
-    /// By name; at most 200.
+    /// The documents to publish, by name; at most 200.
     documents: BTreeMap<String, Publication>,
 }
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = ConfigChanges)]
 pub(super) struct Changes {
-    /// By name.
+    /// The change of each document, sorted by name.
     changes: Vec<Change>,
 }
 

@@ -1,4 +1,4 @@
-//! What a program without an SDK reads, and its long poll.
+//! The route that gives a document's content to a program without an SDK, with long polling.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub(super) struct Content {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     content: Option<String>,
-    /// As an SDK has them, by keys like `db.hosts[0]`.
+    /// The document's values as an SDK reads them, under keys like `db.hosts[0]`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     values: Option<BTreeMap<String, String>>,

@@ -95,7 +95,7 @@ pub(super) struct Which {
     /// Namespace of the document.
     #[param(default = "default")]
     namespace: String,
-    /// By default the current one, or else the draft.
+    /// The version to read. By default the current one, or else the draft.
     #[serde(deserialize_with = "fields::count")]
     version: u32,
 }
@@ -160,10 +160,10 @@ pub(super) struct Between {
     /// Namespace of the document.
     #[param(default = "default")]
     namespace: String,
-    /// By default, the version that was current when `to` was written.
+    /// The version to compare from. By default, the version that was current when `to` was written.
     #[serde(deserialize_with = "fields::count")]
     from: u32,
-    /// By default the draft, the version in release, or the current one.
+    /// The version to compare to. By default the draft, the version in release, or the current one.
     #[serde(deserialize_with = "fields::count")]
     to: u32,
 }

@@ -36,8 +36,8 @@ pub(super) struct ChangeResult {
     effect: Option<ChangeEffect>,
 }
 
-/// What a change would do. An instance is *serving* if it is up, in service, and has a weight above 0. It is
-/// *callable* if it is also not ejected, in no lane, and reached by a route.
+/// The predicted effect of a change. An instance is *serving* if it is up, in service, and has a weight above 0. It
+/// is *callable* if it is also not ejected, in no lane, and reached by a route.
 #[derive(Serialize, ToSchema)]
 struct ChangeEffect {
     /// Number of services that the change concerns.
@@ -53,7 +53,7 @@ struct ChangeEffect {
     services: Vec<ServiceEffect>,
 }
 
-/// What a change would do to one service.
+/// The predicted effect of a change on one service.
 #[derive(Serialize, ToSchema)]
 struct ServiceEffect {
     namespace: String,
@@ -67,7 +67,7 @@ struct ServiceEffect {
 struct EffectCounts {
     /// Registered now.
     instances: u32,
-    /// Of these, the ones that the change applies to.
+    /// Number of registered instances that the change applies to.
     matching: u32,
     serving_before: u32,
     /// A new persistent instance counts as if its probe passed.
@@ -137,7 +137,8 @@ impl EffectCounts {
     }
 }
 
-/// Before and after the change. A data node of an earlier release counts only the serving instances.
+/// The numbers of callable instances before and after the change. A data node of an earlier release counts only the
+/// serving instances.
 fn callable(effect: &v1::RegistryEffect) -> (u32, u32) {
     let counted = effect.callable_before.zip(effect.callable_after);
     counted.unwrap_or((effect.serving_before, effect.serving_after))

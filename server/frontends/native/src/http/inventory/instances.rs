@@ -66,7 +66,7 @@ struct InventoryInstances {
     matching: usize,
     health: ServiceHealth,
     counts: ServiceCounts,
-    /// What keeps calls from the instances, the most serious first.
+    /// The problems that keep calls from the instances, the most serious first.
     problems: Vec<Problem>,
     /// Number of instances in each state that occurs, including those of other regions.
     #[schema(value_type = BTreeMap<String, u32>)]
@@ -121,7 +121,8 @@ struct InventoryInstance {
     traffic: Option<Figures>,
 }
 
-/// What keeps the instance registered: an SDK's session, its own heartbeats, or a persistent definition.
+/// The mechanism that keeps the instance registered: an SDK's session, its own heartbeats, or a persistent
+/// definition.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum Owner {
@@ -133,11 +134,11 @@ enum Owner {
 /// The origin of an instance that a link has copied. It takes calls only in a failover or a drain.
 #[derive(Serialize, ToSchema)]
 struct InstanceCopy {
-    /// Its home region.
+    /// The instance's home region.
     region: String,
     /// The link is broken, so the instance may have changed or gone.
     stale: bool,
-    /// Its region is drained.
+    /// Whether the instance's home region is drained.
     drained: bool,
 }
 

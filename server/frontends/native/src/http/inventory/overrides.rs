@@ -90,7 +90,7 @@ struct OverrideTarget {
     instance: Option<String>,
     /// The host of the address, an IPv6 one in brackets. It is in this region, unless `@region:NAME` follows.
     host: Option<String>,
-    /// It is in this region, unless `@region:NAME` follows.
+    /// The zone of the instances. It is in this region, unless `@region:NAME` follows.
     zone: Option<String>,
 }
 

@@ -82,7 +82,8 @@ struct InventoryService {
     health: ServiceHealth,
     #[serde(flatten)]
     counts: ServiceCounts,
-    /// What keeps calls from its instances, the most serious first. A healthy service can have problems.
+    /// The problems that keep calls from the service's instances, the most serious first. A healthy service can
+    /// have problems.
     problems: Vec<Problem>,
     /// The calls of the last six report intervals. Omitted if there were none, or the statistics are unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]

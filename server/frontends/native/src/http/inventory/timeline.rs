@@ -34,8 +34,8 @@ struct TimelineEvent {
     /// The instance's ID. Null if the event concerns the whole service.
     #[schema(required)]
     instance: Option<String>,
-    /// As in `quorate why`: `registered`, `replaced`, `removed`, `preserved`, `complete`, `slot_moved`, `overridden`
-    /// or `restored`.
+    /// The kind of event, as in `quorate why`: `registered`, `replaced`, `removed`, `preserved`, `complete`,
+    /// `slot_moved`, `overridden` or `restored`.
     event: &'static str,
     /// The reason of a removal, such as `lease_expired`.
     #[schema(required)]

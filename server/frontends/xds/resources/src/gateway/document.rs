@@ -11,9 +11,9 @@ use super::{Gateway, Host, Route, Tls};
 
 const MAX_HOSTS: usize = 100;
 const MAX_NAMES: usize = 100;
-/// Of all hosts together.
+/// Maximum number of routes of all hosts together.
 const MAX_ROUTES: usize = 500;
-/// Of a path or a file's name, in bytes.
+/// Maximum length of a path or a file's name, in bytes.
 const MAX_PATH: usize = 1024;
 
 /// Reads a document. A gateway without a namespace is in `namespace`, and a service without one in the gateway's.

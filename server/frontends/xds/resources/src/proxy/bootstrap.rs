@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 use super::Role;
 use crate::Kind;
 
-/// Not the name of any service, since Envoy also reports the load of this cluster.
+/// The name of Envoy's cluster of Quorate servers. No service can have it, since Envoy also reports this cluster's
+/// load.
 const CLUSTER: &str = "@quorate";
-/// Of clients, on all listeners together.
+/// Maximum number of client connections, on all listeners together.
 const MAX_CONNECTIONS: u32 = 50_000;
 const TYPES: &str = "type.googleapis.com/envoy.extensions";
 
@@ -22,9 +23,9 @@ pub struct Bootstrap {
     pub id: String,
     /// The service in whose name it calls others.
     pub caller: ServiceKey,
-    /// Its zone, or empty.
+    /// The zone that the proxy runs in, or empty.
     pub zone: String,
-    /// Its job.
+    /// The proxy's role: gateway or sidecar.
     pub role: Role,
     /// The host and client port of each server. An IPv6 address has no brackets.
     pub servers: Vec<(String, u16)>,

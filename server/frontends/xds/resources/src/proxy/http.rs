@@ -32,7 +32,7 @@ use crate::proto::{ads, duration, pack};
 use crate::translate::{endpoints, listener::router};
 use crate::{Kind, Resource};
 
-/// For a TLS handshake, and for the headers of a request.
+/// Timeout for a TLS handshake, and for the headers of a request.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn listener(name: &str, address: SocketAddr, chains: Vec<FilterChain>) -> Resource {

@@ -1,4 +1,4 @@
-//! What gateways and sidecars share: their role, the bootstrap that states it, TLS, and HTTP listeners.
+//! The parts that gateways and sidecars share: their role, the bootstrap that states it, TLS, and HTTP listeners.
 //!
 //! ```text
 //! Role ── bootstrap ──> Envoy ── node metadata ──> Role::of ── resources ──> SDS, CDS, LDS, RDS
@@ -26,16 +26,16 @@ use crate::{Resource, sidecar};
 pub struct Role {
     /// Gateway or sidecar.
     pub settings: Settings,
-    /// Its files for mutual TLS between services.
+    /// The proxy's files for mutual TLS between services.
     pub identity: Option<Identity>,
 }
 
 /// The settings of either role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Settings {
-    /// It serves a gateway document.
+    /// A gateway, which serves the routes of a gateway document.
     Gateway(gateway::Settings),
-    /// It runs beside one program.
+    /// A sidecar, which runs beside one program.
     Sidecar(sidecar::Settings),
 }
 
@@ -44,7 +44,7 @@ pub enum Settings {
 pub struct Identity {
     /// The certificate.
     pub certificate_file: String,
-    /// Its key.
+    /// The certificate's private key.
     pub key_file: String,
     /// The trusted CAs.
     pub ca_file: String,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crate::Kind;
 
-/// The oldest are forgotten. There are several only while a client adds names faster than it acknowledges.
+/// Maximum number of unacknowledged responses to track. The oldest are forgotten. There are several only while a
+/// client adds names faster than it acknowledges.
 const MAX_IN_FLIGHT: usize = 16;
 /// The characters that are kept of a client's error message.
 const MAX_MESSAGE: usize = 1_024;

@@ -45,7 +45,7 @@ pub struct Request {
     pub kind: Option<Kind>,
     /// The subscription.
     pub names: Names,
-    /// Of the response that it accepts or rejects.
+    /// The nonce of the response that this request accepts or rejects.
     pub nonce: Option<u64>,
     /// Why the client has rejected that response.
     pub error: Option<String>,

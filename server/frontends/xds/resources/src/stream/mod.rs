@@ -107,7 +107,7 @@ impl Stream {
         self.view.take_changed()
     }
 
-    /// What the stream has of a service; `None` if it does not use the service.
+    /// A service's state in this stream; `None` if the stream does not use the service.
     #[must_use]
     pub fn supply(&self, service: &ServiceKey) -> Option<&Supply> {
         self.view.supply(service)

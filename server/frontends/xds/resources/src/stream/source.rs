@@ -35,10 +35,10 @@ impl Versioned {
     }
 }
 
-/// What is known of one name.
+/// The result of looking up a resource by name.
 #[derive(Clone, Debug)]
 pub enum Lookup {
-    /// Nothing yet. The client keeps what it has.
+    /// The resource is not known yet. The client keeps what it has.
     Pending,
     /// There is no such resource.
     Absent,

@@ -54,7 +54,7 @@ impl Translated {
         }
     }
 
-    /// Its memory, about, once the routes are encoded under both names.
+    /// Approximate memory use in bytes, once the routes are encoded under both names.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let encoded = self.clusters.iter().chain(self.endpoints.values());

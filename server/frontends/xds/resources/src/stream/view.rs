@@ -14,7 +14,7 @@ use crate::{Dialect, Kind, Resource, api_listener};
 /// The most services that one stream uses.
 pub const MAX_SERVICES: usize = 10_000;
 
-/// What a stream has of one service.
+/// The state of one service in a stream: pending, denied, or ready with its resources.
 #[derive(Clone, Debug, Default)]
 pub enum Supply {
     /// The member has not had a complete view of the service yet.
@@ -22,7 +22,7 @@ pub enum Supply {
     Pending,
     /// The stream's user may not discover the service.
     Denied,
-    /// Its resources.
+    /// The service's translated resources.
     Ready(Arc<Translated>),
 }
 

@@ -31,7 +31,7 @@ struct Tier<'a> {
     /// One for each address, with the sum of its weights. Clients reject an address that is listed twice.
     up: Vec<(&'a Member<'a>, u64)>,
     down: u64,
-    /// Its part of [`ALL_CALLS`].
+    /// The tier's part of [`ALL_CALLS`].
     share: u64,
 }
 

@@ -18,7 +18,8 @@ const ENCODED: &AsciiSet = &(CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').ad
     .add(b'`')
     .add(b'{')
     .add(b'}');
-/// By default, Envoy rejects a configuration with a regular expression that compiles to more instructions.
+/// Envoy's default limit on the instructions of a compiled regular expression. It rejects a configuration that
+/// exceeds it.
 const MAX_PROGRAM_SIZE: usize = 100;
 
 /// The header that carries an attribute; `None` if the client cannot match on a header of that name.

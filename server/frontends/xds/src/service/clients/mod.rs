@@ -132,7 +132,7 @@ impl Client {
         self.entry.stream.lock()
     }
 
-    /// For the census of a policy.
+    /// The client's name for the census of a policy.
     pub(super) fn name(&self) -> String {
         let XdsClient { kind, node, .. } = &self.entry.description;
         format!("xDS {kind} {node}")

@@ -46,9 +46,9 @@ struct Operation {
 
 /// The operations as the client wrote them, each after its position.
 pub(crate) struct Transaction {
-    /// For the texts of their failures.
+    /// The operations on keys, kept for their failure messages.
     keys: Vec<(usize, Verb, Operation)>,
-    /// Those on the catalog.
+    /// The operations on the catalog: nodes, services and checks.
     pub(crate) others: Vec<(usize, Value)>,
 }
 
@@ -75,7 +75,7 @@ struct Failed {
 }
 
 impl Transaction {
-    /// Also returns the command.
+    /// Parses a request body into the transaction and its command.
     pub(crate) fn parse(body: &[u8]) -> Result<(Self, ConsulTxn), Invalid> {
         let Value::Array(items) = parse(body)? else {
             return Err(Invalid::Request(
