@@ -1,11 +1,11 @@
-//! Work that may take long, away from the thread that serves others.
+//! Runs blocking work off the threads that serve requests.
 
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::service_error::ServiceError;
 
-/// Does it on a thread of its own. A caller that gives up takes it out of the queue.
+/// Runs `work` on a blocking thread. Dropping the future cancels the work if it has not started.
 pub async fn away<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
@@ -14,7 +14,8 @@ pub async fn away<T: Send + 'static>(
     receiver.await.map_err(panicked)?
 }
 
-/// Not generic: tokio's task code is large, and would be compiled again for each caller.
+/// Spawns the work. This function is not generic, because tokio's task code is large, and would be compiled again for
+/// each caller.
 async fn run(work: Box<dyn FnOnce() + Send>) -> Result<(), ServiceError> {
     let permit = quorate_scheduler::blocking_permit().await;
     let work = move || {

@@ -8,7 +8,7 @@ use x509_parser::x509::X509Name;
 #[derive(Debug)]
 pub struct Certificate {
     pub subject: String,
-    /// As in Go, the last one counts. Empty if there is none.
+    /// The subject's common name, or empty. If there are several, the last one is used, as in Go.
     pub common_name: String,
     pub id: CertificateId,
     pub dns_names: Vec<String>,
@@ -21,7 +21,7 @@ pub struct Certificate {
 /// How a revocation list names a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CertificateId {
-    /// As text, because a list may encode the name differently.
+    /// The issuer's name as text, because a revocation list may encode the name differently.
     pub issuer: String,
     /// Big-endian, without leading zeros.
     pub serial: Vec<u8>,
@@ -48,7 +48,7 @@ impl Certificate {
         }
     }
 
-    /// Its host names and addresses, for a message.
+    /// The certificate's host names and IP addresses, formatted for a message.
     pub fn hosts(&self) -> String {
         let addresses = self.addresses.iter().map(ToString::to_string);
         let all: Vec<String> = self.dns_names.iter().cloned().chain(addresses).collect();

@@ -1,4 +1,4 @@
-//! The wall clock, and one for durations.
+//! The wall clock, and a monotonic clock for durations.
 
 use std::sync::LazyLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};

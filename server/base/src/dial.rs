@@ -17,8 +17,8 @@ use crate::address;
 use crate::revocation::{Revocable, Revocations};
 use crate::service_error::Kind;
 
-/// Far above the stream window, so that h2 does not take a backlog of small messages for a flood; see
-/// `flood_limits.rs`. The stream windows bound the memory.
+/// The HTTP/2 connection window. It is far above the stream window, so that h2 does not take a backlog of small
+/// messages for a flood; see `flood_limits.rs`. The stream windows bound the memory.
 const CONNECTION_WINDOW: u32 = 256 << 20;
 
 /// How connections use TLS. By default, for `https://` and with the system's CAs.
@@ -32,7 +32,7 @@ pub struct Outgoing {
     pub source: Option<IpAddr>,
 }
 
-/// What an address without `https://` gets. One with it always gets TLS.
+/// Whether to use TLS for an address without `https://`. An address with that scheme always uses TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Policy {
     /// Plaintext.
@@ -67,7 +67,7 @@ pub async fn dial(
     dialled.map_err(|status| status.message().to_owned())
 }
 
-/// As [`dial`], with more say over TLS. The address may also be a `unix:` or `unixs:` URL.
+/// Connects like [`dial`], with the TLS settings of an [`Outgoing`]. The address may also be a `unix:` or `unixs:` URL.
 pub async fn dial_with(
     address: &str,
     tls: Option<&Outgoing>,
@@ -93,7 +93,7 @@ pub async fn dial_with(
     })
 }
 
-/// As [`dial_with`], for a caller that speaks HTTP itself.
+/// Opens the same transport as [`dial_with`], without gRPC, for a caller that speaks HTTP itself.
 pub async fn connect(address: &str, tls: Outgoing) -> Result<Revocable<Stream>, BoxError> {
     let (policy, path, url) = target(address, Some(&tls));
     let opened = open(Outgoing { policy, ..tls }, url.parse()?, path).await?;

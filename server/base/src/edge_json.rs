@@ -1,8 +1,8 @@
-//! What an edge node reports about itself, also while it is cut off.
+//! The JSON status of an edge node, which it serves even without a connection to a member.
 
 use serde::{Deserialize, Serialize};
 
-/// A member has no such path.
+/// The HTTP path of the status. Members do not serve it.
 pub const PATH: &str = "/edge";
 
 #[derive(Debug, Deserialize, Serialize)]

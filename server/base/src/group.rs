@@ -22,7 +22,7 @@ fn key(group: &str) -> Vec<u8> {
 /// The recorded size of a group. A group that has never shrunk has none.
 ///
 /// # Errors
-/// The request's.
+/// The read fails.
 pub async fn size(
     channel: Channel,
     group: &str,

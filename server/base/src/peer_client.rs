@@ -10,21 +10,23 @@ use tonic::transport::Channel;
 
 use crate::dial::{Outgoing, dial_with};
 
-/// Largest message between members: the largest request there can be, and room for what surrounds it.
+/// Maximum size of a message between members: the largest possible request plus its envelope.
 pub const LARGEST_MESSAGE: usize = 80 << 20;
-/// What may be on its way unread, per stream: enough for a long and wide line.
+/// The HTTP/2 flow-control window of each stream, sized for a link with high latency and bandwidth.
 pub const STREAM_WINDOW: u32 = 8 << 20;
-/// Large enough that h2's limit on small frames never applies before flow control does; see `flood_limits.rs`.
+/// The connection window, large enough that h2's limit on small frames never applies before flow control does; see
+/// `flood_limits.rs`.
 pub const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
-/// How long connecting may take, and the first sign of life after it.
+/// Timeout for connecting, and for the peer's first response after that.
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 /// Metadata in the rejections of a server that waits to join a cluster: a random number that identifies its process.
 pub const WAITING_PROCESS: &str = "quorate-waiting-process";
-/// How a connection is tested that says nothing.
+/// Interval between HTTP/2 keepalive pings.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A process is one member, which dials others from before it has a data directory until it ends.
+/// The TLS settings for peers. They are global because a process is one member, which dials others from before it has a
+/// data directory until it ends.
 static TLS: OnceLock<Outgoing> = OnceLock::new();
 
 /// Sets how this process uses TLS with other members, before it first connects to one.
@@ -58,16 +60,16 @@ pub async fn is_refused(url: &str) -> bool {
     tokio::time::timeout(CONNECT_WITHIN, refused).await == Ok(true)
 }
 
-/// Asks whoever is there who it is, and who else belongs to its cluster.
+/// Requests the identity of the server at `url`, and the members of its cluster.
 ///
 /// # Errors
-/// Nobody answers, or somebody of another cluster than the request names.
+/// The server does not respond, or is not in the cluster that the request names.
 pub async fn identify(url: &str, request: IdentifyRequest) -> Result<IdentifyResponse, Status> {
     let answer = client(connect(url).await?).identify(request).await?;
     Ok(answer.into_inner())
 }
 
-/// A client of what another member serves.
+/// A gRPC client for another member's peer service.
 pub fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel)
         .max_decoding_message_size(LARGEST_MESSAGE)

@@ -18,7 +18,7 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 pub enum Peer {
     Empty,
     Member(IdentifyResponse),
-    /// With the reason.
+    /// The state could not be determined, for this reason.
     Unknown(String),
 }
 

@@ -74,7 +74,8 @@ pub struct Policy {
 
 #[derive(Serialize, ToSchema)]
 struct Effective {
-    /// What clients receive: the document with the namespace's defaults and the split. Absent if a revision was requested.
+    /// The policy that clients receive: the document with the namespace's defaults and the split. Absent if a revision
+    /// was requested.
     #[schema(value_type = BTreeMap<String, Value>)]
     effective: Value,
     effective_revision: u64,
@@ -82,7 +83,7 @@ struct Effective {
     defaults_revision: u64,
 }
 
-/// What a request changed, or would change.
+/// The policy changes that a request made, or would make in a dry run.
 #[derive(Serialize, ToSchema)]
 pub struct PolicyChanges {
     changes: Vec<PolicyChange>,
@@ -114,7 +115,7 @@ struct PolicyFieldChange {
     after: Value,
 }
 
-/// What a change would do to the recent traffic of one service.
+/// The estimated effect of a change on the recent traffic of one service.
 #[derive(Serialize, ToSchema)]
 struct PolicyPreview {
     #[serde(flatten)]
@@ -163,7 +164,7 @@ struct PolicyCount {
     unsupported: u32,
     /// Clients that cannot read the policy.
     rejected: u32,
-    /// Of `in_force`, those that cannot obey every field: older SDKs, and xDS clients.
+    /// The clients counted in `in_force` that cannot obey every field: older SDKs, and xDS clients.
     partial: u32,
 }
 
@@ -247,7 +248,7 @@ fn kind_schema() -> Object {
     schema.enum_values(Some(names)).build()
 }
 
-/// What a change did to a document.
+/// The JSON name of a kind of policy change.
 pub fn kind_name(kind: v1::PolicyChangeKind) -> &'static str {
     match kind {
         v1::PolicyChangeKind::Unspecified | v1::PolicyChangeKind::Updated => "updated",

@@ -1,6 +1,6 @@
 //! The thresholds of the storage quota, which the server enforces and `quorate doctor` reports.
 
-/// What the disk must have left: for the log's next segments, and for what the store writes before it frees anything.
+/// Disk space that must stay free, for the log's next segments and for the store's writes before it frees pages.
 pub const DISK_RESERVE: u64 = 256 << 20;
 
 /// The next step for an operator whose store is near its quota, or at it.

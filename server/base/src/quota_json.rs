@@ -15,7 +15,7 @@ pub struct QuotaAmounts {
     leases: Option<u64>,
     #[schema(required)]
     watches: Option<u64>,
-    /// At one member; of the use, at the busiest.
+    /// Requests per second at one member. Usage is reported for the busiest member.
     #[schema(required)]
     requests_per_second: Option<u64>,
 }

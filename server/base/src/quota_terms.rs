@@ -8,7 +8,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use crate::readable;
 
-/// Whom a quota limits.
+/// The user or namespace that a quota limits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Subject {
     Namespace(String),
@@ -53,7 +53,7 @@ impl Subject {
     }
 }
 
-/// As the command line takes it.
+/// Formats the subject in the command line's syntax.
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind(), self.name())
@@ -69,7 +69,7 @@ pub fn check_user(name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// What a quota limits.
+/// A resource that a quota can limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     Instances,
@@ -88,7 +88,7 @@ impl Resource {
         Self::Requests,
     ];
 
-    /// In JSON, protobuf and metrics.
+    /// The resource's name in JSON, protobuf and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Instances => "instances",
@@ -99,7 +99,7 @@ impl Resource {
         }
     }
 
-    /// For people.
+    /// The resource's name in messages.
     pub fn noun(self) -> String {
         self.name().replace('_', " ")
     }

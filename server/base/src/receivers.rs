@@ -39,7 +39,7 @@ pub enum Kind {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Receiver {
     pub kind: Kind,
-    /// Names it in the catalog. It is the same on every member, and does not change with a password.
+    /// The receiver's ID in the catalog. It is the same on every member, and does not change with a password.
     pub id: u64,
     target: Target,
     /// With the query.

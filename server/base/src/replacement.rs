@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
-/// As in Linux.
+/// Maximum number of symbolic links to follow, as in Linux.
 const MAX_LINKS: usize = 40;
 const MAX_ACL_BYTES: usize = 64 << 10;
 const ACL: &str = "system.posix_acl_access";
@@ -18,7 +18,7 @@ const ACL: &str = "system.posix_acl_access";
 /// call uses, and that a crash may leave behind.
 ///
 /// # Errors
-/// The disk's, or something other than a regular file is there. The old file then stays.
+/// An I/O error occurs, or something other than a regular file is there. The old file then stays.
 pub fn replace(
     path: &Path,
     content: &[u8],
@@ -85,7 +85,8 @@ pub fn directory_of(path: &Path) -> &Path {
     parent.unwrap_or(Path::new("."))
 }
 
-/// Whether it is a stranger's, in a directory such as /tmp. Linux's `protected_symlinks` has the same rule.
+/// Whether another user owns the entry, in a shared directory such as /tmp. Linux's `protected_symlinks` has the same
+/// rule.
 fn may_be_planted(path: &Path, entry: &Metadata) -> io::Result<bool> {
     let directory = fs::metadata(directory_of(path))?;
     let trusted = [directory.uid(), rustix::process::geteuid().as_raw()];

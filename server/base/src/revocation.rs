@@ -26,7 +26,7 @@ use x509_parser::revocation_list::CertificateRevocationList;
 
 use super::certificate::{Certificate, CertificateId};
 
-/// Room for millions of certificates.
+/// Maximum size of a revocation list file, enough for millions of certificates.
 const MAX_FILE_MIB: u64 = 256;
 
 #[derive(Debug)]

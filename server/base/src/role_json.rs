@@ -9,14 +9,14 @@ use utoipa::ToSchema;
 
 use crate::bytes_json::AnyBytes;
 
-/// As a range's end: no end. As its start: the first key.
+/// The key that means "no end" as a range's end, and "the first key" as its start.
 pub const UNBOUNDED: &[u8] = &[0];
 
 /// A role and its permissions. The role `root` may do everything, whatever is listed.
 #[derive(Serialize, ToSchema)]
 #[schema(as = RoleRights)]
 pub struct Role {
-    /// Its name.
+    /// The role's name.
     role: String,
     /// Ordered by key.
     keys: Vec<KeyPermission>,

@@ -11,7 +11,7 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 use ring::rand::{SystemRandom, generate};
 
-/// The first one encrypts, and all decrypt.
+/// The keys for secrets. The first one encrypts, and any of them can decrypt.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SecretKeys(Vec<[u8; 32]>);
 

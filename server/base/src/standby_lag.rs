@@ -4,7 +4,7 @@ use quorate_proto::v1::StandbyStatusResponse;
 
 /// How far a standby is behind its source.
 pub struct Lag {
-    /// As of the mirror's last report.
+    /// The lag in revisions, at the mirror's last report.
     pub revisions: i64,
     /// The age of the newest complete state; until there is one, the time as a standby.
     pub seconds: f64,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
-/// By the hash of their key, each with the number of its places.
+/// The queues by the hash of their key, each with its length.
 type Queues = Arc<Mutex<HashMap<u64, (Arc<tokio::sync::Mutex<()>>, usize)>>>;
 
 pub struct Turns {

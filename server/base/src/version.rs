@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
+/// The etcd version that the server reports. Clients use it to decide which features are available.
 pub const ETCD_VERSION: &str = "3.7.0";
 
 /// The version of a cluster that has not recorded one.

@@ -13,7 +13,7 @@ use super::silences;
 const HISTORY: &str = "alert-history/";
 pub const MAX_RECORDS: usize = 1_000;
 
-/// By namespace and service; the oldest first within each.
+/// The resolved alerts, sorted by namespace and service, and then oldest first.
 pub fn all(catalog: &Catalog) -> Vec<Alert> {
     catalog::all(catalog, HISTORY)
 }

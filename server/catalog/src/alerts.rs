@@ -19,12 +19,12 @@ fn name(alert: &Alert) -> String {
     )
 }
 
-/// By name, then by service.
+/// The stored alerts, sorted by name and then by service.
 pub fn all(catalog: &Catalog) -> Vec<Alert> {
     catalog::all(catalog, ALERTS)
 }
 
-/// As [`all`], each with the silence that covers it.
+/// The stored alerts, each with the silence that covers it.
 pub fn with_silences(catalog: &Catalog) -> Vec<Alert> {
     let mut all = all(catalog);
     for alert in &mut all {

@@ -32,7 +32,7 @@ use crate::holder::Owner;
 use crate::links;
 
 const SLOTS: &str = "cluster/slots";
-/// Of any text in a target or a signature, in bytes.
+/// Maximum length of each text field in an override's target or in audit information, in bytes.
 const LONGEST_TEXT: usize = 512;
 
 /// The slot table, once there is one.
@@ -59,7 +59,7 @@ pub fn unchanged(catalog: &Catalog) -> Amendment {
     }
 }
 
-/// What makes this the slot table.
+/// The catalog update that stores this slot table.
 pub fn set_slot_table(catalog: &Catalog, table: &v1::SlotTable) -> Amendment {
     Amendment {
         version: catalog.version(),
@@ -68,10 +68,10 @@ pub fn set_slot_table(catalog: &Catalog, table: &v1::SlotTable) -> Amendment {
     }
 }
 
-/// What carries a decision out, and leaves a record of it.
+/// The catalog update that applies an admin change and adds its audit record.
 ///
 /// # Errors
-/// `InvalidArgument`; `NotFound` if there is nothing to take back; `ResourceExhausted`.
+/// `InvalidArgument`; `NotFound` if there is nothing to remove; `ResourceExhausted`.
 pub fn decide(
     catalog: &Catalog,
     what: What,
@@ -130,7 +130,7 @@ fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Error> {
     Ok(())
 }
 
-/// A name behind all others of its kind.
+/// The next numbered document name under `prefix`, which sorts after the existing ones.
 fn next_name(catalog: &Catalog, prefix: &str) -> String {
     format!("{prefix}{:020}", next_number(catalog, prefix))
 }

@@ -29,7 +29,7 @@ pub fn pending(catalog: &Catalog) -> Option<Handover> {
         .then_some(handover)
 }
 
-/// At the source.
+/// Builds the handover for a standby. Runs in the source cluster.
 pub fn prepare(
     catalog: &Catalog,
     cluster_id: u64,

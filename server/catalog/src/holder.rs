@@ -29,7 +29,7 @@ impl Holder {
         }
     }
 
-    /// Without authentication, nobody is.
+    /// Whether the holder is a user with the root role. Always false while authentication is off.
     pub fn is_root(&self, auth: &AuthState) -> bool {
         let Self::User(name) = self else { return false };
         auth.is_enabled() && rights(auth, name).is_some_and(|rights| rights.is_root())
@@ -123,7 +123,7 @@ impl Owner {
     }
 }
 
-/// Of a document that is named `DIRECTORY/NAMESPACE ...`.
+/// The namespace of a document that is named `DIRECTORY/NAMESPACE ...`.
 pub(crate) fn namespace_in(name: &str) -> &str {
     name.split(['/', ' ']).nth(1).unwrap_or_default()
 }

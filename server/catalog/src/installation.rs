@@ -12,7 +12,7 @@ use crate::{Catalog, handover};
 /// Empty. A restore and a forced new cluster drop it, even if the cluster keeps its id.
 const EPOCH_MARK: &str = "cluster/epoch";
 const MAX_STANDBYS: usize = 8;
-/// Of one standby.
+/// Maximum number of addresses recorded for one standby.
 const MAX_ADDRESSES: usize = 16;
 const MAX_ADDRESS_BYTES: usize = 300;
 
@@ -69,7 +69,7 @@ pub fn begin_epoch(catalog: &Catalog, cluster_id: u64, new_id: u64, now_ms: u64)
     amendment
 }
 
-/// Those of a standby's client URLs that other hosts can use; loopback ones only if it has no others.
+/// The client URLs of a standby that other hosts can use; loopback ones only if it has no others.
 pub fn usable_addresses(mut urls: Vec<String>) -> Vec<String> {
     urls.retain(|url| {
         url.len() <= MAX_ADDRESS_BYTES

@@ -14,7 +14,7 @@ pub const REGION: &str = "region";
 /// Followed by the other region's name, as the directory of the exports is.
 pub const IMPORTS: &str = "link-import/";
 
-/// In each direction.
+/// Maximum number of imports, and separately of exports.
 const MAX_LINKS: usize = 32;
 const MAX_SCOPES: usize = 1_000;
 const MAX_IMPORT_BYTES: usize = 128 << 10;

@@ -13,7 +13,7 @@ use super::policies;
 use super::pool::Pool;
 
 const ROLLOUTS: &str = "rollout/";
-/// Services with a rollout, ended ones included.
+/// The limits on services with a rollout, ended ones included.
 const POOL: Pool = Pool {
     directory: ROLLOUTS,
     max_count: 10_000,

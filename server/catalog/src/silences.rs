@@ -35,12 +35,12 @@ fn get(catalog: &Catalog, target: &AlertTarget) -> Option<Silence> {
     decode(&name, catalog.get(&name)?)
 }
 
-/// By namespace, service and alert.
+/// The stored silences, sorted by namespace, service and alert.
 pub fn all(catalog: &Catalog) -> Vec<Silence> {
     catalog::all(catalog, SILENCES)
 }
 
-/// Of the silences that cover an alert, the one that ends last.
+/// The silence that ends last among those that cover an alert.
 pub fn covering(catalog: &Catalog, alert: &Alert) -> Option<Silence> {
     if catalog.usage(SILENCES).0 == 0 {
         return None;

@@ -16,9 +16,9 @@ use tokio::sync::Semaphore;
 use crate::host::Network;
 use crate::member::Member;
 
-/// At one edge node. Further probes do not run there.
+/// Maximum number of concurrent probes at one edge node. Further probes do not run there.
 const MAX_IN_FLIGHT: usize = 128;
-/// For a probe's way to the edge node and back.
+/// Time allowed for the round trip to the edge node, in addition to the probe's timeout.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The edge node's side.

@@ -1,4 +1,4 @@
-//! What the service and the members' peer port need to know of edge nodes. The rest is in `quorate-server-edge`.
+//! The edge node types that the service and the peer port use. The rest is in `quorate-server-edge`.
 
 pub mod documents;
 
@@ -18,12 +18,12 @@ use tokio_util::sync::CancellationToken;
 use crate::member::traffic::Traffic;
 use crate::quotas::Quotas;
 
-/// What an edge node has in the place of a [`Member`](crate::member::Member); cheap to clone.
+/// An edge node's state, the counterpart of a [`Member`](crate::member::Member); cheap to clone.
 #[derive(Clone)]
 pub struct Edge {
-    /// Its partial copy.
+    /// The edge node's partial copy of the catalog.
     pub catalog: watch::Receiver<Catalog>,
-    /// The last one, which has no leader while the edge node is cut off.
+    /// The upstream member's last status, which has no leader while the edge node is cut off.
     pub status: watch::Receiver<UpstreamStatus>,
     pub traffic: Traffic,
     pub quotas: Quotas,
@@ -38,7 +38,7 @@ pub trait EdgeRelay: Send + Sync {
     fn relay(&self, via: u64, detour: RegistryDetour)
     -> BoxFuture<'static, Option<RegistryAnswer>>;
 
-    /// Those that are connected to this member.
+    /// The edge nodes that are connected to this member.
     fn list(&self) -> EdgeList;
 }
 
@@ -46,7 +46,7 @@ pub trait EdgeRelay: Send + Sync {
 pub trait ConnectedEdges: crate::agent::ConnectedAgents + Send + Sync {
     fn count(&self) -> usize;
 
-    /// Their clients' subscriptions, as last reported.
+    /// The subscriptions of the edge nodes' clients, as last reported.
     fn subscribers(&self) -> Vec<TrafficSubscribers>;
 
     /// Sends a service's ejections to those that may see them, in the place of unsent ones.

@@ -31,9 +31,9 @@ pub struct Subscribers {
     pub service: ServiceKey,
     /// `None` for programs without a name.
     pub caller: Option<ServiceKey>,
-    /// Their number.
+    /// The number of sessions.
     pub sessions: u32,
-    /// Of these, the ones that do not obey policies.
+    /// The number of those sessions that do not obey policies.
     pub unsupported: u32,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Connection {
     pub(crate) mailbox: Arc<Mailbox>,
 }
 
-/// What a connection has to do with a service.
+/// A connection's roles for one service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Roles {
     pub(crate) calls: bool,
@@ -69,16 +69,16 @@ pub(crate) struct Audiences([Mutex<Shard>; SHARDS]);
 type Shard = HashMap<Arc<ServiceKey>, Audience>;
 
 struct Audience {
-    /// Of the last policy that went to all listeners.
+    /// The change time of the last policy that was sent to all listeners.
     announced_at_ms: u64,
-    /// By session.
+    /// The listeners by session ID.
     listeners: HashMap<u64, Listener>,
 }
 
 struct Listener {
     connection: Arc<Connection>,
     roles: Roles,
-    /// Of the policy that it has confirmed.
+    /// The revision of the policy that the client has confirmed.
     revision: u64,
     changed_at_ms: u64,
     /// Why it has rejected the latest one.

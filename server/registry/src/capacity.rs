@@ -17,14 +17,14 @@ use crate::service::Service;
 use crate::updates;
 use crate::{Registry, ServicePolicy};
 
-/// Of one route. A page lists a thousand services, so each must stay small.
+/// Maximum number of subsets listed for one route. A page lists a thousand services, so each must stay small.
 const MAX_SUBSETS: usize = 3;
 
 /// The ids that are ejected for all callers, each with the end of its ejection on the lease clock.
 #[derive(Default)]
 pub(crate) struct Ejections(RwLock<HashMap<ServiceKey, Vec<(String, u64)>>>);
 
-/// What a service's capacity depends on, beside its instances and their overrides.
+/// The policy and the ejections, which determine a service's capacity together with its instances and overrides.
 #[derive(Clone)]
 pub(crate) struct Routing {
     policy: Option<Arc<ServicePolicy>>,
@@ -116,7 +116,8 @@ impl Plane {
         }
     }
 
-    /// Of the instances of this region. Counts once per version of the service and its routing, and not under the slot's lock.
+    /// The capacity of a service's instances in this region. Counts once per version of the service and its routing,
+    /// and not under the slot's lock.
     pub(crate) fn capacity(&self, key: &ServiceKey) -> v1::ServiceCapacity {
         let routing = self.routing(key);
         let mut slot = self.slots.lock(key);

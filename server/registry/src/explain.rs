@@ -1,4 +1,4 @@
-//! Why an instance is there, or is not: what its replicas know of it, for people.
+//! Explains why an instance is registered or missing, from the events that its replicas have recorded.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::overrides::Rules;
 use crate::plane::Plane;
 use crate::service::{Event, Service};
 
-/// Most stories in one answer.
+/// Maximum number of instance histories in one response.
 const MOST: usize = 100;
 
 /// Whether an id and an address are those that `name` stands for: an id, an address, or a port.
@@ -29,7 +29,7 @@ fn matcher(name: &str) -> impl Fn(&[u8], &[u8]) -> bool {
 // === impl Plane ===
 
 impl Plane {
-    /// What happened to an instance, given by id or address, in one service, or in each of a namespace that knows it.
+    /// The history of an instance, given by id or address, in one service or in all services of a namespace.
     pub(crate) async fn explain(
         &self,
         request: &v1::ExplainRequest,
@@ -73,7 +73,7 @@ impl Plane {
         })
     }
 
-    /// As [`explain`](Self::explain), in the visible services only.
+    /// Explains an instance like [`explain`](Self::explain), in the visible services only.
     pub(crate) async fn explain_where(
         &self,
         request: &v1::ExplainRequest,
@@ -189,7 +189,7 @@ impl Plane {
         }
     }
 
-    /// As [`explain`](Self::explain), from this node's memory alone.
+    /// Explains an instance like [`explain`](Self::explain), from this node's memory alone.
     pub(crate) fn explain_here(
         &self,
         request: &v1::ExplainRequest,

@@ -5,9 +5,9 @@ use quorate_policy::Policy;
 /// Lists the fields that one kind of client ignores or only approximates.
 #[derive(Debug)]
 pub struct PolicyGaps {
-    /// As a caller of the service.
+    /// Lists the unsupported fields for a client that calls the service.
     pub caller: fn(&Policy) -> Vec<String>,
-    /// As its provider.
+    /// Lists the unsupported fields for a client that provides the service.
     pub provider: fn(&Policy) -> Vec<String>,
 }
 
@@ -17,7 +17,7 @@ static LEVEL_0: PolicyGaps = PolicyGaps {
 };
 
 impl PolicyGaps {
-    /// Those of an SDK with this `policy_level`.
+    /// The gaps of an SDK with this `policy_level`; `None` if it supports every field.
     pub(crate) fn of_sdk(level: u32) -> Option<&'static Self> {
         (level < quorate_policy::LEVEL).then_some(&LEVEL_0)
     }

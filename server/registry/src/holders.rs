@@ -87,9 +87,9 @@ pub(crate) type InstanceCount = Arc<AtomicUsize>;
 #[derive(Debug)]
 pub(crate) struct User {
     pub(crate) name: Arc<str>,
-    /// Its instances in this node's memory, including replicas and mirrors.
+    /// The number of the user's instances in this node's memory, including replicas and mirrors.
     pub(crate) instances: AtomicUsize,
-    /// Those of them that this node keeps alive.
+    /// The number of the user's instances that this node owns.
     pub(crate) kept: AtomicUsize,
 }
 

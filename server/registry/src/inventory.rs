@@ -25,19 +25,19 @@ pub enum InstanceState {
     Pending,
     /// An override hides it from callers.
     OutOfService,
-    /// It reports itself unhealthy, or its probe fails.
+    /// The instance reports itself unhealthy, or its probe fails.
     Down,
-    /// It is not ready yet.
+    /// The instance is not ready yet.
     Starting,
-    /// It is finishing its calls.
+    /// The instance is finishing its calls in flight, and takes no new ones.
     Draining,
-    /// It has missed its heartbeats, and is evicted unless they resume.
+    /// The instance has missed its heartbeats, and is evicted unless they resume.
     Suspect,
     /// All callers avoid it for a while, because it fails more often than the others.
     Ejected,
-    /// It is up, with the weight 0.
+    /// The instance is up, but its weight is 0.
     ZeroWeight,
-    /// It receives calls.
+    /// The instance is up and receives calls.
     Up,
 }
 
@@ -88,21 +88,21 @@ pub struct InstancePage {
 /// One instance of a page.
 #[derive(Debug)]
 pub struct InstanceDetails {
-    /// As it is registered.
+    /// The instance as registered, before overrides.
     pub instance: v1::Instance,
     /// Whether it receives calls.
     pub state: InstanceState,
     /// Whether it can take calls under the policy.
     pub availability: Availability,
-    /// Its weight after overrides.
+    /// The instance's weight after overrides.
     pub weight: u16,
-    /// What keeps it registered.
+    /// The kind of owner that keeps the instance registered.
     pub owner: v1::InstanceOwner,
     /// The member that receives its heartbeats or probes it; 0 while it is pending.
     pub owner_member_id: u64,
-    /// Those that apply to it, the oldest first.
+    /// The overrides that apply to the instance, oldest first.
     pub overrides: Vec<v1::Override>,
-    /// Of a persistent instance.
+    /// The health probe, if the instance is persistent and has one.
     pub probe: Option<v1::Probe>,
 }
 

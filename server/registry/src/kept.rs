@@ -16,7 +16,7 @@ use crate::{Registry, Requester};
 
 /// The server's quotas on instances. Neither method may block.
 pub trait InstanceQuotas: Send + Sync + 'static {
-    /// Whether there is any.
+    /// Whether any quota limits instances.
     fn are_set(&self) -> bool;
 
     /// Admits an instance that this node does not know. With `is_resumed`, its client says that an earlier session had it.
@@ -44,14 +44,14 @@ pub(crate) struct Kept {
 pub(crate) struct KeptCount(Arc<AtomicUsize>);
 
 impl KeptInstances<'_> {
-    /// Those that a user has registered.
+    /// The number of this node's instances that a user has registered.
     #[must_use]
     pub fn of_user(self, name: &str) -> usize {
         let user = self.0.pools.known_user(name);
         user.map_or(0, |user| user.kept.load(Relaxed))
     }
 
-    /// Those in a namespace.
+    /// The number of this node's instances in a namespace.
     #[must_use]
     pub fn in_namespace(self, name: &str) -> usize {
         let all = self.0.slots.kept.namespaces.read();

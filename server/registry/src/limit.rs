@@ -45,7 +45,7 @@ impl Limit {
         count >= self.max
     }
 
-    /// As [`check`](Self::check), for a limit that holders share.
+    /// Admits one more `what` like [`check`](Self::check), for a limit that holders share.
     ///
     /// # Errors
     /// Those of `check`, if the holder has its share.

@@ -27,10 +27,10 @@ pub(crate) struct Minority {
 
 /// The data nodes that have not been replaced.
 pub(crate) struct Sides {
-    /// Those that respond, and this node.
+    /// The number of data nodes that respond, including this one.
     pub(crate) up: usize,
     pub(crate) down: Vec<u64>,
-    /// Those that are down and not known to have stopped.
+    /// The number of data nodes that are down and not known to have stopped.
     pub(crate) may_run: usize,
 }
 

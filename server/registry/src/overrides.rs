@@ -1,5 +1,5 @@
-//! What operators have decided about instances. It changes what consumers are shown, never what is kept or replicated:
-//! so it outlasts any registration, and when it ends, the instance is as it reports itself.
+//! Operator overrides of instances. An override changes what consumers see, never the stored or replicated record. It
+//! therefore outlasts any registration, and clearing it restores the state that the instance reports.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use crate::updates::{self, ServiceUpdates, Updates};
 pub(crate) struct Overrides {
     /// The oldest first.
     all: Vec<Override>,
-    /// By the service's name in the target; the empty name matches every service.
+    /// The overrides indexed by the service's name in the target; the empty name matches every service.
     by_service: HashMap<String, Matches>,
-    /// They apply before the overrides.
+    /// Nacos's updates of instances, which apply before the overrides.
     pub(crate) updates: Arc<Updates>,
 }
 
@@ -188,7 +188,7 @@ impl<'a> Rules<'a> {
             .map_or(record.status(), |update| updates::status(update, record))
     }
 
-    /// Those for one instance, the oldest first.
+    /// The overrides that match an instance, oldest first.
     pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> + use<'a> {
         let (id, address, (host, zone)) = (record.id(), record.address(), record.place());
         // The id that a Nacos client's instance had before it became a worker.
@@ -281,7 +281,7 @@ impl Plane {
         }
     }
 
-    /// These hold from now on, and no others.
+    /// Replaces all overrides in force.
     pub(crate) fn set_overrides(&self, all: Vec<Override>) {
         let before = self.slots.lock_number(0).overrides.clone();
         if before.all == all {

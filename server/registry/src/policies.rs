@@ -19,7 +19,7 @@ pub struct ServicePolicy {
     pub revision: u64,
     /// The time of that revision, by which clients order policies.
     pub changed_at_ms: u64,
-    /// What clients receive: JSON, or nothing if the policy was deleted.
+    /// The JSON that clients receive; empty if the policy was deleted.
     pub document: Bytes,
     /// The same, parsed.
     pub policy: Arc<Policy>,
@@ -38,7 +38,7 @@ struct Table {
 }
 
 impl Policies {
-    /// Also the record of a deletion.
+    /// A service's policy, or else its namespace's defaults. The result may be the record of a deletion.
     pub(crate) fn get(&self, key: &ServiceKey) -> Option<Arc<ServicePolicy>> {
         let table = self.0.read();
         let own = table.services.get(key);

@@ -17,7 +17,7 @@ const STATUS_IF_ENABLED: &str = "nacos.disabled";
 
 pub(crate) type Updates = HashMap<ServiceKey, ServiceUpdates>;
 
-/// By address; one for each zone.
+/// One service's updates by address, with one update for each zone.
 #[derive(Default, PartialEq)]
 pub(crate) struct ServiceUpdates(HashMap<Vec<u8>, Vec<AddressUpdate>>);
 

@@ -1,4 +1,5 @@
-//! Instances go with their user, or with its `register` right. A session removes its own, unless its node has stopped.
+//! Removes instances whose user is deleted or loses the `register` right. A session removes its own, unless its node
+//! has stopped.
 
 use std::time::Duration;
 

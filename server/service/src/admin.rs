@@ -1,4 +1,4 @@
-//! `quorate.v1.RegistryAdmin`: what operators decide, into the catalog.
+//! `quorate.v1.RegistryAdmin`: stores operators' changes of the registry in the catalog.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,8 +73,8 @@ impl Admin {
         self.amend_all(user, vec![scope], change).await
     }
 
-    /// As [`amend`](Self::amend), for a change that may take long, turn out to be empty, or have a result. The user's
-    /// rights on `scopes` are checked only when the amendment is applied, so check them first.
+    /// Updates the catalog like [`amend`](Self::amend), for a change that may take long, turn out to be empty, or have
+    /// a result. The user's rights on `scopes` are checked only when the amendment is applied, so check them first.
     pub(super) async fn amend_all<
         T,
         F: Future<Output = Result<(Option<Amendment>, T), ServiceError>>,

@@ -52,7 +52,7 @@ impl Service {
         Self::on(Site::Member(admin, links), auth, &trace_url)
     }
 
-    /// As [`new`](Self::new), for an edge node. Every operation that needs a member fails.
+    /// Creates the service of an edge node. Every operation that needs a member fails.
     pub fn of_edge(edge: Edge, registry: Registry, auth: Auth) -> (Self, Trusted) {
         Self::on(Site::Edge(edge, registry), auth, "")
     }
@@ -131,7 +131,7 @@ impl Service {
         Ok((member, identity))
     }
 
-    /// As [`admit_user`](Self::admit_user), also on an edge node.
+    /// Admits any user like [`admit_user`](Self::admit_user), but also works on an edge node.
     pub(super) async fn admit_anywhere(&self, caller: &Caller) -> Result<Identity, ServiceError> {
         if self.0.site.member().is_ok() {
             return Ok(self.admit_user(caller).await?.1);
@@ -146,7 +146,8 @@ impl Service {
         Ok(identity)
     }
 
-    /// As [`admit_if`](Self::admit_if), for an operation on keys.
+    /// Admits an operation on keys like [`admit_if`](Self::admit_if), but also rejects a JWT of an earlier auth
+    /// revision.
     pub(super) async fn admit_keys(
         &self,
         caller: &Caller,

@@ -17,7 +17,8 @@ use super::admin::Admin;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
 use super::{Caller, Service, audit};
 
-/// An Alertmanager notifies nobody of an alert that ends within its `group_wait`, 30 s by default.
+/// How long a test alert fires. An Alertmanager notifies nobody of an alert that ends within its `group_wait`, 30 s by
+/// default.
 const TEST_DURATION_MS: u64 = 120_000;
 
 impl Service {
@@ -175,7 +176,7 @@ impl Service {
     }
 }
 
-/// With their silences, and without their deliveries.
+/// The firing alerts, with their silences, and without their deliveries.
 fn firing(catalog: &Catalog) -> Vec<v1::Alert> {
     let mut alerts = alerts::with_silences(catalog);
     // A demoted cluster keeps its last alerts, but nothing checks them.

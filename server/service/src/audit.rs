@@ -24,7 +24,7 @@ use super::{Caller, Service};
 
 /// How long a change waits for its record. It must remain possible to repair a cluster that takes no writes.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Of an action, and of the reason of its failure, in characters.
+/// Maximum length of a recorded action, and of its failure reason, in characters.
 const MAX_TEXT: usize = 512;
 
 impl Service {
@@ -38,7 +38,8 @@ impl Service {
         self.audited_as(caller, action, None, change).await
     }
 
-    /// As [`audited`](Self::audited), with the author and the reason that the client has given.
+    /// Makes and records a change like [`audited`](Self::audited), with the author and the reason that the client has
+    /// given.
     pub(super) async fn audited_as<T>(
         &self,
         caller: &Caller,
@@ -83,7 +84,7 @@ impl Service {
         result
     }
 
-    /// As [`audited`](Self::audited) while authentication is on. While it is off, there is no user to record.
+    /// Makes a change, and records it only while authentication is on. Otherwise there is no user to record.
     pub(super) async fn audited_if_enabled<T>(
         &self,
         caller: &Caller,
@@ -97,7 +98,7 @@ impl Service {
     }
 }
 
-/// The client's own words, with the time and the user, which it cannot choose.
+/// The audit information: the client's author and reason, plus the time and the user, which the server sets.
 pub(super) fn signed(signature: Option<v1::Signature>, user: &User) -> v1::Signature {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     v1::Signature {

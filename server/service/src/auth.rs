@@ -132,7 +132,7 @@ impl Service {
         Ok(pb::AuthUserChangePasswordResponse { header })
     }
 
-    /// Only root can make this member compute one.
+    /// The hash of a new password. Only root can make this member compute one.
     async fn new_hash(
         &self,
         caller: &Caller,

@@ -11,7 +11,8 @@ use quorate_server_base::service_error::{ServiceError, denied, no_leader, server
 use quorate_server_node::auth::{Credentials, Identity, LoginSource};
 use quorate_server_node::member::Member;
 
-/// What is known about the sender of a request, whatever the protocol. A stream keeps the caller that opened it.
+/// The credentials, origin and options of a request's sender, in any protocol. A stream keeps the caller that opened
+/// it.
 #[derive(Clone, Debug, Default)]
 pub struct Caller {
     pub credentials: Credentials,

@@ -1,4 +1,4 @@
-//! `etcdserverpb.Cluster`: who the members are, and changing that while they run.
+//! `etcdserverpb.Cluster`: lists the members, and changes the membership at run time.
 //!
 //! As in etcd, with one difference: a member that is added to vote is a learner until it has caught up, and then gets
 //! its vote by itself. So it never counts for a majority that it can't help to make. etcd's clients expect a voter, so
@@ -33,12 +33,12 @@ fn members(member: &Member, caller: &Caller) -> Vec<pb::Member> {
     members.collect()
 }
 
-/// As in etcd, membership responses carry no revision.
+/// The header of a membership response, which has no revision, as in etcd.
 fn header(member: &Member) -> Option<pb::ResponseHeader> {
     Some(member.header_at(0))
 }
 
-/// Addresses as they are kept. etcd has them with a scheme, without a path, and sorted.
+/// Normalizes peer URLs to etcd's stored form: with a scheme, without a path, and sorted.
 fn peer_urls(given: Vec<String>) -> Result<Vec<String>, ServiceError> {
     let urls = given.iter().map(|url| match url.parse::<PeerUrl>() {
         Ok(parsed)

@@ -66,7 +66,7 @@ impl RegistryService {
         })
     }
 
-    /// Takes constant time. To cache a result under it, read the version first.
+    /// A service's current version, in constant time. To cache a result under it, read the version first.
     pub async fn version(
         &self,
         caller: &Caller,
@@ -100,7 +100,7 @@ impl RegistryService {
 }
 
 impl Permitted {
-    /// As [`RegistryService::version`].
+    /// A service's current version; see [`RegistryService::version`].
     pub async fn version(&self, service: &ServiceKey) -> Result<ServiceVersion, Error> {
         ServiceVersion::of(service, self.revision(service).await?, self.policy(service))
     }
@@ -155,7 +155,7 @@ impl Permitted {
 }
 
 impl Trusted {
-    /// As [`RegistryService::complete_services`].
+    /// The discoverable services with instances; see [`RegistryService::complete_services`].
     pub async fn complete_services(&self, namespace: &str) -> Result<Vec<ServiceKey>, Error> {
         let list = |request| async move { self.list_services(&request).await };
         all_services(namespace, || self.is_listing_complete(), list).await

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::{Caller, Service};
 
-/// For the other members' reports, and for the read that proves a quorum.
+/// Timeout for the other members' reports, and for the read that proves a quorum.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 pub(super) const MAX_REPORT_AGE: Duration = Duration::from_secs(1);
 

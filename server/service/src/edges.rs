@@ -29,7 +29,7 @@ pub struct EdgeNodeFilter {
 /// A page of the edge nodes that are connected to a member.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct EdgeNodePage {
-    /// By name.
+    /// The edge nodes, sorted by name.
     edges: Vec<ListedEdgeNode>,
     /// The `after` of the next page; absent on the last.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -20,7 +20,8 @@ use super::{Caller, Requests, Responses, Service};
 
 /// Renewals of one stream that are made together, if they have arrived together.
 const RENEWALS_AT_A_TIME: usize = 128;
-/// One that waits for the log must not let the leases behind it run out. The answers keep their order.
+/// Maximum number of a stream's renewal batches in flight, so that a batch that waits for the log does not let later
+/// leases expire. Responses keep their order.
 const BATCHES_AT_A_TIME: usize = 64;
 
 /// Grants a lease; id 0 lets this choose one. The state machine raises a TTL that is too short.

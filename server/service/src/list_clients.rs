@@ -1,4 +1,5 @@
-//! What holds for all clients that only get lists of weighted instances, as Nacos's and Eureka's do.
+//! The registration delay and the unsupported policy fields of clients that only get lists of weighted instances, as
+//! Nacos's and Eureka's do.
 
 use std::time::Duration;
 

@@ -98,7 +98,7 @@ impl Permitted {
             .try_for_each(|user| user.require(service, right))
     }
 
-    /// As [`require`](Self::require), and also in this very version of the catalog.
+    /// Requires a right both in the newest state, like [`require`](Self::require), and in this version of the catalog.
     pub fn require_in(
         &self,
         catalog: &Catalog,
@@ -187,7 +187,7 @@ impl Permitted {
         )
     }
 
-    /// As [`watch`](Self::watch), with the service's policy and ejections.
+    /// Subscribes like [`watch`](Self::watch), with the service's policy and ejections.
     pub fn feed(&self, service: &ServiceKey, knows_standby: bool) -> Result<Feed, Error> {
         self.require(service, Discover)?;
         self.site.registry().feed(self, service, knows_standby)

@@ -50,7 +50,8 @@ impl Service {
     }
 }
 
-/// As in etcd, a sort target without an order is accepted. The texts are etcd's.
+/// Rejects custom sort orders and revision filters. As in etcd, a sort target without an order is accepted. The
+/// messages are etcd's.
 fn check_supported(request: &RangeRequest) -> Result<(), ServiceError> {
     let is_default_order = match request.sort_order() {
         SortOrder::None => true,

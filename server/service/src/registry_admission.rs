@@ -19,7 +19,7 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 use super::Caller;
 use super::throttle::Throttle;
 
-/// As a scope's namespace: all of them.
+/// The namespace that stands for all namespaces in a scope.
 pub const ALL_NAMESPACES: &str = "*";
 
 /// Registration and discovery; cheap to clone. It holds no member, so it cannot wait for a quorum.
@@ -110,7 +110,7 @@ impl RegistryService {
         Ok(self.admit_sender(caller, service, right)?.0)
     }
 
-    /// As [`admit`](Self::admit), for a request that may create something that counts against its sender.
+    /// Admits a request like [`admit`](Self::admit), and also returns the sender, who is charged for what it creates.
     pub(super) fn admit_sender(
         &self,
         caller: &Caller,
@@ -140,7 +140,7 @@ impl RegistryService {
         Ok((&self.registry, self.user(caller)?))
     }
 
-    /// As [`admit_user`](Self::admit_user), for a request that names a namespace.
+    /// Admits a user like [`admit_user`](Self::admit_user), for a request that names a namespace.
     pub(super) fn admit_in(
         &self,
         caller: &Caller,
@@ -152,7 +152,7 @@ impl RegistryService {
         Ok((&self.registry, user))
     }
 
-    /// As [`admit_user`](Self::admit_user), for traffic statistics.
+    /// Admits any user to the traffic statistics. The operation checks each service with the [`User`].
     pub(super) fn admit_traffic(&self, caller: &Caller) -> Result<(&Traffic, User), Error> {
         Ok((&self.traffic, self.user(caller)?))
     }
@@ -402,7 +402,7 @@ fn unidentified(error: AuthError) -> Error {
     }
 }
 
-/// Exactly one name.
+/// The scope that contains exactly one service.
 pub(super) fn scope_of(namespace: &str, name: &str) -> v1::ServiceScope {
     v1::ServiceScope {
         namespace: namespace.to_owned(),

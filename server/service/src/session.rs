@@ -36,15 +36,14 @@ impl RegistryService {
     }
 }
 
-/// An open session, both ways.
+/// Both directions of an open session's stream.
 struct Conversation {
     session: Arc<Session>,
-    /// Hears the client, however slowly it reads: else a large answer on its way would keep its
-    /// signs of life from being heard.
+    /// The task that reads requests. It is separate so that a large response to a slow client cannot block heartbeats.
     _reader: AbortOnDropHandle<()>,
 }
 
-/// Waits for the client to open its session; the rest of the stream is what it is told.
+/// Waits for the client to open its session, after which the stream carries the session's events.
 async fn converse(
     service: RegistryService,
     caller: Caller,
@@ -90,8 +89,8 @@ async fn converse(
     Ok(responses.boxed())
 }
 
-/// Hands over what the client says, as fast as it reads the answers. When it stops saying
-/// anything the connection is detached: only Close ends a session.
+/// Passes the client's requests to the session, as fast as the client reads the responses. When the request stream
+/// ends, the connection is detached: only `Close` ends a session.
 async fn listen(session: Arc<Session>, mut requests: impl Requests<v1::SessionRequest>) {
     loop {
         session.ready().await;

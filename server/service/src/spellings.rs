@@ -21,7 +21,7 @@ pub struct Spellings {
 
 #[derive(Default)]
 struct Index {
-    /// By the name in lower case.
+    /// The services by their lower-case name.
     services: HashMap<ServiceKey, ServiceKey>,
     /// The [`path`] of each name with a dot, without its first label and without its last.
     parents: BTreeSet<String>,

@@ -231,7 +231,7 @@ impl Service {
     }
 }
 
-/// With the fields that the SDKs' frequent requests do not need.
+/// The standby status, including the fields that the SDKs' frequent requests do not need.
 fn full_status(member: &Member) -> v1::StandbyStatusResponse {
     let (catalog, options) = (member.catalog(), member.options());
     let can_take_over =

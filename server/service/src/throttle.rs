@@ -27,7 +27,7 @@ impl Caller {
     }
 }
 
-/// Cheap to clone.
+/// Applies load shedding and request quotas; cheap to clone.
 #[derive(Clone, Default)]
 pub(super) struct Throttle(pub(super) Quotas);
 

@@ -17,13 +17,13 @@ use super::{Caller, Service};
 
 const DEFAULT_LIMIT: usize = 10;
 const MAX_LIMIT: usize = 100;
-/// For all pages together. It leaves time to pass over one replica that hangs.
+/// Timeout for all pages together. It leaves time to pass over one replica that hangs.
 const RANKING_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The services with the most calls and with the most errors, over the last six report intervals.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Top {
-    /// By falling rate.
+    /// The services with the most calls, highest rate first.
     busiest: Vec<TopService>,
     /// The services of which at least 5% of the calls failed, by falling error ratio.
     failing: Vec<TopService>,

@@ -20,7 +20,7 @@ use super::{CA_LIFETIME, Holder, hex, invalid, random, serial, sha256, successio
 
 /// How far another machine's clock may be behind, and still accept a new certificate.
 const BACKDATE: Duration = Duration::from_secs(3600);
-/// In a file of CA certificates.
+/// Maximum number of certificates in a CA file.
 const MAX_TRUSTED: usize = 16;
 
 /// The trusted CAs, with the key of the one that signs.
@@ -179,7 +179,7 @@ impl Authority {
             .collect()
     }
 
-    /// The same, to be replaced by rotation and not through the files that it came from.
+    /// This authority, marked to be replaced by rotation and not through the files that it came from.
     pub fn detached_from_files(mut self) -> Self {
         self.0.external = false;
         self

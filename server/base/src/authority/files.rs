@@ -89,7 +89,7 @@ impl Files {
     /// Writes whatever is missing, out of date or two thirds through its lifetime.
     ///
     /// # Errors
-    /// The disk's, or the CA cannot sign.
+    /// A file cannot be written, or the CA cannot sign.
     pub fn renew(
         &self,
         authority: &Authority,
@@ -165,7 +165,7 @@ pub fn is_unfinished(path: &Path) -> bool {
 /// Writes a file with [`replace`]. `mode` is for a new one.
 ///
 /// # Errors
-/// The disk's.
+/// The file cannot be written.
 pub fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
     let unfinished = format!("{UNFINISHED}{}", hex(&random::<8>()?));
     replace(path, content, mode, unfinished).map_err(|error| cannot("write", path, &error))

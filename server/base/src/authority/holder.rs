@@ -22,9 +22,10 @@ use super::{hex, sha256};
 
 /// The peer port accepts only certificates whose SPIFFE ID starts with this.
 pub const MEMBER_URI_PREFIX: &str = "spiffe://quorate/member/";
-/// The ID of an edge node's join token follows.
+/// The prefix of an edge node's SPIFFE ID, followed by the ID of its join token.
 pub const EDGE_URI_PREFIX: &str = "spiffe://quorate/edge/";
-/// In every member's certificate, for clients that connect through an address that the member does not know.
+/// A host name in every member's certificate, for clients that connect through an address that the member does not
+/// know.
 const MEMBER_HOST: &str = "member.quorate.internal";
 
 #[derive(Clone, Debug, PartialEq, Eq)]

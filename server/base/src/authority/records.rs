@@ -37,7 +37,7 @@ const REVOKED: &str = "revoked/";
 const ROOT_REVOKED: &str = "revoked/root";
 
 const MAX_TOKENS: usize = 100;
-/// Of certificates that have not expired, revoked or not.
+/// Maximum number of unexpired certificates on record, revoked or not. Revoking still works up to twice this number.
 const MAX_CERTIFICATES: usize = 20_000;
 
 /// The cluster's CA; `None` unless it runs with `--secure`.
@@ -82,7 +82,7 @@ pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     amendment(catalog, put, tokens.collect())
 }
 
-/// The oldest first.
+/// The stored CA successions, oldest first.
 pub fn successions(catalog: &Catalog) -> Vec<CaSuccession> {
     let stored = CaSuccessions::decode(catalog.get(SUCCESSIONS).unwrap_or_default());
     stored.unwrap_or_default().successions
@@ -356,7 +356,7 @@ impl Revocations {
         }
     }
 
-    /// Those of both.
+    /// The revocations that are in either set.
     pub fn union(&self, other: &Self) -> Self {
         Self {
             serials: &self.serials | &other.serials,

@@ -5,7 +5,7 @@ use rustls::ProtocolVersion;
 
 use super::certificate::Fields;
 
-/// The newest that a cluster keeps.
+/// Maximum number of successions that a cluster keeps. The oldest are dropped.
 pub(super) const MAX_SUCCESSIONS: usize = 16;
 
 /// The bytes to sign. No certificate starts like this.

@@ -1,4 +1,4 @@
-//! What members and commands share about the links between regions: `token` has their tokens, and `state` their state.
+//! Code for links between regions that the server and the command line share: link tokens and link state.
 
 pub mod state;
 pub mod token;

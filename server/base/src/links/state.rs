@@ -37,7 +37,7 @@ pub fn imports<'a>(
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkState {
-    /// All are.
+    /// All copies are current.
     Up,
     /// The link is connecting, or reading the region's services.
     Syncing,
@@ -97,7 +97,7 @@ pub struct LinkImport {
     /// Why the link is not up, or why an instance was rejected.
     #[schema(required)]
     pub error: Option<String>,
-    /// Those of its token. Only root sees them.
+    /// The addresses in the link's token. Only root sees them.
     pub addresses: Vec<String>,
     /// The stored addresses of that region's members and standbys. Only root sees them.
     pub learned_addresses: Vec<String>,
@@ -107,7 +107,7 @@ pub struct LinkImport {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct LinkExport {
     pub region: String,
-    /// As `NAMESPACE/NAME`, where `*` stands for any namespace, or for the rest of a name.
+    /// The exported services, as `NAMESPACE/NAME`, where `*` stands for any namespace, or for the rest of a name.
     pub services: Vec<String>,
     /// The open streams of that region's members. With none, it has not imported the link, or cannot connect.
     pub streams: u32,

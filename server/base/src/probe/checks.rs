@@ -6,9 +6,9 @@ use quorate_proto::v1::{CheckProbe, CheckProbes, CheckRequest, PersistentInstanc
 use quorate_tls::Connector;
 use quorate_types::{Error, ErrorCode};
 
-/// The checks of one registration.
+/// Maximum number of checks in one registration.
 pub const MAX_CHECKS: usize = 16;
-/// The definitions of all persistent instances share one size limit.
+/// Maximum encoded size of a registration's probes. The definitions of all persistent instances share one size limit.
 const MAX_BYTES: usize = 16 << 10;
 
 pub(super) fn check(all: &CheckProbes) -> Result<(), Error> {
@@ -52,7 +52,8 @@ pub fn withhold_secrets(instance: &mut PersistentInstance) {
     }
 }
 
-/// As [`probe::run`](super::run), by Consul's rules: only 2xx passes, and 429 fails with [`Busy`](super::Busy).
+/// Runs a probe like [`probe::run`](super::run), but by Consul's rules: only 2xx passes, and 429 fails with
+/// [`Busy`](super::Busy).
 ///
 /// The form of cluster version 4 has no request, so it does not say whether its user may probe other addresses. While
 /// authentication is on, it is pinned if its address is an IP address, as that of a user without `operate` always is.

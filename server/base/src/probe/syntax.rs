@@ -5,7 +5,7 @@ use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
 use quorate_types::input;
 
-/// In seconds.
+/// The default probe interval, in seconds.
 pub const DEFAULT_INTERVAL: &str = "5";
 pub const DEFAULT_TIMEOUT: &str = "2";
 pub const DEFAULT_RISE: u32 = 2;

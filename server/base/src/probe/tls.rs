@@ -9,7 +9,7 @@ use quorate_types::{Error, ErrorCode};
 use crate::service_error::ServiceError;
 use crate::{address, version};
 
-/// The definitions of all persistent instances share one size limit.
+/// Maximum size of a probe's CA certificates. The definitions of all persistent instances share one size limit.
 const MAX_CA_BYTES: usize = 16 << 10;
 
 /// # Errors

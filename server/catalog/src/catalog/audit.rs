@@ -21,12 +21,12 @@ pub const NACOS_AUTHOR: &str = "Nacos API";
 /// How the actions of changes of keys and documents start.
 const KEY_ACTIONS: [&str; 4] = ["put key ", "delete key", "revoke lease ", "config publish"];
 
-/// The oldest first.
+/// The audit records, oldest first.
 pub fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {
     all(catalog, AUDIT)
 }
 
-/// As [`audit`], with each record's number, which is never reused.
+/// The audit records, each with its number, which is never reused.
 pub fn numbered_audit(catalog: &Catalog) -> impl Iterator<Item = (u64, v1::AuditRecord)> {
     let documents = catalog.under(AUDIT);
     documents.filter_map(|(name, content)| {
@@ -39,7 +39,7 @@ pub fn check_signature(signature: &v1::Signature) -> Result<(), Error> {
     check_texts([&signature.by, &signature.why])
 }
 
-/// The same amendment, with a record of it: there is never one without the other.
+/// Adds an audit record to a catalog update, so that both are committed atomically.
 ///
 /// # Errors
 /// `InvalidArgument` for a signature that can't be shown.

@@ -86,7 +86,7 @@ fn limit_reached(_: Full) -> Error {
     Error::new(ErrorCode::ResourceExhausted, why)
 }
 
-/// The oldest first.
+/// The stored overrides, oldest first.
 pub fn overrides(catalog: &Catalog) -> Vec<v1::Override> {
     all(catalog, OVERRIDES)
 }
@@ -160,7 +160,7 @@ fn override_names(catalog: &Catalog, wanted: impl Fn(v1::Override) -> bool) -> V
     found.map(|(name, _)| name.to_owned()).collect()
 }
 
-/// For people.
+/// Formats an override's effect for display.
 pub fn effect_text(effect: Option<Effect>) -> String {
     match effect {
         Some(Effect::OutOfService(_)) => "out of service".to_owned(),
@@ -170,7 +170,7 @@ pub fn effect_text(effect: Option<Effect>) -> String {
     }
 }
 
-/// For people.
+/// Formats an override's target for display.
 pub fn target_text(target: &v1::OverrideTarget) -> String {
     let given = parts(target)
         .into_iter()

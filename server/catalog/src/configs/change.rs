@@ -341,7 +341,7 @@ impl Change<'_> {
         Ok(0)
     }
 
-    /// One user must not get around an approval.
+    /// Requires root if the document needs approval, so that a single user cannot bypass the approval.
     fn require_root(&self, verb: &str) -> Result<(), Error> {
         if self.document.requires_approval && !self.request.is_root {
             let why = format!(

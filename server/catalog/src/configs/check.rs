@@ -1,5 +1,4 @@
-//! What a version must pass before a listener can get it: together with what it inherits, and inside each document that
-//! inherits it.
+//! Validates a version before listeners can get it: merged with its parents, and in each document that inherits it.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use super::resolve::open_secrets;
 use super::{Request, invalid, rejected, store};
 
-/// Of one document. Its every change checks them all.
+/// Maximum number of documents that inherit one document. Every change of the parent validates them all.
 const MAX_HEIRS: usize = 1_000;
 const MAX_WARNINGS: usize = 10;
 

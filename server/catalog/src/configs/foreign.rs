@@ -18,7 +18,7 @@ const MAX_ATTRIBUTE_BYTES: usize = 128 << 10;
 pub(super) struct Edit<'a> {
     pub(super) key: &'a ServiceKey,
     pub(super) old: &'a ConfigVersion,
-    /// That of `old`.
+    /// The body of `old`.
     pub(super) body: &'a ConfigBody,
     pub(super) given: &'a ConfigPublication,
     pub(super) request: &'a Request<'a>,

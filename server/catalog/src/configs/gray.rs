@@ -10,9 +10,9 @@ use super::publish::{is_identical, next_version};
 use super::store::{self, Editor, without_body};
 use super::{Request, foreign, invalid, rejected, release};
 
-/// Of one document, as in Nacos.
+/// Maximum number of gray versions of one document, as in Nacos.
 const MAX_GRAYS: usize = 10;
-/// Of a tag, or of all addresses.
+/// Maximum size of a gray version's tag, or of all its addresses together.
 const MAX_RULE_BYTES: usize = 20 << 10;
 
 pub(super) fn publish(

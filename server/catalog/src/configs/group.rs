@@ -152,7 +152,7 @@ pub(super) fn steer(
     Ok(count)
 }
 
-/// Stores the transitions of one look at a group, unless an operator has come first.
+/// Stores the transitions of one evaluation of a group, unless an operator has changed it meanwhile.
 ///
 /// # Errors
 /// `FailedPrecondition` on a standby.

@@ -70,7 +70,7 @@ pub fn bucket(key: &ServiceKey, listener: &ConfigListener, is_grouped: bool) -> 
 }
 
 impl Choice {
-    /// A reader that changes its profiles must get another index.
+    /// Mixes the reader's profiles into the index, so that the index changes when they do.
     #[must_use]
     pub fn with(mut self, profiles: &Profiles) -> Self {
         if !profiles.is_empty() {

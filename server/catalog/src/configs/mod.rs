@@ -40,14 +40,14 @@ pub use self::resolve::{Resolved, resolve, secrets_key};
 pub use self::review::{diff, drift};
 pub use self::store::{all, changed, document, existing, version, versions};
 
-/// Who makes a change, and what it needs from outside the catalog.
+/// The author of a change, and the inputs that the change needs from outside the catalog.
 pub struct Request<'a> {
     pub signature: &'a Signature,
     /// Fails unless the user has a right on a document. The caller checks the right to change the request's own.
     pub require: &'a dyn Fn(&ServiceKey, ServiceRight) -> Result<(), Error>,
     pub is_root: bool,
     pub keys: &'a SecretKeys,
-    /// Those of each document for which the change can begin a step of a release.
+    /// The listeners of each document for which the change can begin a step of a release.
     pub listeners: &'a HashMap<ServiceKey, Vec<ConfigListenerState>>,
     pub cluster_version: u32,
     /// Skips the checks of the documents that inherit the changed ones.
@@ -64,7 +64,7 @@ impl Request<'_> {
     }
 }
 
-/// Those of a version that is published now.
+/// The rules for a version that is published at this cluster version.
 pub fn rules(cluster_version: u32) -> ConfigRules {
     match cluster_version >= SECTIONS {
         true => ConfigRules::Sections,

@@ -1,4 +1,4 @@
-//! Makes new versions.
+//! Publishes new versions of configuration documents.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -23,7 +23,7 @@ use super::store::{self, Editor, without_body};
 use super::{Request, gray, group, invalid, push, rejected, release, rules};
 use crate::catalog::audited;
 
-/// Of one publication.
+/// Maximum number of documents in one publication.
 pub const MAX_DOCUMENTS: usize = 200;
 const MAX_PARENTS: usize = 8;
 

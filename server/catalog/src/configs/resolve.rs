@@ -1,4 +1,4 @@
-//! What a listener reads: the chosen versions merged, with their secrets.
+//! Builds the content that a listener reads, by merging the chosen versions and decrypting their secrets.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::{Choice, foreign, rejected, store};
 
 pub struct Resolved {
     pub update: ConfigUpdate,
-    /// Their values, to be kept out of what listeners report.
+    /// The secrets' values, which must be redacted from listeners' reports.
     pub secrets: Vec<String>,
 }
 
@@ -64,7 +64,7 @@ pub fn secrets_key(
     needs.max().unwrap_or_default()
 }
 
-/// By name.
+/// Decrypts a version's secrets, and returns them by name.
 pub(super) fn open_secrets<'a>(
     key: &ServiceKey,
     version: &'a ConfigVersion,

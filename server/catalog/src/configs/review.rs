@@ -1,4 +1,4 @@
-//! What an author or a reviewer is shown of a version, beside its content.
+//! Diffs and warnings for the author or reviewer of a version.
 
 use quorate_auth::ServiceRight;
 use quorate_documents::Stack;
@@ -59,7 +59,7 @@ pub fn diff(
     quorate_documents::diff(old, new, stacks.as_ref())
 }
 
-/// What would change for the readers of a version if it had the newest rules.
+/// The differences that a version's readers would see under the newest rules.
 pub fn drift(catalog: &Catalog, key: &ServiceKey, head: &ConfigVersion) -> ConfigDrift {
     let found = || {
         let own = store::version(catalog, key, head.number).ok()?;

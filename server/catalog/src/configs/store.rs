@@ -16,7 +16,7 @@ use crate::holder::Owner;
 use crate::pool::Pool;
 
 const VERSIONS: &str = "config-version/";
-/// Of one document.
+/// Maximum number of versions kept for one document.
 const MAX_VERSIONS: usize = 100;
 const MAX_HISTORY_BYTES: usize = 8 << 20;
 
@@ -46,7 +46,7 @@ fn version_name(key: &ServiceKey, number: u64) -> String {
     format!("{}{number:020}", history(key))
 }
 
-/// Also a deleted one.
+/// A document's record, even if the document is deleted.
 pub fn document(catalog: &Catalog, key: &ServiceKey) -> Option<ConfigDocument> {
     let name = name(key);
     decode(&name, catalog.get(&name)?)
@@ -65,7 +65,7 @@ pub(super) fn missing(key: &ServiceKey) -> Error {
     Error::new(ErrorCode::NotFound, why)
 }
 
-/// By namespace and name.
+/// All document records, sorted by namespace and name.
 pub fn all(catalog: &Catalog) -> impl Iterator<Item = (ServiceKey, ConfigDocument)> {
     catalog.under(CONFIGS).filter_map(|(name, content)| {
         let document: ConfigDocument = decode(name, content)?;
@@ -99,7 +99,7 @@ pub fn version(catalog: &Catalog, key: &ServiceKey, number: u64) -> Result<Confi
         })
 }
 
-/// The newest first, without their bodies.
+/// A document's versions without their bodies, newest first.
 pub fn versions(catalog: &Catalog, key: &ServiceKey) -> Vec<ConfigVersion> {
     let all = catalog::all::<ConfigVersion>(catalog, &history(key));
     all.iter().rev().map(without_body).collect()

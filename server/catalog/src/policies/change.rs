@@ -31,7 +31,7 @@ pub struct Edit {
     pub splits: BTreeMap<ServiceKey, v1::RolloutSplit>,
 }
 
-/// What some edits lead to.
+/// The result of planning edits: the catalog update, the reported changes and the resulting policies.
 pub struct Plan {
     /// `None` if nothing changes, and for a dry run.
     pub amendment: Option<Amendment>,

@@ -64,7 +64,7 @@ impl Draft {
         Effective::new(defaults.as_ref(), own.as_ref()).map(Some)
     }
 
-    /// What clients receive: [`merged`](Self::merged), with a rollout's split.
+    /// The policy that clients receive: [`merged`](Self::merged), with a rollout's split.
     pub fn effective(&self, scope: &Scope) -> Result<Option<Effective>, Problems> {
         let split = self.current(scope).and_then(|record| record.split);
         Ok(self.merged(scope)?.map(|merged| {

@@ -7,10 +7,11 @@ use quorate_types::{Error, ErrorCode};
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
-/// A change holds its documents twice, and those that it replaces. It must fit into one log entry.
+/// Maximum size of a policy file. A change holds its documents twice, and those that it replaces. It must fit into one
+/// log entry.
 pub const MAX_FILE_BYTES: usize = 256 << 10;
 const MAX_DOCUMENTS: usize = 500;
-/// A gRPC status travels in a header, whose size clients limit.
+/// Size at which an error stops listing problems. A gRPC status travels in a header, whose size clients limit.
 const MAX_MESSAGE_BYTES: usize = 4 << 10;
 
 /// A valid document, and its author's text.

@@ -27,7 +27,7 @@ pub use self::store::{
     affected_since, current, has_any, history, list, newest_revision, revision, scopes,
 };
 
-/// As a service's name: the defaults of its namespace.
+/// The service name that stands for a namespace's defaults.
 pub const DEFAULTS: &str = "*";
 
 /// The scope that a key on the wire names.

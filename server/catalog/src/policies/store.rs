@@ -30,9 +30,9 @@ pub(super) const CLOCK: &str = "policy-clock";
 
 const MAX_POLICIES: usize = 10_000;
 const MAX_POLICY_BYTES: usize = 32 << 20;
-/// Of defaults, counted once for each document that inherits them.
+/// Maximum total size of namespace defaults, counted once for each document that inherits them.
 const MAX_INHERITED_BYTES: usize = 32 << 20;
-/// Beyond these, the oldest records of the largest holder go.
+/// Maximum number of deletion records. Beyond it, the largest holder's oldest records are removed.
 pub(super) const MAX_DELETED: usize = 10_000;
 const MAX_HISTORY_PER_POLICY: usize = 20;
 const MAX_HISTORY: usize = 20_000;
@@ -152,7 +152,7 @@ pub fn has_any(catalog: &Catalog) -> bool {
     catalog.usage(CURRENT).0 > 0
 }
 
-/// Of all documents; 0 before the first.
+/// The newest revision among all policy documents; 0 before the first.
 pub fn newest_revision(catalog: &Catalog) -> u64 {
     clock(catalog).0
 }
@@ -396,7 +396,7 @@ fn read(catalog: &Catalog, name: &str) -> Option<PolicyRevision> {
     decode(name, catalog.get(name)?)
 }
 
-/// No name has a space.
+/// A service's key as `NAMESPACE NAME`, which is unambiguous because names contain no spaces.
 fn id(key: &v1::ServiceKey) -> String {
     format!("{} {}", key.namespace, key.name)
 }

@@ -30,7 +30,7 @@ impl KeyRanges {
 pub struct Coverage<'a> {
     auth: &'a AuthState,
     pub quotas: BTreeMap<Subject, v1::Quota>,
-    /// By user. The quota that names a service identity takes it out of its own namespace.
+    /// The namespace of each user. The quota that names a service identity takes it out of its own namespace.
     homes: HashMap<String, String>,
     users: HashMap<String, Vec<String>>,
 }

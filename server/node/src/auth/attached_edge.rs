@@ -19,7 +19,7 @@ use super::certificate_tickets::{PREFIX, Signer};
 use super::tokens::sha256;
 use super::{Auth, Identity, LoginSource};
 
-/// For a token that the member's cache has no room for, so that it does not know the lifetime.
+/// The validity of a token that the member's cache has no room for, so that it does not know the lifetime.
 const SHORT_VALIDITY_MS: u64 = 1_000;
 /// How long an edge node remembers a password after its last use.
 const PASSWORD_IDLE_MS: u64 = 3_600_000;

@@ -20,7 +20,7 @@ use crate::tls::{UserCertificate, Verdict};
 
 /// How soon a change of the members' CA file or revocation list reaches the requests that an edge node serves itself.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// While no member responds. Each try also waits for a connection.
+/// Interval between tries while no member responds. Each try also waits for a connection.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A chain and a challenge.
@@ -31,7 +31,7 @@ fn key(proof: &CertificateProof) -> Key {
 }
 
 pub(super) struct Proofs {
-    /// Those that a connection has, or has had since the last check. Each has a task.
+    /// The verdicts on the certificates that a connection has, or has had since the last check. Each has a task.
     verdicts: Mutex<HashMap<Key, Arc<Verdict>>>,
     runtime: Handle,
 }

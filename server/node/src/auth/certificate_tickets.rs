@@ -28,14 +28,15 @@ use crate::tls::{Acceptor, UserCertificate};
 pub(super) const PREFIX: &str = "ticket:";
 /// In the place of a ticket that a member has denied.
 pub(super) const DENIED: &str = "ticket:denied";
-/// A ticket must fit into a header.
+/// Maximum size of a certificate chain. A ticket must fit into a header.
 const MAX_CHAIN_BYTES: usize = 8 << 10;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct CertificateTickets {
     port: OnceLock<Arc<Acceptor>>,
-    /// By the text of the end and the chain. An entry that no stream or edge node holds goes at the next sweep.
+    /// Verified chains, by a ticket's `END~CHAIN` text. An entry that no stream or edge node holds goes at the next
+    /// sweep.
     verified: RwLock<HashMap<Box<str>, Arc<Verified>>>,
     /// The number of streams of each connected edge node, by its key. The hash is keyed, so lookups leak nothing.
     pub(super) edges: RwLock<Tally<String>>,
@@ -44,7 +45,7 @@ pub(super) struct CertificateTickets {
 struct Verified {
     certificate: Arc<UserCertificate>,
     chain: Vec<Vec<u8>>,
-    /// Of the certificate or of the ticket, in Unix seconds.
+    /// The expiry of the certificate or of the ticket, whichever is earlier, in Unix seconds.
     not_after: u64,
 }
 

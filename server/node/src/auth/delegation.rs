@@ -32,7 +32,7 @@ use super::{Auth, Credentials, Identity, Inner, new_token_key};
 /// How long an edge node waits for its copy to have a user that a member has just identified.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An edge node's way to a member.
+/// Lets an edge node have a member verify credentials.
 pub trait Verifier: Send + Sync {
     /// `None` if the credentials are wrong.
     fn identify(

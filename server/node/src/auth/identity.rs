@@ -1,4 +1,4 @@
-//! What a request presents, and whom that proves.
+//! A request's credentials, and the identity that they prove.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub enum Identity {
     Certificate(Arc<UserCertificate>),
     Token {
         user: Arc<str>,
-        /// Of the user's password, when the token was presented.
+        /// The generation of the user's password when the token was presented.
         generation: u64,
         /// The auth revision that a JWT names.
         revision: Option<u64>,

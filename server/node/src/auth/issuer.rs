@@ -26,7 +26,7 @@ use url::Url;
 use super::jwks::{Keys, Rejection};
 use super::saved_keys::KeyFile;
 
-/// Of the cause of a failure, which may quote the issuer.
+/// Maximum length of a failure's message, which may quote the issuer.
 pub(super) const MAX_FAILURE_CHARS: usize = 500;
 /// How long a login waits for a round: less than the SDKs wait for the login.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -34,9 +34,9 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(4);
 const FIRST_ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// A key that the issuer has withdrawn is accepted for so long.
+/// Interval between fetches of the keys, which bounds how long a key is accepted after the issuer removes it.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
-/// And for so long if the issuer cannot be reached.
+/// How long keys stay valid while the issuer cannot be reached.
 const MAX_KEY_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How often keys that have not changed are saved, to record that they are current.
 const SAVE_INTERVAL: Duration = Duration::from_secs(3600);

@@ -158,12 +158,12 @@ impl Auth {
         self.0.feed.state()
     }
 
-    /// As [`state`](Self::state), unless this member has no copy yet that it may judge by.
+    /// The local copy of the users and roles. Unlike [`state`](Self::state), fails while the copy cannot be trusted.
     pub fn current_state(&self) -> Result<Arc<AuthState>, AuthError> {
         self.with_state(|_| Ok(self.state()))
     }
 
-    /// Also true while this member cannot know.
+    /// Whether authentication is enabled. Also true while this member has no trusted copy of the users.
     pub fn is_enabled(&self) -> bool {
         self.with_state(|state| Ok(state.is_enabled()))
             .unwrap_or(true)
@@ -207,7 +207,8 @@ impl Auth {
         self.admit(credentials, |_, _| false, is_allowed)
     }
 
-    /// As [`require`](Self::require), for keys: as in etcd, a JWT must be as new as the last change of any user or role.
+    /// Checks rights on keys like [`require`](Self::require). As in etcd, a JWT must be as new as the last change of
+    /// any user or role.
     pub fn require_keys(
         &self,
         credentials: &Credentials,

@@ -30,7 +30,7 @@ const MAX_EXCHANGES: usize = 8;
 const MAX_PER_ADDRESS: usize = 64;
 /// An address makes at most one request to the provider in this time.
 const EXCHANGE_INTERVAL: Duration = Duration::from_millis(50);
-/// With the exchange, less than `quorate login` waits.
+/// Timeout of the UserInfo request. Together with the code exchange, it is shorter than `quorate login` waits.
 const USER_INFO_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub struct Oidc {
@@ -38,7 +38,7 @@ pub struct Oidc {
     issuer: Issuer,
     by_address: Turns,
     exchanges: Semaphore,
-    /// Of the latest exchange, unless its code was the cause.
+    /// Why the latest code exchange failed, unless the client's authorization code was the cause.
     failure: Mutex<Option<String>>,
 }
 
@@ -50,7 +50,7 @@ pub struct Authorization {
     pub verifier: String,
 }
 
-/// What the client has when the provider has sent the browser back.
+/// The authorization code from the provider's redirect, with the values needed to exchange it for tokens.
 pub struct Grant {
     pub code: String,
     pub verifier: String,

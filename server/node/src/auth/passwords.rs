@@ -27,7 +27,7 @@ use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// bcrypt ignores the rest.
+/// Maximum length of a password. bcrypt ignores further bytes.
 const MAX_PASSWORD_BYTES: usize = 72;
 /// Hashes that are computed at once, on a large machine. A small one gives them half its cores.
 const MAX_WORKERS: usize = 4;
@@ -63,7 +63,7 @@ struct Pool {
     workers: Arc<Semaphore>,
     /// Random, and only in this process's memory.
     key: hmac::Key,
-    /// By user: a MAC of the stored hash and the password that matched it.
+    /// The last accepted password of each user, as a MAC of the stored hash and the password that matched it.
     accepted: Mutex<HashMap<String, hmac::Tag>>,
 }
 

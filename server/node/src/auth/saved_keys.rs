@@ -39,7 +39,7 @@ struct Source {
     cas: Vec<String>,
 }
 
-/// Its methods block.
+/// The file with an issuer's saved keys. Loading and saving block.
 #[derive(Clone)]
 pub(super) struct KeyFile {
     pub(super) path: PathBuf,

@@ -171,7 +171,7 @@ impl Tokens {
     }
 }
 
-/// What an edge node caches a token as. It cannot verify one at each use, so one that is too long is hashed.
+/// A token's cache key on an edge node. The node cannot verify a token at each use, so one that is too long is hashed.
 pub(super) fn delegated_entry(token: &[u8]) -> Cow<'_, [u8]> {
     match token.len() <= token_cache::MAX_TOKEN_BYTES {
         true => token.into(),

@@ -10,10 +10,10 @@ use quorate_proto::v1::{ConfigEvent, ConfigForm, ReadConfigRequest};
 use quorate_share::Tally;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-/// Of all copies, which their users share.
+/// Maximum total size of the copies. All users share this limit.
 const MAX_BYTES: usize = 64 << 20;
 
-/// What a request reads. Each user has its own copy, so that the member has checked the rights for it.
+/// The key of a cached document. Each user has its own copy, so that the member has checked the rights for it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Name {
     /// Empty while authentication is off.

@@ -68,7 +68,8 @@ impl Member {
 }
 
 impl CatalogTurn<'_> {
-    /// As [`Member::amend_for`]. After `false`, derive the amendment again from the newest catalog.
+    /// Commits a catalog update like [`Member::amend_for`]. After `false`, derive the amendment again from the newest
+    /// catalog.
     pub async fn amend(
         &mut self,
         by: Actor<'_>,
@@ -84,7 +85,8 @@ impl CatalogTurn<'_> {
         self.after_conflict().await.map(|()| false)
     }
 
-    /// As [`amend`](Self::amend), in one step with a transaction on Consul's keys. `None` stands for its `false`.
+    /// Commits a catalog update atomically with a transaction on Consul's keys. Returns `None` on a conflict, where
+    /// [`amend`](Self::amend) returns `false`.
     pub async fn amend_with_keys(
         &mut self,
         by: Actor<'_>,

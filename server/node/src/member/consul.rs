@@ -13,7 +13,7 @@ use quorate_types::ErrorCode;
 
 use super::{Member, mismatch};
 
-/// Every member has all sessions in memory.
+/// Maximum number of Consul sessions. Every member has all sessions in memory.
 const MAX_SESSIONS: usize = 65_536;
 
 impl Member {

@@ -75,7 +75,7 @@ async fn defragment(member: &Member) -> Result<(), ServiceError> {
     })
 }
 
-/// Rows that a compaction has yet to delete would be copied, and be holes in the new file.
+/// Waits for a running compaction. Rows that it has yet to delete would be copied, and be holes in the new file.
 async fn await_compaction(store: &Store) {
     let revision = store.compacted_revision();
     loop {

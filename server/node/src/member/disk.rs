@@ -17,11 +17,11 @@ const MIN_ELECTION: Duration = Duration::from_secs(1);
 const LASTS_ELECTIONS: u32 = 3;
 /// A sync is slow from this fraction of an election timeout.
 const SLOW_DIVISOR: u32 = 4;
-/// Fewer slow syncs in a row are an accident. Also how many make up a disk's latency.
+/// Number of consecutive slow syncs that make a disk slow, and of syncs from which its latency is computed.
 const MIN_SYNCS: usize = 3;
 /// How many times faster another disk must be to count as better. So equally slow disks change nothing.
 const FASTER: u64 = 4;
-/// In log entries. A successor that is further behind could not take over at once.
+/// Maximum lag of a new leader, in log entries. One that is further behind could not take over at once.
 const MAX_LAG: u64 = 1_000;
 /// Free pages in the store's file count as room up to this size. The log cannot use them, and needs the rest of the reserve.
 pub(super) const MAX_REUSABLE: u64 = DISK_RESERVE / 2;
@@ -274,7 +274,7 @@ mod tests {
     const HUNG: Disk<'_> = Some((3_000, &[1], ROOM));
     const FULL: Disk<'_> = Some((0, &[1], DISK_RESERVE - 1));
 
-    /// Of voters with the ids 0, 1, ..., as the first sees them.
+    /// A survey of voters with the ids 0, 1, ..., as the first sees them.
     fn survey(disks: &[Disk<'_>]) -> Survey {
         let report = |(pending, syncs, free): (u64, &[u64], u64)| {
             let times = DiskTimes {

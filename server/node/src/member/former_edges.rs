@@ -16,13 +16,13 @@ const RETENTION: Duration = Duration::from_secs(3_600);
 const MAX_REMEMBERED: usize = 1_000;
 const MAX_LISTED: usize = 100;
 
-/// The oldest first.
+/// The recently disconnected edge nodes, oldest first.
 #[derive(Default)]
 pub struct FormerEdges(Mutex<VecDeque<Former>>);
 
 struct Former {
     ended: Instant,
-    /// Its join token or user, by which the list is shared.
+    /// The edge node's join token or user. The list's capacity is shared among these.
     credential: Arc<str>,
     contact: EdgeContact,
 }
@@ -71,7 +71,7 @@ impl FormerEdges {
     }
 }
 
-/// Of all members' contacts, keeps the edge nodes whose latest connection was lost.
+/// Reduces all members' contacts to the edge nodes whose latest connection was lost.
 pub(super) fn keep_lost(contacts: &mut Vec<EdgeContact>) {
     contacts.sort_unstable_by_key(|one| (one.id, one.ago_ms, one.is_lost));
     contacts.dedup_by_key(|one| one.id);

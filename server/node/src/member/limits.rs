@@ -25,7 +25,7 @@ pub struct Limits {
     pub leases: Limit,
     /// Per lock or election, the holder included.
     pub waiters: Limit,
-    /// Of this member's clients.
+    /// The limit on the watches of this member's clients.
     pub watches: Limit,
     pub watches_by_user: Arc<Mutex<Tally<String>>>,
     pub persistent_instances: usize,

@@ -20,9 +20,9 @@ use quorate_store::Catalog;
 use super::Member;
 use crate::tls::deciding;
 
-/// Of each kind, in one report.
+/// Maximum number of items of each kind in one report.
 const MAX_LISTED: usize = 20;
-/// Of one edge node's certificates, and of its problems.
+/// Maximum number of certificates, and separately of problems, kept for one edge node.
 const MAX_PER_EDGE: usize = 8;
 const MAX_TEXT: usize = 400;
 
@@ -35,7 +35,7 @@ pub struct AttachedOutlook(Arc<Edge>);
 
 struct Edge {
     name: String,
-    /// Its join token's URI, its user or its address.
+    /// The URI of the edge node's join token, or its user, or its address.
     credential: String,
     expiries: Mutex<Vec<Expiry>>,
     problems: Mutex<Vec<RestartProblem>>,

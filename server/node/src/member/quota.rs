@@ -14,18 +14,18 @@ const COPY_HEADROOM: u64 = 96 << 20;
 /// The least history that is kept on a tight disk, if it fits or nothing would.
 const MIN_DISK_LIMIT: u64 = 16 << 20;
 
-/// What the memory of the index counts toward.
+/// Whether the index's memory counts toward the quota alarm, only toward the warning, or not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum IndexCounts {
     #[default]
     Alarm,
     /// The cluster began with a release that did not count the index, and may hold more than the quota with it.
     Warning,
-    /// As in etcd, so that data which fits etcd's quota fits this one.
+    /// The index is not counted, as in etcd, so that data which fits etcd's quota fits this one.
     Nothing,
 }
 
-/// What is used, and what there is.
+/// A member's storage usage, its quota and its free disk space.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Space {
     /// The keys and values on disk, with their history.
@@ -36,7 +36,7 @@ pub struct Space {
     /// No key is left, and the history is compacted up to the last delete. Its tombstones stay for watchers until a
     /// later revision is compacted, so an alarm that blocked the next write would never end.
     pub(crate) only_tombstones: bool,
-    /// The most that may be; 0: no limit.
+    /// The storage quota in bytes; 0 means no limit.
     pub quota: u64,
     disk: FreeSpace,
 }
@@ -49,7 +49,7 @@ pub(crate) enum Shortage {
 }
 
 impl Space {
-    /// A member's at this moment.
+    /// Reads a member's current usage.
     pub fn of(member: &Member) -> Self {
         let (options, store) = (member.options(), member.store());
         let index_counts = if options.etcd.quota_omits_index {
@@ -89,8 +89,8 @@ impl Space {
         is_near_quota(self.used(), self.quota)
     }
 
-    /// What there is too little of. Once there was a shortage, it takes somewhat more than enough to end it:
-    /// an alarm that goes on and off helps nobody.
+    /// The exhausted resource, if any: the quota or the disk. With `was_short`, the shortage ends only once there is a
+    /// margin, so that the alarm does not flap.
     pub(crate) fn shortage(self, was_short: bool) -> Option<Shortage> {
         let (used, quota) = (self.enforced(), self.quota);
         let margin = |of: u64| if was_short { of / 16 } else { 0 };

@@ -7,7 +7,7 @@ use quorate_store::{Store, V2Keys, V2ReadError};
 use super::Member;
 
 impl Member {
-    /// As [`range`](Self::range), but awaits the disk.
+    /// Reads a small range like [`range`](Self::range), but awaits the disk.
     pub async fn small_range(&self, request: &RangeRequest) -> Result<RangeResponse, ServiceError> {
         let read = self.store().read_small(request, Store::range);
         let mut response = read.await.map_err(refused)?;
@@ -15,7 +15,7 @@ impl Member {
         Ok(response)
     }
 
-    /// As [`read_txn`](Self::read_txn), but awaits the disk.
+    /// Runs a small read-only transaction like [`read_txn`](Self::read_txn), but awaits the disk.
     pub async fn small_txn(&self, request: &TxnRequest) -> Result<TxnResponse, ServiceError> {
         let read = self.store().read_small(request, Store::read_txn);
         let mut response = read.await.map_err(refused)?;
@@ -23,7 +23,7 @@ impl Member {
         Ok(response)
     }
 
-    /// As [`read_v2`](Self::read_v2), but awaits the disk.
+    /// Reads a few v2 nodes like [`read_v2`](Self::read_v2), but awaits the disk.
     pub async fn small_v2<R>(
         &self,
         read: impl Fn(&V2Keys<'_>) -> Result<R, V2ReadError> + Copy + Send + 'static,

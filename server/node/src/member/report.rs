@@ -1,4 +1,4 @@
-//! What this member reports about itself, and the reports that it collects from the others.
+//! Builds this member's status report, and collects the other members' reports.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -18,10 +18,10 @@ use super::ledger::{Finding, Ledger};
 /// Whether this member takes part in its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Gate {
-    /// It has not compared itself with the other members yet.
+    /// The member has not compared its history with the other members' yet.
     Closed,
     Open,
-    /// It never will again, for this reason.
+    /// The member is permanently excluded, for this reason.
     Rejected(String),
 }
 

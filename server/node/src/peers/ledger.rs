@@ -1,4 +1,4 @@
-//! What this member remembers of the other members' logs, and what follows from a comparison with one of them. Pure.
+//! Tracks the other members' log positions, to detect diverged histories and rolled-back data directories. Pure.
 //!
 //! Every message between members carries a [`Mark`]: the sender's data directory, and how many log records it has
 //! made durable there. That number never goes down in a healthy directory, and a member reports only numbers that it

@@ -19,7 +19,7 @@ use super::report::{self, ClusterUse, Reports, cluster_watches};
 use crate::member::Member;
 
 pub(super) const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
-/// Between exchanges that rejected watches ask for.
+/// Minimum interval between exchanges, since rejected watches trigger extra ones.
 const MIN_EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
 /// A member that takes longer counts as having no clients.
 pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -33,7 +33,7 @@ use crate::member::Member;
 
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
-/// Cheap to clone. The default has no quota, and never gets one.
+/// The quotas in force at a node; cheap to clone. The default has no quota, and never gets one.
 #[derive(Clone, Default)]
 pub struct Quotas(Arc<Shared>);
 
@@ -90,7 +90,7 @@ const fn bit(resource: Resource) -> u8 {
     1 << resource as u8
 }
 
-/// What members and edge nodes both do. It puts the quotas in force before it returns, and the future keeps them current.
+/// Puts the quotas in force at a member or an edge node before it returns. The future keeps them current.
 fn follow(
     quotas: Quotas,
     mut changes: watch::Receiver<Catalog>,

@@ -37,7 +37,7 @@ impl Bucket {
 #[derive(Default)]
 pub(super) struct Requests {
     pub(super) users: HashMap<String, u64>,
-    /// Those without a user.
+    /// The number of requests without a user, by namespace.
     pub(super) namespaces: HashMap<String, u64>,
 }
 

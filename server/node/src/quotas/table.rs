@@ -167,7 +167,8 @@ impl Account {
             .is_none_or(|limit| use_after() <= limit)
     }
 
-    /// As [`has_room`](Self::has_room), with the rejection.
+    /// Checks the limit like [`has_room`](Self::has_room). If it is exceeded, counts the rejection and returns its
+    /// error.
     pub(super) fn check(
         &self,
         resource: Resource,

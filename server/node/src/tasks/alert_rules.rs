@@ -320,7 +320,8 @@ impl Round<'_> {
         }
     }
 
-    /// A listing does not say whether the registry is still warming up.
+    /// A service's capacity, if its instance list is complete. A listing does not say whether the registry is still
+    /// warming up.
     async fn confirmed_capacity(&self, service: &ServiceKey) -> Option<v1::ServiceCapacity> {
         let (capacity, is_complete) = self.registry.capacity(service).await.ok()?;
         is_complete.then_some(capacity)

@@ -8,7 +8,7 @@ use quorate_server_data_dir::DataDir;
 
 use crate::member::{Member, versions};
 
-/// Each member has a connection to and from each of the others.
+/// Maximum number of non-voters. Each member has a connection to and from each of the others.
 pub const MAX_NON_VOTERS: usize = 128;
 
 /// The pause between attempts starts short, so that a new cluster gets its version at once, and doubles.

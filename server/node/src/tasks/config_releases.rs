@@ -1,5 +1,5 @@
 //! Every member passes changes of configuration documents on to its listeners. The leader also judges each release,
-//! once per report interval, and those of one push in one look.
+//! once per report interval, and those of one push together.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::leading;
 use crate::member::Member;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// Of the documents of one group.
+/// Maximum number of a group's documents that are evaluated concurrently.
 const CONCURRENT_LOOKS: usize = 8;
 
 type Active = Mutex<HashMap<ServiceKey, Rollout>>;
@@ -65,7 +65,7 @@ async fn deliver(member: &Member, active: &Active) {
     }
 }
 
-/// The releases that are judged in one look.
+/// The releases that are evaluated together.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Subject {
     Group(u64),

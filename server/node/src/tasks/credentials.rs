@@ -23,10 +23,10 @@ use crate::member::Member;
 
 /// Also bounds how long a change of `--ca-cert-file` goes unnoticed.
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
-/// While clients wait.
+/// The retry interval during startup, while clients wait.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What a member needs to renew its credentials.
+/// The files, settings and CA that a member needs to renew its credentials.
 #[derive(Clone)]
 pub struct Renewal {
     pub files: Files,
@@ -41,7 +41,7 @@ impl Renewal {
     /// Writes the files that are due.
     ///
     /// # Errors
-    /// The disk's, or the CA cannot sign.
+    /// A file cannot be written, or the CA cannot sign.
     pub fn write(&self, revocations: &Revocations) -> Result<(), Error> {
         let Some(authority) = &self.authority else {
             return Ok(());
@@ -144,7 +144,7 @@ pub async fn keep(member: Member, auth: Auth, renewal: Renewal, secured: Cancell
     );
 }
 
-/// Needs no quorum.
+/// Keeps renewing the member's credential files. Needs no quorum.
 async fn renew(member: &Member, mut renewal: Renewal, current: &watch::Sender<Option<Authority>>) {
     let mut changes = TrustChanges::of(member);
     let mut logged = None;

@@ -1,4 +1,4 @@
-//! What the loops of rollouts and alerts share: they act only on the leader of a primary, and only through the catalog.
+//! Helpers for the rollout and alert loops, which act only on the leader of a primary, and only through the catalog.
 
 use std::collections::HashMap;
 use std::future::ready;
@@ -16,7 +16,7 @@ use quorate_types::Error;
 
 use crate::member::Member;
 
-/// Looks that run concurrently, so that an unreachable replica does not delay the others.
+/// Number of evaluations that run concurrently, so that an unreachable replica does not delay the others.
 const CONCURRENCY: usize = 32;
 
 /// The term in which this member is in charge of rollouts and alerts, if it is.
@@ -28,7 +28,7 @@ pub(super) fn term(member: &Member) -> Option<u64> {
     is_in_charge.then(|| member.node().status().term)
 }
 
-/// Without what the cluster's version does not have.
+/// Removes the fields of a rollout that the cluster version does not support.
 pub(super) fn storable(member: &Member, mut rollout: Rollout) -> Rollout {
     if member.options().cluster_version.get() < version::SECTIONS {
         rollout

@@ -1,7 +1,7 @@
-//! Persistent instances: whoever leads the slot of one is its client. It registers the instance, keeps it alive and
-//! probes it; when another node leads, that goes on where this one stopped.
+//! Keeps persistent instances registered. The leader of an instance's slot acts as its client: it registers, renews and
+//! probes the instance. A new slot leader takes over that work.
 //!
-//! So what there is needs a quorum to change, and how it is does not.
+//! Changing an instance's definition therefore needs a quorum, but updating its health does not.
 
 mod delegated;
 mod isolation;
@@ -28,11 +28,11 @@ use self::isolation::Isolation;
 use super::orphaned_instances;
 use crate::member::Member;
 
-/// How soon it is noticed that this node leads other slots.
+/// Interval between checks of which slots this node leads.
 const LOOK: Duration = Duration::from_millis(500);
 /// Seconds between two registrations of an instance.
 const REFRESH_SECONDS: u64 = 5;
-/// Far longer than a change of leaders takes.
+/// The TTL of the registrations, far longer than a change of slot leader takes.
 const TTL_MS: u32 = 30_000;
 
 /// Service and id.
@@ -45,7 +45,7 @@ struct Slot {
     instances: BTreeMap<Name, (v1::PersistentInstance, Option<AbortOnDropHandle<()>>)>,
 }
 
-/// What the tasks of all instances share.
+/// The state shared by the tasks of all persistent instances.
 struct Shared {
     registry: Registry,
     catalog: watch::Receiver<Catalog>,

@@ -17,7 +17,7 @@ type Content = (Bytes, Arc<Policy>);
 struct Delivery {
     registry: Registry,
     delivered: Catalog,
-    /// By namespace. Services whose documents were deleted share them.
+    /// The default policy of each namespace. Services whose documents were deleted share it.
     defaults: HashMap<String, Content>,
 }
 

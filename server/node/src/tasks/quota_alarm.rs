@@ -1,5 +1,5 @@
-//! Watches over the space this member has, and tells all members when it has none left, and when it has again: as
-//! [`Space`] says, through the log. Logs a warning before that.
+//! Raises the `NOSPACE` alarm through the log when [`Space`] reports a shortage on this member, and clears it when
+//! there is room again. Logs a warning as the quota gets near.
 //!
 //! The alarm stops the whole cluster. So a full disk raises it only if no majority has room, a follower does not
 //! raise it for its own lag, and the leader clears the alarm of a member that cannot do so itself.
@@ -15,7 +15,7 @@ use crate::member::Member;
 use crate::member::disk::is_working;
 use crate::member::quota::{Shortage, Space};
 
-/// How often to look: what is written in between goes beyond the quota.
+/// Interval between checks. Writes between two checks can exceed the quota.
 const EVERY: Duration = Duration::from_millis(250);
 /// The least time between two warnings that the quota is near.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
@@ -23,7 +23,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// scripts expect that to find the alarm.
 const DISARM_GRACE: Duration = Duration::from_secs(10);
 
-/// So many surveys in a row must agree: one response may be late.
+/// Number of consecutive surveys that must agree, since a single response may be late.
 const SURVEYS: u32 = 3;
 
 /// Watches until this future is dropped.

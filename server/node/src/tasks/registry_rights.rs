@@ -53,7 +53,8 @@ impl Users for Auth {
     }
 }
 
-/// Whatever the user's password. While authentication is off, everything is allowed.
+/// Whether a user has a right on a service, regardless of password changes. While authentication is off, everything is
+/// allowed.
 fn allows(state: &AuthState, name: &str, service: &ServiceKey, right: ServiceRight) -> bool {
     let rights = state.rights(Actor::User {
         name,

@@ -27,7 +27,7 @@ const QUEUED_BATCHES: usize = 16;
 /// Between two batches for newcomers. Processes that start together each lower the shares of the others.
 const NEWCOMER_PAUSE: Duration = Duration::from_millis(50);
 
-/// By node.
+/// The queue of outgoing batches for each node.
 type Queues = HashMap<u64, mpsc::Sender<TrafficBatch>>;
 
 /// Runs until its future is dropped.
@@ -103,7 +103,7 @@ async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues
     }
 }
 
-/// Those of this node and of its edge nodes, with one entry for each service and caller.
+/// The subscribers of this node and of its edge nodes, with one entry for each service and caller.
 fn all_subscribers(traffic: &Traffic, registry: &Registry) -> Vec<TrafficSubscribers> {
     let Some(edges) = traffic.edges() else {
         return subscribers(registry);
@@ -123,7 +123,7 @@ fn all_subscribers(traffic: &Traffic, registry: &Registry) -> Vec<TrafficSubscri
     all.collect()
 }
 
-/// Those of this node. It looks at every subscription.
+/// The subscribers of this node. Scans every subscription.
 pub fn subscribers(registry: &Registry) -> Vec<TrafficSubscribers> {
     let all = registry.subscribers().into_iter();
     let all = all.map(|one| TrafficSubscribers {

@@ -12,7 +12,7 @@ use crate::member::Member;
 
 const RETENTION: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Of one amendment.
+/// Maximum number of removals in one catalog update.
 const MAX_REMOVALS: usize = 1_000;
 
 pub(super) async fn run(member: Member, registry: Registry) {

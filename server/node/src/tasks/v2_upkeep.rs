@@ -78,7 +78,7 @@ async fn compact(member: &Member) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// The state machine checks each time again, so a node that was refreshed meanwhile stays.
+/// Removes expired v2 nodes. The state machine checks each time again, so a node that was refreshed meanwhile stays.
 async fn expire(member: &Member) -> Result<Duration, ServiceError> {
     let now_ms = now_ms();
     let first = member.small_v2(|keys| read::expiry_times(keys, 1)).await?;

@@ -12,7 +12,7 @@ use quorate_server_base::printable::printable;
 /// Within one interval, each cause is logged once per source, and at most `MAX_LINES` in all.
 const INTERVAL: Duration = Duration::from_secs(60);
 const MAX_LINES: usize = 32;
-/// The other side chose the names in a cause.
+/// Maximum length of a logged cause, which may contain names that the remote side chose.
 const MAX_CAUSE: usize = 512;
 
 #[derive(Debug, Default)]

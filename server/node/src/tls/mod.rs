@@ -52,7 +52,7 @@ pub struct Tls {
     unsaved: Vec<self_signed::Unsaved>,
 }
 
-/// What a handshake has established about the other side.
+/// The identity of the remote side, as established by a TLS handshake.
 #[derive(Clone, Debug, Default)]
 pub struct Session {
     /// Set under `--client-cert-auth`, if the verified certificate has a common name.
@@ -81,9 +81,9 @@ pub struct UserCertificate {
     pub(crate) user: String,
     /// Big-endian, without leading zeros.
     pub(crate) serial: Vec<u8>,
-    /// Of an edge node's own certificate: the serial number under which its join token is revoked.
+    /// The serial number under which the join token is revoked, if this is an edge node's own certificate.
     pub(crate) token_serial: Option<Vec<u8>>,
-    /// Of the same: the URI that names the token.
+    /// The URI that names the join token, if this is an edge node's own certificate.
     pub(crate) token_uri: Option<String>,
     /// Only on an edge node.
     pub(crate) proof: Option<CertificateProof>,
@@ -141,7 +141,7 @@ impl Side {
         }
     }
 
-    /// As in `--cert-file` and `--peer-cert-file`.
+    /// The prefix of this port's flags, as in `--cert-file` and `--peer-cert-file`.
     fn flag_prefix(self) -> &'static str {
         match self {
             Self::Client => "",

@@ -15,7 +15,7 @@ use rustls::server::danger::ClientCertVerifier as _;
 
 use super::{Acceptor, UserCertificate};
 
-/// It follows 64 spaces. RFC 8446, section 4.4.3.
+/// The context string of a client's signature, which follows 64 spaces. RFC 8446, section 4.4.3.
 const CLIENT_CONTEXT: &[u8] = b"TLS 1.3, client CertificateVerify\0";
 /// Types of handshake messages. RFC 5246, section 7.4.
 const CLIENT_HELLO: u8 = 1;
@@ -112,7 +112,7 @@ fn signed_by_client<'a>(proof: &'a CertificateProof, leaf: &[u8]) -> Option<&'a 
     }
 }
 
-/// The client has verified it, and that the server has its key.
+/// The server's certificate in a transcript. The client has verified it, and that the server has its key.
 fn server_certificate(is_tls13: bool, transcript: &[u8]) -> Option<&[u8]> {
     let mut messages = handshake_messages(transcript)?.into_iter();
     first_certificate(is_tls13, messages.find(|(kind, _)| *kind == CERTIFICATE)?.1)
@@ -134,7 +134,7 @@ fn split_item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_be_bytes([0, high, middle, low]) as usize)
 }
 
-/// Their types and bodies.
+/// Splits a transcript into the type and body of each handshake message.
 fn handshake_messages(mut transcript: &[u8]) -> Option<Vec<(u8, &[u8])>> {
     let mut all = Vec::new();
     while let Some((&kind, rest)) = transcript.split_first() {

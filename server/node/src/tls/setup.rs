@@ -114,7 +114,7 @@ impl Tls {
     /// Writes new self-signed certificates, once the data directory is this process's.
     ///
     /// # Errors
-    /// The disk's.
+    /// A file cannot be written.
     pub fn save_self_signed(&self) -> std::io::Result<()> {
         self.unsaved.iter().try_for_each(self_signed::Unsaved::save)
     }

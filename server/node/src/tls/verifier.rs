@@ -29,7 +29,7 @@ pub(super) struct Verifier {
     /// Why the certificate was rejected, for the log. The other side gets only an alert.
     pub(super) rejection: OnceLock<String>,
     pub(super) verified: OnceLock<Verified>,
-    /// What the client has signed, without its chain; only with a `binding`.
+    /// The client's signed handshake message, without its chain; set only with a `binding`.
     pub(super) signed: OnceLock<CertificateProof>,
     pub(super) binding: Option<Arc<Binding>>,
     /// The names of the CAs and of the challenge, if there is one.
@@ -73,7 +73,7 @@ impl Verifier {
         Ok(valid)
     }
 
-    /// What is wrong with the names of a verified certificate, as a predicate, and the fix.
+    /// The reason to reject a verified certificate for its names, and the fix. The text continues "the certificate".
     fn objection(
         &self,
         der: &CertificateDer<'_>,

@@ -18,7 +18,8 @@ use crate::replication::Telling;
 use crate::service::{Remover, Service};
 use crate::{Registry, Requester};
 
-/// If their owner node dies, the slot's next leader takes the copies over long before this has passed.
+/// The TTL of copies. If their owner node dies, the slot's next leader takes the copies over long before this has
+/// passed.
 const TTL_MS: u32 = 60_000;
 
 /// The totals of a service's copies.
@@ -28,9 +29,9 @@ pub(crate) struct Copies {
     pub(crate) up: usize,
     pub(crate) bytes: usize,
     by_region: Vec<(Box<[u8]>, usize)>,
-    /// Of their records and claims.
+    /// A digest of the copies' records and ownership versions.
     pub(crate) digest: u64,
-    /// What `digest` would be if only this node's imports had changed them.
+    /// The value that `digest` would have if only this node's imports had changed the copies.
     imported: u64,
     pub(crate) failover: Failover,
 }
@@ -57,7 +58,7 @@ impl Copies {
     }
 }
 
-/// What is known about the region of some copies.
+/// The state of the source region, as marked on its copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Marks {
     pub(super) is_stale: bool,

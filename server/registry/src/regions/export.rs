@@ -22,7 +22,7 @@ use crate::view::Position;
 
 /// A response ends with the service that takes it beyond this size.
 const FULL_BYTES: usize = 256 << 10;
-/// Or after so many services were read, also if they had no news.
+/// Maximum number of services read for one response, including unchanged ones.
 const MAX_READS: usize = 1_024;
 /// At every so many pings, all services are compared with what was sent. That finds the changes that wake nobody.
 const PINGS_PER_SCAN: u64 = 5;
@@ -197,7 +197,7 @@ impl Export {
         Body::Begun(number.into())
     }
 
-    /// The news of one service: its own instances, after overrides.
+    /// The changes of one service: its own instances, after overrides.
     fn read(&mut self, key: Arc<ServiceKey>) -> Option<Body> {
         let number = key.slot().number();
         let sent = self.slots.get_mut(&number)?;

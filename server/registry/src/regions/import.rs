@@ -52,14 +52,14 @@ impl Source {
 }
 
 enum Progress {
-    /// What the source sends belongs to an earlier request.
+    /// The slot is requested. Until the source starts it, any updates belong to an earlier request.
     Requested,
     /// With the services that have come so far.
     Reading(HashSet<ServiceKey>),
     Current,
 }
 
-/// What was last done to all copies of a slot.
+/// The last action applied to all copies of a slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Treatment {
     Marked(Marks),
@@ -114,7 +114,7 @@ impl Registry {
 }
 
 impl Import {
-    /// As of the last tick. A member that leads no slot needs no stream.
+    /// The import's state at the last tick. A member that leads no slot needs no stream.
     #[must_use]
     pub fn state(&self) -> &v1::ImportState {
         &self.state

@@ -32,7 +32,7 @@ const DRAIN_STEP: u64 = 5;
 pub(crate) struct Regions {
     state: RwLock<State>,
     pub(crate) exports: Exports,
-    /// What each import reported last, by its region.
+    /// The last reported state of each import, by region.
     imports: Mutex<BTreeMap<String, v1::ImportState>>,
     /// The copies in this node's memory.
     pub(crate) copies: AtomicUsize,
@@ -127,7 +127,7 @@ impl Plane {
         }
     }
 
-    /// What the failover of a service depends on, beside its instances.
+    /// The drain percentage and the policy, which determine a service's failover together with its instances.
     pub(crate) fn failover(&self, key: &ServiceKey) -> Failover {
         let policy = self.policies.get(key);
         Failover::new(

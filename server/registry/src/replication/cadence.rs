@@ -3,13 +3,13 @@
 
 use super::ROUND;
 
-/// Between two pulses to a member of a small cluster.
+/// Interval between status pings (pulses) to a member of a small cluster.
 const PULSE: u64 = 500;
-/// The same while it does not respond, or slots move.
+/// The ping interval while the member does not respond, or slots move.
 pub(super) const QUICK_PULSE: u64 = 250;
-/// Pulses keep a member's instances alive, so they cannot be arbitrarily rare.
+/// The longest ping interval. Pings keep a member's instances alive, so they cannot be arbitrarily rare.
 const SLOWEST_PULSE: u64 = 5_000;
-/// Between two pulses of an edge, to any members.
+/// Interval between an edge node's pings, across all members.
 const EDGE_PULSE: u64 = 1_000;
 /// The most other members in a small cluster. A larger one has the same budget per node.
 const SMALL: u64 = 15;
@@ -47,7 +47,7 @@ impl Cadence {
         (QUICK_PULSE << failures.min(16)).min(longest)
     }
 
-    /// Between two comparisons. An edge's digests are its heartbeat.
+    /// Interval between digest comparisons. An edge's digests are its heartbeat.
     pub(super) fn round(self) -> u64 {
         if self.is_edge {
             ROUND

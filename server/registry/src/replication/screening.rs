@@ -1,5 +1,5 @@
-//! What an edge may send and receive. Its upstream checks the rights here, and marks the request, so that the receiver
-//! checks what needs a clock or the current owner.
+//! Filters the replication traffic of an edge node by its users' rights. Its upstream checks the rights here, and marks
+//! the request, so that the receiver checks what needs a clock or the current owner.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ pub trait EdgeRights {
     fn may_discover(&self, service: &ServiceKey) -> bool;
 }
 
-/// What [`screen`] has removed from a request, for the response.
+/// The items that [`screen`] has removed from a request, for the response.
 #[derive(Debug, Default)]
 pub struct Screening {
     rejected: Vec<v1::RegistryDoubt>,

@@ -7,7 +7,7 @@ use quorate_proto::v1;
 /// Losses in further zones count under the empty name.
 const MAX_ZONES: usize = 16;
 
-/// By zone. Times are on the lease clock.
+/// A service's lost instances by zone. Times are on the lease clock.
 #[derive(Default)]
 pub(crate) struct Losses(BTreeMap<Box<[u8]>, Loss>);
 

@@ -22,7 +22,7 @@ struct Address {
 }
 
 impl Workers {
-    /// By how many the instances outnumber their endpoints.
+    /// The number of instances minus the number of their endpoints.
     pub(crate) fn extra(&self) -> usize {
         self.extra
     }

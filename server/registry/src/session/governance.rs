@@ -33,7 +33,7 @@ impl Session {
         self.set_roles(key, self.roles(held, key));
     }
 
-    /// As [`update_roles`](Self::update_roles), ahead of a subscription, whose snapshot must follow the policy.
+    /// Adds the caller role ahead of a subscription, so that the policy is sent before the subscription's snapshot.
     pub(super) fn expect_calls(&self, held: &Held, key: &Arc<ServiceKey>) {
         let roles = Roles {
             calls: true,

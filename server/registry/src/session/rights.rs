@@ -1,4 +1,4 @@
-//! What a session's user may do, and what happens to the session when that changes.
+//! Checks the rights of a session's user, and applies changes of those rights to the session.
 
 use crate::holders::{Anonymous, Requester};
 use std::fmt::Debug;

@@ -1,4 +1,4 @@
-//! Passes a session's traffic reports to whoever merges them.
+//! Passes a session's traffic reports to the server's [`TrafficSink`].
 
 use quorate_proto::v1;
 use quorate_types::ServiceKey;

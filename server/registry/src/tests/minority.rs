@@ -1,4 +1,4 @@
-//! What a member evicts while it reaches no other member.
+//! Evictions on a member that reaches no other member.
 
 use super::clients::instance;
 use super::cluster::{Cluster, Program, id};

@@ -36,7 +36,7 @@ struct Stream {
 #[derive(Default)]
 struct Link {
     imports: BTreeMap<usize, Import>,
-    /// By the importer's node and the home's.
+    /// The open streams, by importing node and exporting node.
     streams: BTreeMap<(usize, usize), Stream>,
     /// Whether requests are held up, and whether responses are.
     cut: (bool, bool),

@@ -35,7 +35,7 @@ struct Fleet {
     cluster: Cluster,
     nodes: usize,
     clients: Vec<(Client, Views)>,
-    /// By node: services and ids.
+    /// The service and id of each instance, by the node that it is registered at.
     registered: Vec<Vec<(String, String)>>,
     made: u64,
 }

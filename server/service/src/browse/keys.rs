@@ -46,7 +46,7 @@ enum KeyEntry {
     Key {
         /// The whole key.
         name: AnyBytes,
-        /// Its last put.
+        /// The key's last put.
         current: KeyChange,
     },
 }
@@ -145,7 +145,7 @@ impl Service {
         })
     }
 
-    /// As of a revision, or now if that is 0.
+    /// Reads a key at a revision, or its current value if `revision` is 0.
     pub async fn get_key(
         &self,
         caller: &Caller,

@@ -87,9 +87,9 @@ struct LockContender {
 /// The process that holds a lock, as it describes itself.
 #[derive(Serialize, ToSchema)]
 struct HolderProcess {
-    /// Its host name, cut to 64 characters.
+    /// The name of the process's host, cut to 64 characters.
     host: String,
-    /// Its process ID on that host, or in its container.
+    /// The process ID on that host, or in its container.
     pid: u32,
     /// The file name of its executable, cut to 64 characters.
     program: String,

@@ -17,13 +17,13 @@ use crate::{Caller, Service};
 const STATE: &str = "__quorate/queue/";
 /// No index has the queues. One request visits this many keys and folders, and finds this many queues, at most.
 const MAX_VISITED: usize = 2_000;
-/// Of one folder, so that a large one does not hide the others.
+/// Maximum number of entries visited in one folder, so that a large one does not hide the others.
 const MAX_VISITED_IN_FOLDER: usize = 200;
 
 /// A page of work queues.
 #[derive(Serialize, ToSchema)]
 pub struct QueuePage {
-    /// By name.
+    /// The queues, sorted by name.
     queues: Vec<Queue>,
     /// Pass it as `after` for the next page; null on the last.
     #[schema(required)]
@@ -95,7 +95,7 @@ fn split(name: &str) -> (&str, &str) {
     name.split_at(name.rfind('/').map_or(0, |slash| slash + 1))
 }
 
-/// Without their final slashes.
+/// The names of a page's folders, without their final slashes.
 fn folders(page: ListingPage) -> impl Iterator<Item = String> {
     page.entries.into_iter().filter_map(|entry| match entry {
         Listed::Folder(mut name, _) => name.pop().and_then(|_| String::from_utf8(name).ok()),

@@ -72,7 +72,7 @@ pub struct User {
 enum ExternalUser {
     /// A group of the identity provider, which holds roles for its members and does not log in.
     Group,
-    /// By single sign-on. `roles` includes those of these groups.
+    /// A person who logs in by single sign-on. `roles` includes those of these groups.
     Person { groups: Vec<String> },
     /// With the token of this Kubernetes service account, which is `NAMESPACE/NAME`.
     ServiceAccount { account: String },

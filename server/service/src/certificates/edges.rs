@@ -22,7 +22,7 @@ use crate::{Caller, Service};
 const MAX_HOSTS: usize = 32;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// In an error. The request is anonymous.
+/// Maximum length of a token ID that an error quotes, since the request is unauthenticated.
 const MAX_TOKEN_ID: usize = 32;
 
 impl Service {
@@ -115,7 +115,7 @@ pub(super) async fn enroll(
     })
 }
 
-/// Those that the members advertise, and those in this member's certificate.
+/// The host names and addresses that the members advertise, and those in this member's certificate.
 fn member_hosts(member: &Member) -> BTreeSet<String> {
     let members = member.node().members().into_iter();
     let urls = members.flat_map(|known| [known.client_urls, known.peer_urls].concat());

@@ -1,4 +1,4 @@
-//! What an edge node that reaches no member serves of the documents that its clients have read.
+//! Serves cached configuration documents on an edge node that reaches no member.
 
 use std::time::Duration;
 

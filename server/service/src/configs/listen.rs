@@ -1,4 +1,5 @@
-//! What programs get of a document, on a stream or by long polls. Both are served from this member's own state.
+//! Delivers a configuration document to programs, on a stream or by long polls. Both are served from this member's own
+//! state.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_WAIT: Duration = Duration::from_secs(600);
 const MAX_LISTENER_BYTES: usize = 32 << 10;
 const MAX_INSTANCES: usize = 8;
-/// In characters: of an id, a host or a zone, and of a rejection.
+/// Maximum lengths in characters: of an id, a host or a zone, and of a rejection's message.
 const MAX_NAME: usize = 128;
 const MAX_REJECTION: usize = 400;
 
@@ -43,7 +44,7 @@ pub(super) struct Subscription {
     pub(super) listening: Listening,
     /// The index that the reader has, or why it has none.
     sent: Option<Result<u64, Error>>,
-    /// Of that index, if it has secrets.
+    /// The content with the index in `sent`, if it has secrets.
     with_secrets: Option<Arc<Resolved>>,
     /// Whether the member has confirmed its state with a leader since the reader came.
     has_caught_up: bool,

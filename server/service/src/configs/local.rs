@@ -58,7 +58,7 @@ impl Service {
         Ok(version)
     }
 
-    /// What a listener with this description gets, or without one the current versions.
+    /// Chooses the versions that this listener gets, or the current versions if `listener` is `None`.
     pub fn choose_config(
         &self,
         caller: &Caller,

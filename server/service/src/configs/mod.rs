@@ -1,5 +1,6 @@
-//! `quorate.v1.Configs`: changes of configuration documents here; `read` has their versions and status, and `listen` and
-//! `local` what programs get, and `cut_off` what they get from an edge node without a member; `namespaces` describes those.
+//! `quorate.v1.Configs`: changes of configuration documents. `read` returns their versions and status. `listen` and
+//! `local` deliver them to programs, as `cut_off` does on a disconnected edge node. `namespaces` has the descriptions
+//! of namespaces.
 
 mod cut_off;
 mod listen;
@@ -35,10 +36,10 @@ use super::{Caller, Service, User, audit};
 
 /// A check or a diff can take 100 MiB, and any reader may ask for one. Changes take turns anyway.
 static REVIEWS: Semaphore = Semaphore::const_new(2);
-/// Of the documents of one publication.
+/// Maximum number of a publication's documents whose listeners are collected concurrently.
 const CONCURRENT_CENSUSES: usize = 16;
 
-/// As [`away`], with at most a few at a time.
+/// Runs a check or a diff on a blocking thread. [`REVIEWS`] limits how many run at once.
 async fn review<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {

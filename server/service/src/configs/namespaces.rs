@@ -14,7 +14,7 @@ use quorate_types::ServiceKey;
 use crate::{Caller, Service, audit};
 
 impl Service {
-    /// Those in which the caller may discover a service or read all documents.
+    /// The descriptions of the namespaces in which the caller may discover a service or read all documents.
     pub async fn described_namespaces(
         &self,
         caller: &Caller,

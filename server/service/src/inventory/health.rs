@@ -35,11 +35,11 @@ pub struct ServiceCounts {
     pub(super) out_of_service: u32,
     /// Ejected for all callers.
     pub(super) ejected: u32,
-    /// They can take calls: up, in service, with a weight, not ejected, in no lane, and reached by a route.
+    /// Instances that can take calls: up, in service, with a weight, not ejected, in no lane, and reached by a route.
     pub(super) callable: u32,
-    /// They could take calls, but no route sends any to their subsets, or the policy excludes their zone.
+    /// Instances that could take calls, but no route sends any to their subsets, or the policy excludes their zone.
     pub(super) unrouted: u32,
-    /// They take only the calls of their lane.
+    /// Instances that take only the calls of their lane.
     pub(super) in_lane: u32,
     /// Evicted for missed heartbeats in the last ten minutes, and not replaced. They are not among `instances`.
     pub(super) lost: u32,

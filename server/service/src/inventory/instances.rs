@@ -18,7 +18,7 @@ use super::{ServiceCounts, TRAFFIC_TIMEOUT};
 use crate::admin::Admin;
 use crate::{Caller, Service};
 
-/// A response goes without the part of a member that takes longer.
+/// Timeout for each member's part of a response. Late parts are left out.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct InstanceListing {
@@ -28,7 +28,7 @@ pub struct InstanceListing {
     /// Both by instance id.
     pub ejections: HashMap<String, v1::FleetEjection>,
     pub probe_failures: HashMap<String, v1::ProbeFailure>,
-    /// By instance, of the whole service.
+    /// The whole service's traffic, grouped by instance.
     pub traffic: Option<v1::TrafficResponse>,
 }
 

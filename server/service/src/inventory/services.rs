@@ -52,9 +52,9 @@ pub struct ServiceListing {
     pub services: Vec<ListedService>,
     pub more: bool,
     pub matching: usize,
-    /// Of the namespace, whatever the other filters are.
+    /// The totals of the namespace, regardless of the other filters.
     pub totals: ServiceTotals,
-    /// All in which the user sees a service.
+    /// All namespaces in which the user sees a service.
     pub namespaces: BTreeSet<String>,
     pub filtered: bool,
 }

@@ -22,7 +22,7 @@ use crate::{Caller, Requests, Responses, Service};
 
 /// The other member sends a request every second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// For one region at one member.
+/// Maximum number of streams from one region to one member.
 const MAX_STREAMS: usize = 256;
 
 /// The client addresses of the members that hold slots, as all do until there is a slot table. Those of the other voters

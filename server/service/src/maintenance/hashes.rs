@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use quorate_store::HashKv;
 
-/// As many as etcd keeps.
+/// Number of hashes kept, the same as in etcd.
 const KEPT: usize = 10;
 
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! `etcdserverpb.Maintenance`: how this member is, and taking what it has away.
+//! `etcdserverpb.Maintenance`: this member's status, alarms, hashes, defragmentation and snapshots.
 
 mod defragment;
 mod downgrade;
@@ -25,7 +25,7 @@ use super::{Caller, Responses, Service};
 /// Bounds how many long maintenance operations run at once.
 #[derive(Default)]
 pub(super) struct Maintenance {
-    /// A hash reads everything there is: one at a time.
+    /// The recent hashes. The lock allows one computation at a time, because each reads the whole store.
     hashing: Mutex<RecentHashes>,
     pub(super) adding_member: Mutex<()>,
     snapshots: Snapshots,
@@ -43,7 +43,7 @@ impl Service {
         Ok(self.admit_user(caller).await?.0.status())
     }
 
-    /// Those of one kind, or of all. A member that has turned its own on turns it off again by itself.
+    /// Lists, activates or deactivates alarms. A member clears a `NOSPACE` alarm that it has raised once it has room.
     pub async fn alarm(
         &self,
         caller: &Caller,
@@ -77,7 +77,7 @@ impl Service {
         Ok(AlarmResponse { header, alarms })
     }
 
-    /// While everything goes on. It is done to its end, whether or not the caller waits.
+    /// Defragments the store while the member keeps serving. The work finishes even if the caller cancels.
     pub async fn defragment(
         &self,
         caller: &Caller,
@@ -92,7 +92,7 @@ impl Service {
         Ok(DefragmentResponse { header })
     }
 
-    /// Of the whole state, as applied here so far.
+    /// Hashes the whole state, as applied on this member so far.
     pub async fn hash(
         &self,
         caller: &Caller,
@@ -108,7 +108,7 @@ impl Service {
         })
     }
 
-    /// Of the history up to a revision, as applied here so far.
+    /// Hashes the key history up to a revision, as applied on this member so far.
     pub async fn hash_kv(
         &self,
         caller: &Caller,

@@ -11,9 +11,9 @@ use quorate_types::Error;
 
 use crate::{Caller, RegistryService};
 
-/// In the log. The instance has not been validated yet.
+/// Maximum length of a logged field. The instance has not been validated yet.
 const MAX_TEXT: usize = 512;
-/// Providers may register again with each heartbeat.
+/// Minimum interval between warnings. Providers may register again with each heartbeat.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 impl RegistryService {

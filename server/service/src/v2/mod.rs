@@ -38,9 +38,9 @@ pub struct V2Service {
 /// Why a request has failed.
 #[derive(Debug)]
 pub enum V2Failure {
-    /// By the rules of the v2 API.
+    /// The request breaks a rule of the v2 API.
     Rejected(V2Error),
-    /// As a v3 request could.
+    /// A failure that v3 requests can have too.
     Failed(ServiceError),
 }
 

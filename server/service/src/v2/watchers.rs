@@ -21,7 +21,7 @@ use crate::key_events::KeyEvents;
 const MAX_QUEUED_EVENTS: usize = 4096;
 /// The bytes of events that are kept for all watchers together. One that has not read an older event is dropped.
 const MAX_KEPT_BYTES: usize = 32 << 20;
-/// What an event counts for beside its encoded size.
+/// Bytes charged for each event in addition to its encoded size.
 const EVENT_OVERHEAD: usize = 256;
 /// The pause after the tree could not be read.
 const RETRY: Duration = Duration::from_millis(500);
@@ -157,7 +157,8 @@ impl Watchers {
         Ok(())
     }
 
-    /// As in etcd, removing a directory concerns only the watchers of those descendants that `existed`.
+    /// Queues an event for the matching watchers. As in etcd, removing a directory concerns only the watchers of those
+    /// descendants that `existed`.
     fn notify(&self, event: V2Event, existed: impl Fn(&Path) -> bool) {
         if event.action() == V2Action::Expire {
             self.expired.fetch_add(1, Relaxed);

@@ -18,7 +18,7 @@ pub(super) struct Guard {
     credentials: Credentials,
     /// Once the credentials were valid, the stream keeps their user. Until then it has no watches.
     identity: Option<Identity>,
-    /// Of the rights that the watches were last checked against.
+    /// The auth epoch at which the watches were last checked.
     epoch: u64,
     /// In this set the signal is polled only when it is woken.
     change: FuturesUnordered<BoxFuture<'static, Receiver<()>>>,

@@ -72,7 +72,7 @@ fn pair<K>(
     Ok((private, public))
 }
 
-/// As in etcd, a secret is not text: every byte of the file counts.
+/// Reads an HMAC secret. As in etcd, a secret is not text: every byte of the file counts.
 fn secret(method: Algorithm, options: &JwtOptions) -> Result<Keys, String> {
     let path = options.private_key.as_deref();
     let path = path.ok_or("an HS method needs its secret in priv-key=FILE")?;

@@ -15,7 +15,7 @@ use quorate_types::ServiceKey;
 use crate::member::Member;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Of one member's part.
+/// Maximum size of the list of listeners that one member returns.
 const MAX_BYTES: usize = 16 << 20;
 /// The calls of so many listeners with the lowest buckets, and with the highest, stand for both sides.
 const CALLS_AT_EACH_END: usize = 500;
@@ -60,7 +60,8 @@ impl Member {
         }
     }
 
-    /// With those of the documents that inherit it. `target` decides their `is_targeted`, and `is_grouped` their buckets.
+    /// Collects the listeners of a document and of the documents that inherit it. `target` decides their `is_targeted`,
+    /// and `is_grouped` their buckets.
     pub async fn config_census(
         &self,
         key: &ServiceKey,

@@ -20,13 +20,13 @@ use tokio::sync::watch;
 use super::View;
 use crate::member::Member;
 
-/// Of all listeners of a member. Each counts with its description, and a fixed size for its state.
+/// Maximum total size of all listeners of a member. Each counts with its description, and a fixed size for its state.
 const MAX_BYTES: usize = 256 << 20;
 const STATE_BYTES: usize = 2 << 10;
-/// Of one document: the listeners that have ended, and are kept as evidence while the member has room to spare.
+/// Maximum number of ended listeners per document that are kept as evidence while the member has room to spare.
 const MAX_DEPARTURES: usize = 1_000;
 
-/// Who reads a document.
+/// The identity and address of a client that reads a document.
 pub struct Reader {
     pub holder: Holder,
     /// Empty while authentication is off.
@@ -42,7 +42,7 @@ pub(super) struct Listeners {
 
 struct Audience {
     view: watch::Sender<Arc<View>>,
-    /// By holder and id, so that no user can replace another's.
+    /// The listeners by holder and id, so that no user can replace another's.
     entries: HashMap<(Holder, String), (Arc<Entry>, usize)>,
 }
 
@@ -55,7 +55,7 @@ struct Entry {
 struct State {
     record: Record,
     sent: Option<Choice>,
-    /// What it was sent before that, if it has rejected it.
+    /// The versions that the listener was sent before `sent`, if it rejected them.
     rejected: Option<Choice>,
 }
 

@@ -17,7 +17,7 @@ pub use self::view::View;
 #[derive(Default)]
 pub(crate) struct Configs {
     listeners: Mutex<listeners::Listeners>,
-    /// Of the active releases' steps.
+    /// The timers of the active releases' steps.
     pub(crate) stopwatches: Mutex<Stopwatches>,
 }
 

@@ -14,16 +14,16 @@ use tokio::sync::OnceCell;
 
 use crate::member::Member;
 
-/// Readers choose their profiles, and so how many contents there are.
+/// Maximum number of cached contents. Readers choose their profiles, so the variants are otherwise unbounded.
 const MAX_SHARED: usize = 32;
 
 type Shared = Arc<OnceCell<Result<Arc<Resolved>, Error>>>;
 
 pub struct View {
     pub lineage: Lineage,
-    /// Of the catalog that it was read from.
+    /// The version of the catalog that this view was read from.
     pub catalog_version: u64,
-    /// By index and form, for the listeners that want it at about the same time.
+    /// Resolved contents by index and form, shared by listeners that request them at about the same time.
     resolved: Mutex<HashMap<(u64, ConfigForm), Shared>>,
 }
 

@@ -29,7 +29,7 @@ type SendUpstream = Box<dyn Fn(EdgeClientReport) + Send + Sync>;
 /// Queries whose frames are decoded at a time.
 const CONCURRENT_QUERIES: usize = 2;
 
-/// Cheap to clone. Nothing here waits for a quorum.
+/// A node's traffic statistics; cheap to clone. Nothing here waits for a quorum.
 #[derive(Clone)]
 pub struct Traffic(Arc<Inner>);
 
@@ -55,7 +55,7 @@ impl Traffic {
         Self::build(id, interval, registry, peers, None)
     }
 
-    /// That of an edge node, which passes its clients' reports to `send`. That must not block.
+    /// Creates the handle for an edge node, which passes its clients' reports to `send`. `send` must not block.
     pub fn of_edge(
         id: u64,
         interval: Duration,

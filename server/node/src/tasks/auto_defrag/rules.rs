@@ -91,7 +91,8 @@ pub(super) fn committed(members: &[MemberStatus]) -> u64 {
     statuses.map(|status| status.raft_index).max().unwrap_or(0)
 }
 
-/// What keeps the member `own` from starting. All must have applied what was `committed` at the previous survey.
+/// The reason why the member `own` cannot start, if any. All members must have applied what was `committed` at the
+/// previous survey.
 pub(super) fn obstacle(own: u64, members: &[MemberStatus], committed: u64) -> Option<Obstacle> {
     let unwell = members.iter().find_map(|member| {
         let Some(report) = &member.report else {

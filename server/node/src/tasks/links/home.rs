@@ -1,4 +1,5 @@
-//! What an importer learns about the home of a link, and which cluster it takes for that home. Pure.
+//! Tracks the addresses and CAs of a link's home (exporting) cluster, and decides when another cluster replaces it.
+//! Pure.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +7,10 @@ use quorate_proto::v1::{ExportHeartbeat, LinkHome, LinkToken};
 use quorate_server_base::address;
 use quorate_server_base::links::token::MAX_ADDRESSES;
 
-/// The earlier CAs are for a home that is restored from before a rotation.
+/// Maximum number of CA pins kept. The earlier CAs are for a home that is restored from before a rotation.
 const MAX_PINS: usize = 4;
 const PIN_BYTES: usize = 32;
-/// A scheme, the longest DNS name and a port fit.
+/// Maximum length of an address. A scheme, the longest DNS name and a port fit.
 const MAX_ADDRESS_BYTES: usize = 270;
 
 /// How long a primary must be without a leader, or unreachable, before another cluster takes its place.

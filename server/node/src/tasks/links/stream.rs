@@ -29,10 +29,10 @@ use super::home;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A member responds to a ping every second.
+/// Timeout for the stream's next response. A member responds to a ping every second.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// Enough for 40 MB/s at a round trip of 200 ms.
+/// The HTTP/2 stream window, enough for 40 MB/s at a round trip of 200 ms.
 const STREAM_WINDOW: u32 = 8 << 20;
 /// The snapshot of the largest service fits.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;

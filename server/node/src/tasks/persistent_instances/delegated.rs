@@ -1,4 +1,5 @@
-//! Has a check's probes run by the edge node on its host. The member's own probe stands in while that is away.
+//! Delegates a check's probes to the edge node on its host, falling back to the member's own probe while that node is
+//! unavailable.
 
 use std::time::Duration;
 
@@ -17,14 +18,14 @@ use super::isolation::is_silence;
 use crate::agent;
 use crate::member::Member;
 
-/// Of one slot leader.
+/// Maximum number of delegated probes in flight at one slot leader.
 const MAX_IN_FLIGHT: usize = 1_024;
 /// How long a check on loopback keeps its status while its edge node restarts, or moves to another member.
 const GRACE: Duration = Duration::from_secs(10);
 /// For the member's repetition of a probe that has failed at the edge node. A firewall may drop it.
 const REPEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The way from this member to all agents.
+/// Sends probes from this member to the agents on edge nodes.
 pub(super) struct Agents {
     member: Member,
     probes: Pool,

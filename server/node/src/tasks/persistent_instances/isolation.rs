@@ -1,4 +1,4 @@
-//! Tells a silent target from a member that has lost its network.
+//! Distinguishes an unresponsive probe target from a member that has lost its network.
 //!
 //! Such a member leads every slot, and its verdicts are the latest when it returns. They would take all probed instances down.
 

@@ -1,4 +1,4 @@
-//! Tells a registry that misses other members which of them are not running, and so have no clients.
+//! Reports to the registry which unreachable members are not running, and so have no clients.
 
 use std::io::ErrorKind;
 use std::time::Duration;
