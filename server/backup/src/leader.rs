@@ -14,7 +14,7 @@ use crate::schedule::Schedule;
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// The pause after a failure of anything but a backup, unless an interval is shorter.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Of the cause in an alert, in characters. The storage may have written part of it.
+/// Maximum length of the cause in an alert, in characters. The storage may have written part of it.
 const MAX_CAUSE: usize = 600;
 
 /// One term of a leader.

@@ -2,7 +2,8 @@
 
 use quorate_server_archive::{Destination, LogName, Name};
 
-/// 23 days of steady writes at the default interval. It keeps a listing far below the limit for S3.
+/// Maximum number of log files: 23 days of steady writes at the default interval. It keeps a listing far below the
+/// limit for S3.
 const MAX_LOG_FILES: usize = 200_000;
 
 /// `stored` has the backups before `new`, oldest first.

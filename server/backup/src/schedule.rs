@@ -134,7 +134,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// What a restore of the newest state would lack.
+    /// Describes a missing file that a restore of the newest state needs, if there is one.
     async fn lost_file(&self) -> anyhow::Result<Option<String>> {
         let (Some(newest), destination) = (self.newest, self.leader.destination) else {
             return Ok(None);

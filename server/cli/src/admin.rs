@@ -1,4 +1,4 @@
-//! What the commands for operators share: the way to `quorate.v1.RegistryAdmin`, and the record they leave.
+//! Helpers for the admin commands: calls to `quorate.v1.RegistryAdmin`, and audit information.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,7 +19,7 @@ use super::output::{Format, Printer};
 use super::reach::{first, no_quorum};
 use super::{Connection, Ending};
 
-/// What is noted with a change.
+/// The audit information that is recorded with a change.
 #[derive(Args, Debug)]
 pub(super) struct Signing {
     /// Reason for the change, recorded in the audit log
@@ -46,7 +46,7 @@ impl From<Signing> for Signature {
     }
 }
 
-/// Prints rows, each followed by its signature. A table has no `user` column until a change was authenticated.
+/// Prints rows, each followed by its audit information. A table has no `user` column until a change was authenticated.
 pub(super) fn print_signed(
     connection: &Connection,
     columns: &[&str],
@@ -74,7 +74,7 @@ pub(super) fn print_signed(
     printer.rows(&columns, rows.collect())
 }
 
-/// Decides something, if there is anything; and what holds then.
+/// Submits an admin change, if one is given, and returns the resulting state.
 pub(super) async fn decide(
     connection: &Connection,
     what: Option<What>,
@@ -126,7 +126,7 @@ pub(super) async fn audit(connection: Connection) -> Ending {
     Ok(0.into())
 }
 
-/// A server that answers, and where it says that slots are.
+/// Connects to a server that responds, and returns it with its slot table.
 pub(super) async fn reach(connection: &Connection) -> Result<(Admin, SlotsResponse), Failure> {
     first(
         connection,
@@ -174,7 +174,8 @@ pub async fn query<T, F: Future<Output = Result<T, ServiceError>>>(
     .await
 }
 
-/// As [`query`]. No other server is tried after an invalid request, or after one of `final_codes`.
+/// Makes a repeatable call like [`query`]. No other server is tried after an invalid request, or after one of
+/// `final_codes`.
 pub(super) async fn query_until<T, F: Future<Output = Result<T, ServiceError>>>(
     connection: &Connection,
     final_codes: &[ErrorCode],
@@ -204,7 +205,7 @@ pub(super) fn service_key(connection: &Connection, name: &str) -> Result<Service
     Ok((&key.map_err(|error| super::failure(&error))?).into())
 }
 
-/// A call's answer, or its failure as the command line tells it.
+/// Converts a call's error to a command-line failure.
 pub fn answer<T>(result: Result<T, ServiceError>) -> Result<T, Failure> {
     result.map_err(|status| {
         if let Some(failure) = super::denied(&status) {

@@ -22,7 +22,7 @@ pub(super) struct Backup {
         value_delimiter = ','
     )]
     backup_endpoints: Vec<String>,
-    /// As --credentials, for a standby cluster that has a CA of its own
+    /// Credentials file for a standby cluster that has a CA of its own; see --credentials
     #[arg(
         long,
         global = true,

@@ -18,9 +18,9 @@ use crate::job::{GRACE, Job, Order, Report};
 
 /// How a command ended.
 pub(super) enum Ended {
-    /// By itself, or by a signal that was meant for us.
+    /// The command exited, or was ended by a signal that was sent to this process.
     Itself(ExitCode),
-    /// It was stopped because the lease was lost or about to expire.
+    /// The command was stopped because the lease was lost or about to expire.
     Lost,
 }
 

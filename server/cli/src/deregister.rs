@@ -22,7 +22,7 @@ registers again is listed again: when it restarts or repeats its HTTP PUT, and p
 'quorate override out' keeps it out. \
 A persistent instance is removed with 'quorate persistent remove'. Exits with 6 if no instance matches.";
 
-/// The stories in one response.
+/// Maximum number of instance histories in one response.
 const MAX_STORIES: usize = 100;
 
 #[derive(Args, Debug)]

@@ -1,4 +1,4 @@
-//! The client commands: how they reach a server, what they print, how they end.
+//! The client commands, with their shared connection settings, output and exit codes.
 //!
 //! One module per subject; each is its arguments and a function from them to an [`Ending`].
 
@@ -84,7 +84,7 @@ use quorate_types::input;
 use self::output::{Output, Printer};
 use self::security::Security;
 
-/// How to reach a server, and what the answer looks like: common to all client commands.
+/// The connection and output flags that all client commands share.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection and output")]
 pub struct Connection {
@@ -451,7 +451,7 @@ impl<A: Args> With<A> {
     }
 }
 
-/// What every client command needs.
+/// The client, connection settings and printer of a running command.
 pub struct Context {
     pub client: Client,
     /// For requests that the SDK does not offer.
@@ -461,13 +461,13 @@ pub struct Context {
 }
 
 impl Context {
-    /// A call's result, or its failure as the command line tells it.
+    /// Awaits a call, and converts its error to a command-line failure.
     async fn call<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
         call.await.map_err(|error| failure(&error))
     }
 }
 
-/// An error as the command line tells it: with its stable name and what to do next.
+/// Converts an error to a command-line failure, with its stable name and the next step.
 pub fn failure(error: &Error) -> Failure {
     let code = error.code();
     let exit = match code {

@@ -1,4 +1,4 @@
-//! Reaching a server for what the client library does not offer: the care for servers themselves.
+//! Connects to servers for the admin requests that the SDK does not offer.
 
 use quorate_server_base::service_error::to_error;
 use std::future::Future;
@@ -28,7 +28,7 @@ pub(super) struct Unanswered {
     pub(super) leaderless: Option<Admin>,
 }
 
-/// Asks servers in turn, each for at most this long, until one answers. For what does no harm if it is asked twice.
+/// Sends a request to each server in turn, with this timeout, until one responds. The request must be safe to repeat.
 ///
 /// # Errors
 /// If none does: that one has no leader, that one rejected the client, or else the last one's reason. A denial
@@ -42,7 +42,7 @@ pub(super) async fn first<T, Answer: Future<Output = Result<T, ServiceError>>>(
     answer.map_err(|unanswered| unanswered.failure)
 }
 
-/// As [`first`], for a caller that can make use of a server without a leader.
+/// Tries each server like [`first`]. The error also holds a server that is up but has no leader, if one was found.
 pub(super) async fn try_each<T, Answer: Future<Output = Result<T, ServiceError>>>(
     connection: &Connection,
     timeout: Duration,
@@ -156,7 +156,7 @@ pub(super) async fn connect(connection: &Connection, address: &str) -> Result<Ad
     connected.map_err(|error| error.to_string())
 }
 
-/// As [`connect`], for a caller that tells a TLS failure from a server that is down.
+/// Connects like [`connect`], but returns a typed error, which distinguishes a TLS failure from a server that is down.
 pub async fn dial(dialer: &Dialer, address: &str) -> Result<Admin, Error> {
     // Some requests take long, but a server that is gone must not be waited for.
     let connecting = dialer.connect(address, |endpoint| {

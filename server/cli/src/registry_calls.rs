@@ -31,7 +31,7 @@ pub(super) fn key(connection: &Connection, service: &str) -> ServiceKey {
     }
 }
 
-/// The stories of the instances with an id, address or port; in all services if `service` is empty.
+/// The histories of the instances with an id, address or port; in all services if `service` is empty.
 pub(super) async fn explain(
     connection: &Connection,
     service: &str,

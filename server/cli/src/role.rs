@@ -56,7 +56,7 @@ enum RoleCommand {
     GrantPermission {
         #[command(flatten)]
         role: Role,
-        /// What the role may do with the keys
+        /// Access to grant on the keys
         #[arg(value_enum, ignore_case = true)]
         permission: KeyRight,
         #[command(flatten)]

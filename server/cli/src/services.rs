@@ -1,4 +1,4 @@
-//! `quorate services` and `quorate instances`: who is there.
+//! `quorate services` and `quorate instances`: list the registered services and their instances.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -234,7 +234,7 @@ fn status(instance: &Instance, format: Format) -> &'static str {
     }
 }
 
-/// What an instance's marks say about its region.
+/// A note for an instance whose metadata marks it as stale, or its region as drained.
 fn note(instance: &Instance) -> Option<String> {
     let has = |key: &str| instance.metadata.contains_key(key);
     let is_drained =

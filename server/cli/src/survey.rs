@@ -25,7 +25,7 @@ const MAX_ADDRESSES: usize = 4;
 /// Which members are also queried at their advertised client addresses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Direct {
-    /// Those that the endpoints know nothing about; all, if the endpoints see no quorum.
+    /// The members that the endpoints know nothing about; all, if the endpoints see no quorum.
     IfNeeded,
     All,
 }

@@ -97,7 +97,7 @@ struct NewPassword {
     /// terminal, otherwise standard input]
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
-    /// As in etcdctl: false reads the new password from standard input
+    /// Set to false to read the new password from standard input, as in etcdctl
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           conflicts_with = "new_password_file", hide = true)]
     interactive: Option<bool>,

@@ -1,4 +1,4 @@
-//! `quorate why`: why an instance is gone, or there.
+//! `quorate why`: shows an instance's state and history.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -106,7 +106,7 @@ async fn name_cut_off_edges(connection: &Connection, failure: Failure) -> Failur
     })
 }
 
-/// The connected edge nodes, if the owner node of an instance is no member. The stories are valid without them.
+/// The connected edge nodes, if the owner node of an instance is no member. The histories are valid without them.
 async fn owning_edges(connection: &Connection, stories: &[InstanceStory]) -> Option<Vec<EdgeNode>> {
     let owners = || {
         stories
@@ -132,7 +132,7 @@ struct Entry {
     meaning: String,
 }
 
-/// What happened to the instances of one service, and how they are now.
+/// The table rows for the past events and the current state of one service's instances.
 fn rows(
     stories: &[InstanceStory],
     edges: &[EdgeNode],
@@ -181,7 +181,7 @@ fn rows(
     entries.into_iter().map(row).collect()
 }
 
-/// Of a copy.
+/// The home region of an instance that was imported from another region.
 fn home_region(story: &InstanceStory) -> Option<&str> {
     std::str::from_utf8(region_in_id(story.id.as_bytes())?).ok()
 }

@@ -1,4 +1,4 @@
-//! The data directory: whose it is, and that one process at a time uses it.
+//! The data directory: its member's identity, and the lock that admits one process at a time.
 //!
 //! ```text
 //! IDENTITY   JSON: format, cluster, member, when it was made, and with whom; written first, and changed only when
@@ -58,7 +58,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory; makes it, and gives it this identity, if there is nothing yet.
+    /// Opens the directory. A missing or empty one is initialized with the identity that `found` returns.
     ///
     /// # Errors
     /// When it is not ours, newer than this program, in use, or cannot be written, or there is no
@@ -71,7 +71,8 @@ impl DataDir {
         Self::open_checked(path, found)
     }
 
-    /// As [`open`](Self::open), but accepts unrelated files, as etcd does: its log file or socket may be among them.
+    /// Opens the directory like [`open`](Self::open), but accepts unrelated files, as etcd does: its log file or socket
+    /// may be among them.
     ///
     /// # Errors
     /// The same.
@@ -143,7 +144,7 @@ impl DataDir {
         rejected(&self.path, why)
     }
 
-    /// Gives it another identity.
+    /// Replaces the directory's identity.
     ///
     /// # Errors
     /// It can't be written.
@@ -153,10 +154,10 @@ impl DataDir {
         Ok(())
     }
 
-    /// What it holds is this member's by now, and no longer that of a [lost](Identity::lost) cluster.
+    /// Records that the data now belongs to this member, and no longer to a [lost](Identity::lost) cluster.
     ///
     /// # Errors
-    /// That can't be written.
+    /// The file cannot be written.
     pub fn settle(&self) -> Result<(), Failure> {
         self.write(&self.identity.settled())
     }
@@ -190,7 +191,7 @@ impl DataDir {
         create_marker(&self.path, REMOVED)
     }
 
-    /// Whether a server ran on it before: clients may come back that know more than we do.
+    /// Whether a server has run on the directory before, so that returning clients may know more than this one.
     pub fn used_before(&self) -> bool {
         self.used_before
     }
@@ -215,12 +216,12 @@ impl DataDir {
         sync(&self.path)
     }
 
-    /// Where the log lives.
+    /// The directory of the write-ahead log.
     pub fn wal(&self) -> PathBuf {
         self.path.join(WAL)
     }
 
-    /// Where the state lives.
+    /// The directory of the store.
     pub fn store(&self) -> PathBuf {
         self.path.join(STORE)
     }

@@ -57,7 +57,7 @@ impl Drop for Lock {
 }
 
 enum Locked {
-    /// By another process, said for a person.
+    /// Another process holds the lock. The text describes that process.
     By(String),
     Failed(io::Error),
 }

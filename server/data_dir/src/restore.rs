@@ -69,7 +69,7 @@ pub fn create(
     Ok(filled)
 }
 
-/// As [`create`], in a directory that the caller has locked and that has no store.
+/// Writes the store like [`create`], in a directory that the caller has locked and that has no store.
 pub(super) fn fill_locked(
     path: &Path,
     fill: impl FnOnce(&Path) -> Result<(Identity, SnapshotSummary), Failure>,

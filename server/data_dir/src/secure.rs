@@ -17,7 +17,7 @@ use super::{Identity, STORE, WAL, entries, identity, io_failure, refuse_foreign,
 
 const FILE: &str = "SECURE";
 
-/// What a member learned by redeeming its join token; empty for any other member.
+/// The settings that a member received by redeeming its join token; empty for any other member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Enrollment {
@@ -52,7 +52,7 @@ pub fn stored_catalog(path: &Path) -> Result<Catalog, Failure> {
     Store::durable_catalog_in(&store).map_err(|fault| rejected(path, fault))
 }
 
-/// What an interrupted first start with `--secure` can have left behind.
+/// The files that an interrupted first start with `--secure` can have left behind.
 pub(super) fn leftovers(path: &Path) -> &'static [&'static str] {
     if path.join(FILE).exists() {
         &[FILE, TLS_DIRECTORY, ROOT_FILE]

@@ -19,7 +19,7 @@ impl ClusterView {
         )
     }
 
-    /// What is wrong with its backups.
+    /// The findings on the cluster's scheduled backups.
     pub fn backup_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         if let Some(report) = self.backups() {

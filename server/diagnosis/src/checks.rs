@@ -19,12 +19,12 @@ use super::{issuers, security};
 const MAX_MEDIAN_FSYNC: Duration = Duration::from_millis(10);
 /// A tenth of the default election timeout.
 const MAX_P90_FSYNC: Duration = Duration::from_millis(100);
-/// With fewer, the slow fsyncs of a start would decide.
+/// Minimum number of fsyncs to judge by. With fewer, the slow ones at startup would dominate.
 const MIN_FSYNCS: usize = 10;
 const MAX_CLOCK_SKEW_MS: i64 = 1_000;
-/// In log entries.
+/// Maximum lag of a member, in log entries.
 const MAX_LAG: u64 = 1_000;
-/// As in the alert rule `QuorateStandbyLagging`.
+/// Maximum lag of a standby, as in the alert rule `QuorateStandbyLagging`.
 const MAX_STANDBY_LAG: Duration = Duration::from_secs(60);
 /// Leaves time to act before the `NOSPACE` alarm.
 const MIN_DISK_FREE: u64 = 4 * DISK_RESERVE;
@@ -53,7 +53,7 @@ impl Severity {
 #[schema(as = ClusterFinding)]
 pub struct Finding {
     pub severity: Severity,
-    /// Stable, unlike the texts; such as `member_down`.
+    /// A stable identifier, such as `member_down`. The texts may change.
     pub code: &'static str,
     /// The member's ID in hexadecimal; null if it concerns the whole cluster.
     #[schema(required)]

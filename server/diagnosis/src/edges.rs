@@ -7,17 +7,17 @@ use utoipa::ToSchema;
 /// An edge node, as it describes itself.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ListedEdgeNode {
-    /// Hexadecimal, and new at each start.
+    /// The node's ID in hexadecimal, which is new at each start.
     pub id: String,
-    /// Not necessarily unique.
+    /// The node's name, which need not be unique.
     pub name: String,
     #[schema(required)]
     zone: Option<String>,
-    /// Its release of Quorate.
+    /// The node's Quorate release.
     version: String,
     /// Where clients reach it, as `host:port`.
     addresses: Vec<String>,
-    /// It rejects the writes that it would forward.
+    /// Whether the node rejects writes instead of forwarding them.
     read_only: bool,
     /// The members send SDK clients to it.
     takes_clients: bool,
@@ -27,7 +27,7 @@ pub struct ListedEdgeNode {
     connected_ms: u64,
     /// The connected clients.
     sessions: u32,
-    /// Its clients' instances, and those of the services that they subscribe to.
+    /// The number of instances that its clients have registered or subscribe to.
     instances: u64,
 }
 

@@ -1,4 +1,5 @@
-//! What `quorate doctor` mentions beside its findings. A note is about a choice that may be deliberate, and never fails a check.
+//! The notes that `quorate doctor` prints beside its findings. A note is about a choice that may be deliberate, and never fails
+//! a check.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use super::view::ClusterView;
 const ENTRA: [&str; 3] = [".microsoftonline.", "sts.windows.net", ".ciamlogin.com"];
 
 pub struct Note {
-    /// Stable, unlike the texts.
+    /// A stable identifier. The texts may change.
     pub code: &'static str,
     pub remark: String,
     pub advice: &'static str,

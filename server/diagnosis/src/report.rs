@@ -28,7 +28,7 @@ pub struct ClusterReport {
     /// How far a standby cluster is behind its source; null unless it is a standby.
     #[schema(required)]
     standby_lag_ms: Option<u64>,
-    /// By name.
+    /// The members, sorted by name.
     members: Vec<ClusterMember>,
     /// The findings of `quorate doctor`, errors first. Client addresses are not tested for reachability.
     findings: Vec<Finding>,
@@ -47,7 +47,7 @@ struct ClusterMember {
     error: Option<String>,
     /// `leader`, `voter` or `learner`.
     role: &'static str,
-    /// Its Quorate release; null for one that sends no report.
+    /// The member's Quorate release; null for one that sends no report.
     #[schema(required)]
     version: Option<String>,
     #[schema(required)]

@@ -53,7 +53,7 @@ pub(super) fn exposure(cluster: &ClusterView) -> Vec<Finding> {
     findings.into_iter().flatten().collect()
 }
 
-/// By the member's own clock.
+/// The findings on certificates that are not valid yet by the member's own clock.
 pub(super) fn certificates(member: &MemberView) -> Vec<Finding> {
     let Some(report) = &member.report else {
         return Vec::new();

@@ -17,9 +17,9 @@ pub struct SlotReport {
     replicas: u32,
     /// The slots that are moving, or still have to.
     unsettled: u32,
-    /// The slots of which some, but not all, holders are down.
+    /// The slots of which some, but not all, replicas are down.
     degraded: usize,
-    /// The slots of which all holders are down.
+    /// The slots of which all replicas are down.
     unheld: usize,
     /// Every member, by name.
     nodes: Vec<SlotNode>,
@@ -35,12 +35,12 @@ pub struct SlotNode {
     state: SlotNodeState,
     #[schema(required)]
     zone: Option<String>,
-    /// Its share relative to the other nodes'; null unless it is a data node.
+    /// The node's share of the slots, relative to other nodes; null unless it is a data node.
     #[schema(required)]
     capacity: Option<u32>,
     /// The slots that it has a replica of.
     holds: usize,
-    /// The slots that it is the first holder of.
+    /// The slots that it is the first replica of.
     leads: usize,
     /// The slots that it is receiving.
     joining: usize,

@@ -42,7 +42,7 @@ pub struct ClusterView {
     pub has_quorum: bool,
     /// `None` without a quorum, whatever the members remember.
     pub leader: Option<u64>,
-    /// By name.
+    /// The members, sorted by name.
     pub members: Vec<MemberView>,
 }
 
@@ -65,7 +65,7 @@ pub struct MemberView {
     pub alarms: Vec<String>,
     /// The members that cannot reach it, each with its error.
     pub peer_errors: Vec<(String, String)>,
-    /// Its advertised client addresses that the observer cannot reach, each with its error.
+    /// The member's advertised client addresses that the observer cannot reach, each with its error.
     pub client_errors: Vec<(String, String)>,
     /// The lowest and highest possible offset of its clock from one member's, the same for all, in milliseconds.
     pub(crate) clock_offset_ms: Option<(i64, i64)>,
@@ -235,7 +235,7 @@ impl MemberView {
         }
     }
 
-    /// Its name, or its ID while it has none.
+    /// The member's name, or its ID while it has none.
     pub fn label(&self) -> String {
         label(self.id, &self.name)
     }
@@ -249,7 +249,7 @@ impl MemberView {
         disk.map_or(DiskState::Healthy, DiskReport::state)
     }
 
-    /// What is wrong with its disk, as a clause that names it.
+    /// The member's disk problem, as a clause that names the disk.
     pub fn disk_problem(&self) -> Option<String> {
         quorate_alert::disk_problem(self.report.as_ref()?.disk.as_ref()?)
     }

@@ -11,12 +11,12 @@ pub const TYPE: &str = "type";
 /// The attribute with the key by which a client has encrypted the content.
 pub const DATA_KEY: &str = "encryptedDataKey";
 
-/// Whether a document without parents or a schema could have it.
+/// Whether a document without parents or a schema could have this content.
 pub fn is_valid(format: ConfigFormat, content: &str, rules: ConfigRules) -> bool {
     content.len() <= MAX_CONTENT_BYTES && mistake(format, content, rules).is_none()
 }
 
-/// The first reason why it could not.
+/// The first reason why the content is invalid.
 pub fn mistake(format: ConfigFormat, content: &str, rules: ConfigRules) -> Option<Problem> {
     let version = ConfigVersion {
         format: format.into(),
@@ -44,7 +44,7 @@ pub fn is_only_text(content: &str, rules: ConfigRules) -> bool {
             .all(|part| yaml_value(part).is_some())
 }
 
-/// Of one YAML document.
+/// Parses one YAML document into a JSON value.
 pub fn yaml_value(content: &str) -> Option<Value> {
     let text = Text {
         content,

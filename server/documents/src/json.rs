@@ -71,7 +71,7 @@ pub struct Version {
     state: String,
     /// `yaml`, `json`, `toml`, `properties` or `text`.
     format: &'static str,
-    /// Of the content.
+    /// The size of the content.
     size_bytes: u32,
     /// Documents as `NAMESPACE/NAME`. A later one overrides an earlier one.
     inherits: Vec<String>,
@@ -92,7 +92,7 @@ struct Author {
     at_ms: u64,
     /// The authenticated user.
     user: String,
-    /// Not verified.
+    /// The author that the request named, which is not verified.
     by: String,
     why: String,
 }
@@ -106,8 +106,8 @@ struct Release {
     addresses: Vec<String>,
     /// How many listeners the step had chosen when it began.
     chosen: u32,
-    /// Its `service` is the document, its percentages are of the listeners, and its canary is the chosen ones' instances.
-    /// `slow` counts periods of 5 s.
+    /// The release as a rollout. Its `service` is the document, its percentages are of the listeners, and its canary is
+    /// the chosen ones' instances. `slow` counts periods of 5 s.
     rollout: RolloutDocument,
 }
 
@@ -118,7 +118,7 @@ pub struct Source {
     document: Document,
     version: Version,
     content: String,
-    /// Its JSON Schema, or empty.
+    /// The version's JSON Schema, or empty.
     schema: String,
 }
 
@@ -141,7 +141,7 @@ pub struct Change {
     warnings: Vec<String>,
 }
 
-/// Who has which version.
+/// A document's listeners, and the version that each has.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ConfigStatus)]
 pub struct Status {
@@ -151,11 +151,11 @@ pub struct Status {
     version: u64,
     /// The listeners, with those of the documents that inherit this one.
     total: u32,
-    /// Those that have `version` in force.
+    /// The number of listeners that have `version` in force.
     in_force: u32,
-    /// Those that reject it.
+    /// The number of listeners that reject `version`.
     rejected: u32,
-    /// Those that reject a version come first, and then those that have not confirmed theirs.
+    /// The listeners. Those that reject a version come first, and then those that have not confirmed theirs.
     listeners: Vec<Listener>,
     /// Members whose listeners are missing.
     unreachable: Vec<String>,
@@ -181,7 +181,7 @@ struct Listener {
     /// Why it rejects the version.
     #[schema(required)]
     rejection: Option<String>,
-    /// Of its program's instances together: `up`, `not_ready`, `down`, or `unregistered` if it has none.
+    /// The combined health of the program's instances: `up`, `not_ready`, `down`, or `unregistered` if it has none.
     health: String,
 }
 

@@ -34,9 +34,9 @@ pub use self::stack::Stack;
 pub use self::syntax::{format_name, format_named, format_of_file};
 pub use self::tree::Problem;
 
-/// Of a version's content, in bytes.
+/// Maximum size of a version's content, in bytes.
 pub const MAX_CONTENT_BYTES: usize = 1 << 20;
-/// Of its schema.
+/// Maximum size of a version's schema, in bytes.
 pub const MAX_SCHEMA_BYTES: usize = 128 << 10;
-/// Of a request with many documents.
+/// Maximum size of a request with many documents, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 8 << 20;

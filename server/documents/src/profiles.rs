@@ -9,18 +9,19 @@ use quorate_types::input;
 use crate::merge::{index, relaxed};
 use crate::tree::{Kind, Node, Place, Problem, field};
 
-/// Of all of a reader's profiles.
+/// Maximum total length of a reader's profiles.
 const MAX_BYTES: usize = 8 << 10;
-/// Of the parentheses and negations in one expression.
+/// Maximum depth of parentheses and negations in one expression.
 const MAX_NESTING: usize = 32;
 /// A reader names its cloud platform as a profile with this prefix.
 const CLOUD: &str = "cloud:";
-/// Relaxed. `spring.profiles` is the condition of Spring Boot before 2.4.
+/// The keys of a profile condition, in Spring's relaxed form. `spring.profiles` is the condition of Spring Boot before
+/// 2.4.
 const ON_PROFILE: [&str; 2] = ["spring.config.activate.onprofile", "spring.profiles"];
 const ON_CLOUD: &str = "spring.config.activate.oncloudplatform";
 const OPERATORS: [char; 5] = ['(', ')', '&', '|', '!'];
 
-/// Those that a reader names. Without any, `default` is active.
+/// The profiles that a reader has activated. Without any, `default` is active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Profiles(BTreeSet<String>);
 
@@ -67,7 +68,7 @@ impl fmt::Display for Profiles {
     }
 }
 
-/// For whom a section is. The default is for every reader.
+/// The condition that selects a section's readers. The default is for every reader.
 #[derive(Debug, Default)]
 pub(crate) struct Condition {
     /// One of them must match, such as `prod & !eu`.
@@ -207,7 +208,7 @@ fn evaluate(expression: &str, profiles: &Profiles) -> Option<bool> {
     operands(&mut tokens, profiles, 0).filter(|_| tokens.next().is_none())
 }
 
-/// As in Spring, `&` and `|` need parentheses between them.
+/// Evaluates operands that are joined by one operator. As in Spring, `&` and `|` need parentheses between them.
 fn operands<'a>(
     tokens: &mut Peekable<impl Iterator<Item = &'a str>>,
     profiles: &Profiles,

@@ -8,12 +8,12 @@ use crate::syntax::{Text, parse};
 use crate::tree::{Kind, Node, Place, Problem, Quotes, Scalar};
 
 pub(crate) const START: &str = "${secret:";
-/// In one document.
+/// Maximum number of placeholders in one document.
 const MAX_PLACEHOLDERS: usize = 64;
-/// Of one value, and of all of a version.
+/// Maximum size of one secret, and of all secrets of a version.
 pub const MAX_SECRET_BYTES: usize = 16 << 10;
 pub const MAX_SECRETS_BYTES: usize = 128 << 10;
-/// A message that has so many consecutive characters of a secret counts as quoting it.
+/// A message that has this many consecutive bytes of a secret counts as quoting it.
 const QUOTED_BYTES: usize = 6;
 
 /// The names of the placeholders, each with the problem to report if it has no value.

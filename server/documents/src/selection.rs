@@ -1,4 +1,4 @@
-//! What a release selects a listener by: its target, and the *bucket*, which orders listeners by a hash of their host.
+//! Selects a release's listeners by its target and by the *bucket*, which orders listeners by a hash of their host.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,5 @@
-//! A version on the versions that it inherits. Readers, the schema and the diff all get its values from here.
+//! A version, layered over the versions that it inherits. Readers, the schema and the diff all get its values from
+//! here.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use crate::syntax::{MAX_NODES, Text, parse, too_many_nodes};
 use crate::tree::{Node, Problem};
 use crate::values::{check_size, values};
 
-/// So many readers' profiles are checked and compared. Any other reader's are checked when it reads.
+/// Maximum number of profile combinations that are checked and compared. Any other reader's are checked when it reads.
 const MAX_EXAMPLES: usize = 32;
 
 /// Each method parses one layer at a time, so that only that one and the result are in memory.
@@ -25,7 +26,7 @@ pub struct Stack<'a> {
     secrets: &'a [BTreeMap<&'a str, String>],
 }
 
-/// What the conditions of all sections have in common.
+/// A summary of the conditions of all sections.
 #[derive(Default)]
 pub(crate) struct Conditions {
     pub(crate) any: bool,
@@ -268,7 +269,7 @@ impl<'a> Stack<'a> {
         }
     }
 
-    /// What would change if the document's own version had the newest rules.
+    /// The change that readers would see if the document's own version had the newest rules.
     pub fn drift(&self, has_secrets: bool) -> ConfigDrift {
         let own = self.own();
         let is_plain = self.layers.len() == 1 && !has_secrets;

@@ -1,4 +1,4 @@
-//! What a stored document says of its versions.
+//! Accessors for a stored document's versions and active release.
 
 use quorate_proto::v1::{ConfigDocument, ConfigRelease, ConfigVersion, ConfigVersionState};
 
@@ -26,7 +26,7 @@ pub fn grays(document: &ConfigDocument) -> impl Iterator<Item = u64> {
         .map(|gray| number(gray.version.as_ref()))
 }
 
-/// Its number, or 0.
+/// The version's number, or 0 without a version.
 pub fn number(version: Option<&ConfigVersion>) -> u64 {
     version.map_or(0, |version| version.number)
 }

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 pub(crate) const MAX_DEPTH: usize = 64;
 
-/// In the author's order.
+/// A map that keeps the author's order of keys.
 pub(crate) type Map = IndexMap<String, Node>;
 
 #[derive(Clone, Debug)]
@@ -49,15 +49,15 @@ pub(crate) enum Kind {
 pub(crate) struct Scalar {
     /// A string's characters, or any other value as its author spelled it, so that `1.10` does not become `1.1`.
     pub(crate) text: String,
-    /// Its JSON, unless it is a string.
+    /// The value as JSON, unless it is a string.
     pub(crate) literal: Option<String>,
     pub(crate) quotes: Quotes,
     pub(crate) is_secret: bool,
-    /// Its bytes in the text, if it has the placeholder of a secret.
+    /// The value's byte range in the text, if it has the placeholder of a secret.
     pub(crate) span: Option<Range<usize>>,
 }
 
-/// What is wrong with a document, and where.
+/// A problem in a document, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub(crate) place: Place,
@@ -98,7 +98,7 @@ impl fmt::Display for Problem {
 }
 
 impl Quotes {
-    /// Those that a key needs in both YAML and TOML.
+    /// The quotes that a key needs in both YAML and TOML.
     pub(crate) fn for_name(key: &str) -> Self {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-".contains(letter);
         match !key.is_empty() && !key.starts_with('-') && key.chars().all(is_plain) {
@@ -178,7 +178,7 @@ impl Node {
         }
     }
 
-    /// With itself.
+    /// The number of nodes in the tree, including this one.
     pub(crate) fn count(&self) -> usize {
         1 + self.children().into_iter().map(Self::count).sum::<usize>()
     }
@@ -217,7 +217,7 @@ pub(crate) fn field(parent: &str, key: &str) -> String {
     }
 }
 
-/// As JSON, with every digit of its numbers.
+/// Serializes the tree as JSON, with every digit of its numbers.
 impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.kind {

@@ -8,7 +8,7 @@ use crate::merge::Merged;
 use crate::tree::{Kind, Node, Place, Problem, field};
 
 const MAX_KEYS: usize = 10_000;
-/// Of keys and values. A secret counts as little as its placeholder.
+/// Maximum total size of the keys and values. A secret counts with the size of its placeholder.
 const MAX_BYTES: usize = 4 << 20;
 /// The key of a text, and of a list at the top.
 const CONTENT: &str = "content";

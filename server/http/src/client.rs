@@ -18,13 +18,13 @@ use crate::{Backoff, Body, Error, Request, Response, Route, Target, is_transient
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Connecting may take a sixth of a request's timeout, and at least this long.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the direct connection after a request through a proxy was blocked.
+/// Timeout for the direct connection after a request through a proxy was blocked.
 const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
 /// S3 closes a connection after 20 s, and a firewall may drop one silently.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
 const MAX_IDLE_CONNECTIONS: usize = 256;
 
-/// Clones share their idle connections.
+/// An HTTP client. Clones share their idle connections.
 #[derive(Clone)]
 pub struct Client {
     tls: Connector,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 use quorate_types::ErrorCode;
 
-/// Its text is a clause, and quotes no path, header or body.
+/// A request's failure. Its text is a clause, and quotes no path, header or body.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     #[error("no response within {0:?}")]

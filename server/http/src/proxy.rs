@@ -51,7 +51,8 @@ impl Proxy {
         })
     }
 
-    /// By `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, with Go's rules. The error is about a value that is no proxy.
+    /// Finds the target's proxy in `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, with Go's rules. The error is about a
+    /// value that is no proxy.
     pub(crate) fn from_environment(target: &Target) -> Option<Result<Self, String>> {
         let variable = |name: &str| {
             let values = [name.to_uppercase(), name.to_owned()].map(env::var);
@@ -148,7 +149,7 @@ impl Proxy {
         Ok((socket.into_inner(), relay))
     }
 
-    /// Not hyper-util's tunnel, whose error omits the proxy's status.
+    /// Opens a `CONNECT` tunnel. hyper-util's own is not used, because its error omits the proxy's status.
     async fn tunnel(&self, socket: TcpStream, address: &str) -> anyhow::Result<TcpStream> {
         let mut request = http::Request::connect(address).header(HOST, address);
         if let Some(login) = self.login() {
@@ -186,7 +187,7 @@ fn with_encoded_login(url: &str) -> String {
     )
 }
 
-/// Without its user and password.
+/// Shows the proxy without its user and password.
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.intercept.uri().fmt(f)

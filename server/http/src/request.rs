@@ -10,12 +10,12 @@ use url::{Position, Url, form_urlencoded};
 
 use crate::{Error, Response, Target, basic};
 
-/// Of a response's text in an error, in characters.
+/// Maximum length of a response's text in an error, in characters.
 const MAX_QUOTED: usize = 300;
-/// So many letters and digits in a row identify a secret, however the rest of it is escaped.
+/// Minimum number of consecutive letters and digits that identify a secret, however the rest of it is escaped.
 const MIN_SECRET_RUN: usize = 8;
 
-/// By default it is sent once, and its response may take 10 s and have 1 MiB.
+/// An HTTP request. By default it is sent once, and its response may take 10 s and have 1 MiB.
 #[derive(Clone)]
 #[must_use]
 pub struct Request {
@@ -109,7 +109,7 @@ impl Request {
         self
     }
 
-    /// Of the response's body.
+    /// Sets the maximum size of the response's body.
     pub fn max_bytes(mut self, max_bytes: usize) -> Self {
         self.max_bytes = max_bytes;
         self

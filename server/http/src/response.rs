@@ -61,7 +61,7 @@ impl Response<Body> {
         })
     }
 
-    /// With as much of the body as arrives in time, up to `max_bytes`: for an error page.
+    /// Reads as much of the body as arrives in time, up to `max_bytes`: for an error page.
     pub async fn start(mut self, max_bytes: usize, timeout: Duration) -> Response {
         let mut bytes = Vec::new();
         let reading = async {

@@ -26,7 +26,7 @@ const FALLBACK_TIMEOUT: Duration = Duration::from_secs(8);
 #[derive(Clone)]
 pub enum Route {
     Direct,
-    /// By `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+    /// The proxy is chosen by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
     Environment,
     Through(Box<Proxy>),
 }

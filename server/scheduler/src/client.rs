@@ -18,7 +18,7 @@ pub(crate) const TURN: Duration = Duration::from_micros(100);
 const LAG_INTERVAL: Duration = Duration::from_millis(500);
 /// A thread whose timer is this late has fallen behind.
 const MAX_LAG: Duration = Duration::from_millis(250);
-/// It counts as behind for so many intervals after that.
+/// The number of intervals for which the thread then counts as behind.
 const LAG_INTERVALS: u32 = 20;
 
 /// The scheduler of one single-threaded runtime.
@@ -181,7 +181,7 @@ struct Connection {
     scheduler: Scheduler,
     address: IpAddr,
     share: AtomicUsize,
-    /// The first that it has carried a request of.
+    /// The first user whose request the connection has carried.
     user: OnceLock<Box<str>>,
     has_other_users: AtomicBool,
 }

@@ -26,7 +26,7 @@ const BLOCKING_THREADS: usize = 2;
 pub enum Sender {
     /// The only user that it has carried requests of, and whether that is root.
     User(Arc<str>, bool),
-    /// Its client's address: it has carried requests of no user, or of several.
+    /// The client's address, for a connection that has carried requests of no user or of several.
     Address(IpAddr),
 }
 
@@ -63,7 +63,7 @@ struct Share<T> {
     blocking: Arc<Semaphore>,
 }
 
-/// With the time that had been used when it was parked: by all, and by the other senders.
+/// A parked task, with the time that had been used when it was parked: by all, and by the other senders.
 struct Parked<T> {
     task: T,
     used: Duration,

@@ -55,7 +55,7 @@ impl Client {
     }
 }
 
-/// As [`Client::schedule`], for the connection of the current task.
+/// Wraps a future like [`Client::schedule`], for the connection of the current task.
 pub fn inherit<F: Future + ?Sized>(
     lane: Lane,
     future: Pin<Box<F>>,
@@ -103,7 +103,7 @@ fn current<T>(look: impl FnOnce(&mut Task) -> T) -> Option<T> {
     CURRENT.with_borrow_mut(|task| task.as_mut().map(look))
 }
 
-/// As [`Client::identified`], for the current connection.
+/// Calls [`Client::identified`] on the current connection.
 pub fn identified(user: &str, is_root: impl FnOnce() -> bool) {
     current(|task| task.client.identified(user, is_root));
 }
@@ -151,7 +151,7 @@ pub fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
     Poll::Ready(())
 }
 
-/// As [`poll_turn`], before a read from the task's socket. Returns the most bytes to read.
+/// Calls [`poll_turn`] before a read from the task's socket. Returns the most bytes to read.
 pub fn poll_read_limit(context: &mut Context<'_>) -> Poll<usize> {
     poll_turn(context).map(|()| {
         if has_turns() {

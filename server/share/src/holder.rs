@@ -1,4 +1,4 @@
-//! Whose share something counts against.
+//! The user or namespace whose share a resource counts against.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! How the users and namespaces of a cluster share what is bounded. Pure.
+//! Fair sharing of bounded resources among a cluster's users and namespaces. Pure.
 //!
 //! A *holder* is a user, or a namespace where no user is known. The holder that has most of a full pool bears the cost:
 //!

@@ -8,9 +8,9 @@ const RESERVE_PART: usize = 8;
 /// The use of a pool before a request, in items or in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
-    /// Of all holders.
+    /// The amount used by all holders.
     pub total: usize,
-    /// Of the holder that makes the request.
+    /// The amount used by the holder that makes the request.
     pub held: usize,
     /// Whether that is root. Without authentication, nobody is.
     pub is_root: bool,

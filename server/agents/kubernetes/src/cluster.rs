@@ -15,7 +15,7 @@ pub(crate) struct Cluster {
     /// The namespaces whose first list of slices, and of pods, is still to come.
     unlisted_slices: BTreeSet<Option<String>>,
     unlisted_pods: BTreeSet<Option<String>>,
-    /// By Service, then by name.
+    /// The slices, by Service and then by name.
     slices: BTreeMap<Name, BTreeMap<String, EndpointSlice>>,
     /// The Service of each slice.
     owners: BTreeMap<Name, String>,

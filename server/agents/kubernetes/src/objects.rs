@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 /// The label that names an EndpointSlice's Service.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
-/// What a list or a watch reports about one kind of object.
+/// A change that a list or a watch reports for one kind of object.
 #[derive(Debug)]
 pub enum Update<T> {
     /// All objects of a namespace, or of the cluster for `None`. They replace the earlier ones.

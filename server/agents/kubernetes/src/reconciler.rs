@@ -21,7 +21,7 @@ pub struct Change {
     pub service: ServiceKey,
     /// The instance's id.
     pub id: String,
-    /// Its new state; `None` removes it.
+    /// The instance's new state; `None` removes it.
     pub instance: Option<Instance>,
 }
 
@@ -29,7 +29,7 @@ pub struct Change {
 #[derive(Debug, Default)]
 pub struct Reconciler {
     cluster: Cluster,
-    /// By Service.
+    /// The registered instances, by Service.
     registered: BTreeMap<Name, Instances>,
     /// The last rejected change of each instance.
     rejected: BTreeMap<(ServiceKey, String), Option<Instance>>,
@@ -128,7 +128,7 @@ impl Reconciler {
         self.rejected.insert(name, change.instance);
     }
 
-    /// Whether every first list is whole.
+    /// Whether every initial list has completed.
     #[must_use]
     pub fn is_listed(&self) -> bool {
         self.cluster.is_listed()

@@ -56,7 +56,7 @@ impl PodLabels {
 #[derive(Default)]
 pub(crate) struct Wanted {
     pub(crate) instances: Instances,
-    /// Those that are not registered yet, and whose pod has not been seen.
+    /// The instances that are not registered yet, and whose pod has not been seen.
     pub(crate) unlabelled: Vec<(ServiceKey, String)>,
 }
 
@@ -204,14 +204,14 @@ fn address(endpoint: &Endpoint, port: u16) -> Option<String> {
     })
 }
 
-/// By [`rank`].
+/// The instance status for each [`rank`].
 const STATUSES: [InstanceStatus; 3] = [
     InstanceStatus::Up,
     InstanceStatus::Starting,
     InstanceStatus::Draining,
 ];
 
-/// Of two endpoints with one address, the lower rank counts. An absent `ready` means ready.
+/// An endpoint's precedence: of two with one address, the lower rank wins. An absent `ready` means ready.
 fn rank(endpoint: &Endpoint) -> usize {
     match (endpoint.conditions.terminating, endpoint.conditions.ready) {
         (Some(true), _) => 2,

@@ -20,7 +20,7 @@ fn reconciler(namespaces: &[&str]) -> Reconciler {
     Reconciler::new(rules, &namespaces)
 }
 
-/// One that has listed the namespace `a`, and found nothing.
+/// A reconciler that has listed the namespace `a`, and found nothing.
 fn listed() -> Reconciler {
     let mut reconciler = reconciler(&["a"]);
     reconciler.update_slices(Update::Listed(Some("a".into()), Vec::new()));

@@ -42,7 +42,7 @@ pub(super) struct Request {
     method: Method,
     path: Vec<String>,
     query: String,
-    /// With its type.
+    /// The content type and the body.
     body: Option<(&'static str, String)>,
     /// Texts that an error must not quote, should the response repeat them.
     secrets: Vec<String>,

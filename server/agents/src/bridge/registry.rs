@@ -1,4 +1,4 @@
-//! What the bridge needs of each of its two registries.
+//! The interface that both registries of a bridge implement.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use quorate_types::instance::DEFAULT_WEIGHT;
 
 use super::plan::{Entry, Listing, Put, Target};
 
-/// Of one registry, with the copies.
+/// Maximum number of services and of instances in one registry, including the copies.
 pub(super) const MAX_SERVICES: usize = 10_000;
 pub(super) const MAX_INSTANCES: usize = 100_000;
-/// For one registry and one kind of work.
+/// Maximum concurrent requests for one registry and one kind of work.
 const MAX_IN_FLIGHT: usize = 16;
 
 pub(super) type Call<'a, T> = LocalBoxFuture<'a, Result<T, Trouble>>;

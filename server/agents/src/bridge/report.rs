@@ -1,4 +1,4 @@
-//! What the leader of a bridge publishes, and whether the old registry is still needed.
+//! The report that a bridge's leader publishes, which shows whether the old registry is still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ const MAX_FINDINGS_OF_A_KIND: usize = 100;
 const MAX_BYTES: usize = 256 << 10;
 const MAX_TEXT: usize = 400;
 
-/// In the order of the output.
+/// The kinds of findings, in output order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Kind {
@@ -50,7 +50,7 @@ pub(super) struct Report {
     pub(super) safe: bool,
     pub(super) copies_in_quorate: usize,
     pub(super) copies_in_old: usize,
-    /// Also of the findings that are left out.
+    /// The number of findings of each kind, including omitted ones.
     pub(super) counts: BTreeMap<Kind, usize>,
     pub(super) findings: Vec<Finding>,
     /// The first and the last of the leader's rounds that removed a copy which is still expiring.

@@ -19,7 +19,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Side<'a> {
     pub(super) registry: &'a dyn Registry,
-    /// Of a copy that is not as it should be.
+    /// The kind of finding for a copy that differs from the plan.
     difference: Kind,
     /// The listed copies to renew.
     pub(super) kept: RefCell<BTreeMap<Key, Entry>>,

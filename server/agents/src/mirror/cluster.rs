@@ -77,7 +77,7 @@ impl Cluster {
         async move { response.await.map_err(|status| Stop::of(name, &status)) }
     }
 
-    /// As [`call`](Self::call); `None` if the server does not have the RPC.
+    /// Awaits a response like [`call`](Self::call), but returns `None` if the server does not implement the RPC.
     async fn call_if_known<T>(
         &self,
         call: impl Future<Output = Result<T, ServiceError>>,
@@ -102,7 +102,8 @@ impl Cluster {
         Ok(status.and_then(|status| status.state).unwrap_or_default())
     }
 
-    /// As [`standby_status`](Self::standby_status), for the destination: its keys can then be read during a copy.
+    /// Reads the destination's [`standby_status`](Self::standby_status), so that its keys can then be read during a
+    /// copy.
     pub(super) async fn probe_standby(&mut self) -> Result<Option<StandbyStatusResponse>, Stop> {
         let status = self.standby_status().await?;
         self.is_standby = status.is_some();

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::cluster::{CONCURRENT_CALLS, Cluster};
 use super::stop::Stop;
 
-/// For a lease that has ended in the source. The deletion of its keys follows in the source's history.
+/// The TTL for a lease that has ended in the source. The deletion of its keys follows in the source's history.
 const ENDED_LEASE_TTL: i64 = 60;
 const RENEWAL_TICK: Duration = Duration::from_millis(250);
 const RENEWALS_PER_CALL: usize = 1_000;
@@ -37,7 +37,7 @@ impl<'a> Leases<'a> {
         self.due.borrow().keys().copied().collect()
     }
 
-    /// Grants those that the destination lacks. An id of 0 is no lease.
+    /// Grants the leases that the destination lacks. An id of 0 is no lease.
     pub(super) async fn ensure(&self, mut ids: BTreeSet<i64>) -> Result<(), Stop> {
         ids.retain(|id| *id != 0 && !self.due.borrow().contains_key(id));
         let leases = self.source.lease_ttls(ids.into_iter().collect()).await?;
@@ -69,7 +69,7 @@ impl<'a> Leases<'a> {
         }
     }
 
-    /// Revokes those that have no keys. The deletion of keys comes from the source's history.
+    /// Revokes the leases that have no keys. The deletion of keys comes from the source's history.
     pub(super) async fn end(&self, ids: Vec<i64>) -> Result<(), Stop> {
         let end = |id| async move {
             let request = LeaseTimeToLiveRequest { id, keys: true };

@@ -74,7 +74,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// As [`next`](Self::next), if the revision has arrived.
+    /// Returns the [`next`](Self::next) revision without waiting, if it has arrived.
     pub(super) fn next_ready(&mut self) -> Result<Option<(i64, Vec<Event>)>, Stop> {
         if self.events.is_empty()
             && let Some(response) = self.responses.message().now_or_never()

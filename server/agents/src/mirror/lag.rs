@@ -14,7 +14,8 @@ use tokio::time::Instant;
 
 use crate::metrics_server;
 
-/// With more, the lag of a destination that is far behind is overestimated until it has caught up.
+/// Maximum number of samples. Beyond it, the lag of a destination that is far behind is overestimated until it has
+/// caught up.
 const MAX_SAMPLES: usize = 4096;
 
 pub(super) struct Lag {
@@ -31,7 +32,7 @@ struct State {
     samples: VecDeque<(Instant, i64)>,
     /// The destination has everything that the source had then.
     synced: Option<Instant>,
-    /// What the mirror does, if it is not following.
+    /// The mirror's current activity, unless it is following the source.
     activity: Option<String>,
     writes: u64,
 }

@@ -101,7 +101,7 @@ pub struct MirrorArguments {
     destination: DestinationFlags,
 }
 
-/// What outlasts a session.
+/// The mirror's settings, and the state that it keeps across sessions.
 struct Mirror {
     /// Tells this process from other mirrors of the same clusters.
     id: u64,

@@ -21,7 +21,7 @@ const RECENT_KEYS: i64 = 16;
 /// The writes that bring a standby to a revision of its source.
 pub(super) struct Plan {
     pub(super) revision: i64,
-    /// By modification revision.
+    /// The changed keys, sorted by modification revision.
     pub(super) changed: Vec<(i64, Bytes)>,
     pub(super) deleted: Vec<Bytes>,
     /// Keys that only the standby has changed. It cannot take them back, because its revisions only grow.

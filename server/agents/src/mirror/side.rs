@@ -106,7 +106,7 @@ pub(super) struct Side {
     members: RefCell<Option<Members>>,
 }
 
-/// The members that a side had at last.
+/// The last known members of a side.
 #[derive(Clone)]
 struct Members {
     cluster_id: u64,

@@ -75,7 +75,7 @@ type Change = (Bytes, Option<KeyValue>);
 /// How the destination relates to the source at some revision.
 enum Relation {
     Equal,
-    /// It lacks keys, as after their leases have expired.
+    /// The destination lacks keys, as after their leases have expired.
     Subset,
     /// This key is different, or only in the destination.
     Differs(Bytes),
@@ -190,7 +190,7 @@ impl Session<'_> {
         Err(Stop::other_data())
     }
 
-    /// As [`Position::read`]; fails if the key was deleted or taken over while this process ran.
+    /// Calls [`Position::read`], and fails if the key was deleted or taken over while this process ran.
     async fn read_position(&self) -> Result<(i64, Option<Position>), Stop> {
         let known = self.mirror.position_key_revision.get();
         let (revision, position) = Position::read(self.etcd).await?;

@@ -26,7 +26,7 @@ const BATCH_BYTES: usize = 512 << 10;
 /// The size of a request. It is halved down to the minimum while the servers reject it.
 const PART_BYTES: usize = 1 << 20;
 const MIN_PART_BYTES: usize = 1 << 10;
-/// So many leases fit into the smallest request that is common.
+/// Maximum leases in a batch, chosen to fit the smallest common request size limit.
 const LEASES_PER_BATCH: usize = 2_000;
 /// Reads of a copy that are in flight together.
 const CONCURRENT_READS: usize = 4;
@@ -44,7 +44,7 @@ struct Session<'a> {
     fresh_leases: RefCell<BTreeSet<i64>>,
 }
 
-/// What sweeps remember.
+/// The state that is kept between sweeps.
 #[derive(Default)]
 struct Swept {
     /// The leases that the standby has with the source's TTL.
@@ -146,7 +146,8 @@ impl Session<'_> {
         Ok((revision, plan))
     }
 
-    /// Of a standby without a source. Fails for an old primary whose last writes would be lost unasked.
+    /// Finds the origin of a standby that has no source. Fails for an old primary whose last writes would be lost,
+    /// unless `--discard-writes` is set.
     async fn origin(&self) -> Result<Origin, Stop> {
         let (state, position) = (self.source.standby_state().await?, self.position.get());
         if state.is_standby || state.source_cluster_id != self.standby.id {

@@ -310,7 +310,7 @@ fn fields(a: &KeyValue, b: &KeyValue, ignore_revisions: bool) -> Vec<(&'static s
 
 /// One comparison of what has no revisions.
 struct Unversioned {
-    /// The number of the source's.
+    /// The number of the source's leases.
     leases: usize,
     differences: Vec<Difference>,
     /// Whether both sides may have documents that cannot be compared.

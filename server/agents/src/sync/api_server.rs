@@ -13,7 +13,7 @@ use url::{Position, Url};
 
 use super::credentials::Credentials;
 
-/// For a response's head, and again for its body.
+/// Timeout for a response's head, and again for its body.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 const MAX_ERROR_BYTES: usize = 64 << 10;

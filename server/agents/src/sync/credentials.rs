@@ -1,4 +1,4 @@
-//! What a request presents to the API server. No error quotes a secret.
+//! The credentials for requests to the API server. No error quotes a secret.
 
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};

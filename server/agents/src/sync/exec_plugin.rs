@@ -28,7 +28,7 @@ pub(super) struct Plugin {
     environment: Vec<(String, String)>,
     install_hint: String,
     is_interactive: bool,
-    /// With their expiry in Unix seconds.
+    /// The last credentials, and their expiry in Unix seconds.
     issued: Mutex<Option<(Login, i64)>>,
 }
 

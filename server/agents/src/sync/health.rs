@@ -31,7 +31,7 @@ struct State {
     instances: Option<usize>,
     /// The instances that this leader has removed.
     removed: usize,
-    /// By subject: since when it fails, and its last error.
+    /// The start time and the last error of each failing subject.
     problems: BTreeMap<String, (Instant, String)>,
 }
 

@@ -20,7 +20,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const CA: &str = "certificate-authority";
 const CERTIFICATE: &str = "client-certificate";
 const KEY: &str = "client-key";
-/// In the name of an `Impersonate-Extra-` header.
+/// The characters to escape in the name of an `Impersonate-Extra-` header.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
 
 /// Looks at the flags, `KUBECONFIG`, the pod's environment and `~/.kube/config`, in that order.
@@ -76,7 +76,7 @@ fn in_cluster(host: &str) -> Result<ApiServer, String> {
     })
 }
 
-/// Of several files, the first that has a name or a setting counts.
+/// The API server of a context. The first file that defines a name or a setting takes precedence.
 fn api_server(files: &[File], context: Option<&str>) -> Result<ApiServer, String> {
     let find = |kind: &str, name: &str| {
         let found = files.iter().find_map(|file| file.find(kind, name));

@@ -17,7 +17,7 @@ use yaml_rust2::yaml::Hash;
 use yaml_rust2::{Event, Yaml, YamlEmitter};
 
 const MAX_FILE_BYTES: usize = 8 << 20;
-/// Of the values and their copies for anchors and aliases.
+/// Maximum total size of the values, including their copies for anchors and aliases.
 const MAX_EXPANDED_BYTES: usize = 64 << 20;
 const MAX_DEPTH: usize = 64;
 
@@ -205,7 +205,7 @@ fn old_boolean(text: &str) -> Option<bool> {
 
 struct Loader<'a> {
     parser: Parser<Chars<'a>>,
-    /// Each with its size.
+    /// The anchored values, each with its size.
     anchors: HashMap<usize, (Yaml, usize)>,
     bytes: usize,
 }

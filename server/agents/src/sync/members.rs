@@ -32,11 +32,12 @@ StatefulSet that does not exist is left out. --endpoints must include a member t
 on statefulsets/scale, and the Quorate user the role root.";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Of one reading of all counts. A hook delays an ordinary restart by about this much if Kubernetes does not respond.
+/// Timeout for reading all replica counts. A hook delays an ordinary restart by about this much if Kubernetes does not
+/// respond.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// By StatefulSet.
+/// The replica count of each StatefulSet.
 type Counts = BTreeMap<String, u32>;
 
 #[derive(Args, Debug)]

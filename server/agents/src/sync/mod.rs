@@ -54,7 +54,7 @@ const MISSING_RIGHTS: &str = "the sync's user needs the right 'operate' on the s
                               prefix /_quorate/sync/";
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// What the reflectors and the writer of one term of leadership share.
+/// The state that the reflectors and the writer of one term of leadership share.
 struct Term {
     reconciler: Mutex<Reconciler>,
     /// Notified after each update of the reconciler from Kubernetes.

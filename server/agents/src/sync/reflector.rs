@@ -20,9 +20,9 @@ const SLICES: &str = "endpointslices";
 const PAGE_SIZE: usize = 250;
 /// Pages grow to this size while lists expire before they end, as they do under heavy throttling.
 const MAX_PAGE_SIZE: usize = 4000;
-/// Of a page, or of an event.
+/// Maximum size of a list page or a watch event.
 const MAX_BYTES: usize = 128 << 20;
-/// Slices and pods together. Each list that is being read can hold as many again.
+/// Maximum number of slices and pods together. Each list that is being read can hold as many again.
 const MAX_OBJECTS: usize = 500_000;
 /// The API server ends a watch after this many seconds, so a connection that outlasts [`timed`] is dead.
 const WATCH_SECONDS: &str = "50";

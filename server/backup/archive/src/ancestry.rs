@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{Destination, Identities, LogName, Plan, Range, Target};
 
-/// What a range's files have of the last entry with commands up to some index.
+/// The last entry with commands up to some index, as far as a range's files record it.
 #[derive(Default)]
 struct LastEntry {
     entry: Option<LogEntry>,

@@ -320,7 +320,7 @@ pub fn create_private(path: &Path, needed: u64) -> anyhow::Result<File> {
     Ok(file)
 }
 
-/// Durably.
+/// Renames a file, and syncs its new directory.
 fn rename(from: &Path, to: &Path) -> anyhow::Result<()> {
     fs::rename(from, to)?;
     Ok(File::open(to.parent().context("the path has no directory")?)?.sync_all()?)

@@ -80,7 +80,7 @@ impl Recipients {
         }
     }
 
-    /// The same for the same keys in any order.
+    /// A hash of the keys that does not depend on their order.
     pub fn id(&self) -> u64 {
         self.id
     }

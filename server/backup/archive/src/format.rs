@@ -14,7 +14,7 @@ const MAGIC: &[u8; 8] = b"quorarch";
 const FORMAT: u32 = 1;
 /// The size from which a log file takes no further entry.
 const FULL_BYTES: usize = 8 << 20;
-/// Far fewer than Raft's log keeps.
+/// The number of entries at which a log file is full: far fewer than Raft's log keeps.
 const FULL_ENTRIES: u64 = 20_000;
 /// A time that goes back by more is a step of the clock. Less is normal between threads, and between leaders.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 1_000;

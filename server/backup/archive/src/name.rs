@@ -54,7 +54,7 @@ fn hex(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok()
 }
 
-/// Leaves room to count on.
+/// Parses a number below 2^62, so that incrementing it cannot overflow.
 fn index(text: &str) -> Option<u64> {
     text.parse().ok().filter(|index| *index < 1 << 62)
 }

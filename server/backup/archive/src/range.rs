@@ -10,7 +10,7 @@ use crate::{LogName, NO_HISTORY, Name, Stop};
 /// Backups of one history, and the log from the first of them, without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// By index; never empty.
+    /// The backups, sorted by log index; never empty.
     pub backups: Vec<Name>,
     pub logs: Vec<LogName>,
     /// Whether the archive has later entries, to which neither this range nor a later backup leads.
@@ -105,7 +105,7 @@ impl Range {
         self.spans().last().map_or(0, |span| span.until_ms)
     }
 
-    /// Each place where the clock has passed `unix_ms`, behind the length of the interval of time around it.
+    /// Each place where the clock has passed `unix_ms`, paired with the length of the interval of time around it.
     pub(crate) fn stops_at(&self, unix_ms: u64) -> Vec<(u64, Stop)> {
         let (spans, mut stops) = (self.spans(), Vec::new());
         for (at, span) in spans.iter().enumerate() {

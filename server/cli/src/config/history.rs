@@ -25,7 +25,7 @@ use super::{Stored, revision};
 
 /// Longer than the 100 ms in which etcd sends a lagging watch its next events.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(150);
-/// For the whole replay on one server. The request timeout limits each wait for a response.
+/// Timeout for the whole replay on one server. The request timeout limits each wait for a response.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Args, Debug)]

@@ -17,10 +17,10 @@ use super::read::{listing, source};
 use super::{files, key};
 use crate::{Context, Ending};
 
-/// Hidden, so it is not pushed.
+/// The file that records the base versions. It is hidden, so it is not pushed.
 const BASES_FILE: &str = ".quorate-versions.json";
 
-/// By a document's full name, the version that its file started from.
+/// The version that each file is based on, by the document's full name.
 pub(super) type Bases = BTreeMap<String, u64>;
 
 #[derive(Args, Debug)]
@@ -44,7 +44,7 @@ pub(crate) struct Push {
 
 #[derive(Args, Debug)]
 pub(crate) struct Pull {
-    /// It is created if necessary. Files of other names stay
+    /// Directory to write to, created if necessary. Files of other names stay
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Also replace the files that were edited and not pushed

@@ -81,7 +81,7 @@ pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<
     replace_like(path, content, has_secrets, None)
 }
 
-/// As [`replace`]; a file that is gone gets the mode and the owner that it had.
+/// Replaces a file like [`replace`]. A file that was deleted gets the mode and the owner in `had`.
 pub(super) fn replace_like(
     path: &Path,
     content: &[u8],

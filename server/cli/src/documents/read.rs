@@ -67,7 +67,7 @@ pub(super) async fn listing(context: &Context) -> Result<ListConfigsResponse, Fa
     Ok(listed)
 }
 
-/// Those of all namespaces that the user may read.
+/// Lists the readable documents of all namespaces, each compared with the newest rules.
 pub(crate) async fn all_with_drift(
     connection: &Connection,
 ) -> Result<Vec<ConfigDocument>, Failure> {

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::files;
 
-/// Between the attempts before a version is rejected.
+/// Pause between the attempts before a version is rejected.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 pub(super) const FIRST_ATTEMPTS: u32 = 3;
 
@@ -24,9 +24,9 @@ pub(super) struct Reloader<'a> {
     file: &'a Path,
     command: &'a [OsString],
     timeout: Duration,
-    /// What this process has left in the file, with the file's mode and owner.
+    /// The content that this process last wrote, with the file's mode and owner.
     written: Option<(Vec<u8>, Metadata)>,
-    /// Whether the command's latest run has passed that. An earlier process may have died before it did.
+    /// Whether the command's latest run has accepted that content. An earlier process may have died before it did.
     pub(super) is_running: bool,
 }
 

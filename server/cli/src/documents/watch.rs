@@ -28,7 +28,7 @@ const POLL_WAIT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// While the command runs, so that the servers do not take the listener for gone.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// Before the further attempts at a rejected version. The last one repeats while the service runs on no version.
+/// Pauses before the further attempts at a rejected version. The last one repeats while the service runs on no version.
 const BACKOFF_SECONDS: [u64; 4] = [5, 15, 45, 60];
 
 #[derive(Args, Debug)]
@@ -150,7 +150,7 @@ struct Watcher<'a> {
     retry: Option<(Instant, usize)>,
     /// The cluster and the catalog's version that it is from.
     catalog: (u64, u64),
-    /// What was warned of last.
+    /// The kind of failure in the last warning.
     trouble: Option<Exit>,
 }
 

@@ -54,7 +54,8 @@ impl Job {
         Self::spawn(Command::new(own_executable()?), line, environment, input).await
     }
 
-    /// As [`prepare`](Self::prepare), in a process group of its own, which does not get the terminal's signals.
+    /// Starts a supervisor like [`prepare`](Self::prepare), but in its own process group, which does not get the
+    /// terminal's signals.
     pub async fn prepare_in_background(line: &[String], input: Bytes) -> io::Result<Self> {
         let mut command = Command::new(own_executable()?);
         command.process_group(0);

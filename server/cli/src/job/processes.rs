@@ -23,7 +23,7 @@ struct Process {
 pub(super) struct Descendants {
     /// Found by the last scan. Where orphans cannot be adopted, this is the only way to find them again.
     known: HashSet<Identity>,
-    /// Not part of the job.
+    /// The descendants that are not part of the job.
     excluded: HashSet<Identity>,
     /// A child that is not reaped yet. It is signalled even if processes cannot be listed.
     pub(super) child: Option<Pid>,

@@ -13,7 +13,7 @@ const SHORT: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaseId {
     Certain(i64),
-    /// It has only digits, and is valid in both bases.
+    /// The ID has only digits, and is valid in both bases.
     Either {
         hexadecimal: i64,
         decimal: i64,

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::failed;
 use crate::Connection;
 
-/// On disk, as JSON.
+/// A saved login, stored as JSON.
 #[derive(Deserialize, PartialEq, Serialize)]
 struct Saved {
     token: String,

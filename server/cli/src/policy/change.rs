@@ -74,7 +74,7 @@ impl Options {
     }
 }
 
-/// What follows a change.
+/// The options for reporting a change and waiting for it.
 struct Report {
     is_dry_run: bool,
     fails_on_warning: bool,

@@ -72,7 +72,7 @@ pub(super) async fn fetch(
     .await
 }
 
-/// The newest first.
+/// A policy's revisions, newest first.
 pub(super) async fn revisions(
     connection: &Connection,
     service: &v1::ServiceKey,

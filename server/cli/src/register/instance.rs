@@ -101,7 +101,7 @@ pub(crate) struct ProbeArguments {
     probe_skip_verify: bool,
 }
 
-/// For a probe that this process runs.
+/// The client certificate of a probe that this process runs.
 #[derive(Args, Debug)]
 pub(crate) struct ProbeCertificate {
     /// PEM certificate that a probe over TLS presents

@@ -69,7 +69,7 @@ pub struct RegisterArguments {
 /// An instance whose address leads to a proxy in front of the program.
 #[derive(Clone, Copy)]
 pub struct Proxied {
-    /// It must accept connections for the probe to pass.
+    /// The proxy's address, which must accept connections for the probe to pass.
     pub proxy: SocketAddr,
     /// The target of the probe.
     pub program: SocketAddr,

@@ -98,7 +98,7 @@ impl Location {
         })
     }
 
-    /// What it can restore, which is never nothing.
+    /// The ranges that the location can restore; never empty.
     pub(super) async fn ranges(&self, with_log: bool) -> Result<Vec<Range>, Failure> {
         let listing = async {
             let mut backups = self.destination.backups(self.cluster_id).await?;

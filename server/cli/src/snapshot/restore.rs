@@ -1,4 +1,4 @@
-//! Restoring: a data directory for a new cluster, which begins with what the snapshot holds.
+//! `quorate snapshot restore`: creates the data directory of a new cluster from a snapshot.
 
 use std::fs;
 use std::path::{Path, PathBuf};

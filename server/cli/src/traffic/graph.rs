@@ -1,4 +1,4 @@
-//! `quorate graph`: who calls whom.
+//! `quorate graph`: prints the call graph of services.
 
 use std::fmt::Write;
 

@@ -187,7 +187,7 @@ fn tables(query: &TrafficQuery, traffic: &Traffic) -> Vec<String> {
     tables
 }
 
-/// Those of failed calls first.
+/// The table of sampled traces, with failed calls first.
 fn traces(query: &TrafficQuery, traffic: &Traffic) -> Option<String> {
     let rows = traffic.services.iter().flat_map(|one| &one.rows);
     let mut traces =

@@ -23,7 +23,7 @@ const DATABASE: &str = "member/snap/db";
 const ETCD_WAL: &str = "member/wal";
 const PROXY: &str = "proxy/cluster";
 
-/// What a directory without an identity is and how to import it, if it is etcd's.
+/// Describes a directory without an identity and how to import it, if it belongs to etcd.
 pub(super) fn explain(path: &Path) -> Option<String> {
     if path.join(PROXY).exists() {
         return Some(

@@ -11,13 +11,13 @@ use quorate_proto::v1::ConfigRules;
 use crate::tree::{Kind, Map, Node, Place, Problem, field};
 
 const MAX_REMARKS: usize = 5;
-/// Of the indexes in one key, so many may begin a list.
+/// Maximum number of indexes in one key that are checked for the start of a list.
 const MAX_INDEXES: usize = 8;
 
 /// The result of some sections.
 pub(crate) struct Merged {
     pub(crate) tree: Node,
-    /// By their whole keys: values that the tree has no place for, because a later section has a map in the place of the
+    /// The values, by full key, that the tree has no place for, because a later section has a map in the place of the
     /// value, or the reverse.
     pub(crate) covered: Map,
     /// Overrides that may not do what their author meant.
@@ -29,7 +29,7 @@ pub(crate) struct Merged {
 #[derive(Default)]
 struct Keys {
     all: BTreeSet<String>,
-    /// Those of its lists, also of one that is written as `hosts[0]`.
+    /// The keys of lists, including a list that is written as `hosts[0]`.
     lists: HashSet<String>,
 }
 
@@ -214,7 +214,7 @@ fn canonical(key: &str) -> String {
     key.replace(".[", "[")
 }
 
-/// So are `ports[80]` and `ports.80`. Only a name with dots needs its brackets.
+/// Rewrites `ports[80]` as the equivalent `ports.80`. Only a name with dots needs its brackets.
 fn without_brackets(key: &str) -> String {
     let mut parts = key.split('[');
     let first = parts.next().unwrap_or_default().to_owned();

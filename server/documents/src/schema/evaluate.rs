@@ -15,13 +15,13 @@ use super::to_value;
 use crate::secrets::is_withheld;
 use crate::tree::{Kind, Node, Place, Problem, field};
 
-/// Of those that are found, the first by line are reported.
+/// Maximum number of violations to collect. The first of them by line are reported.
 const MAX_FOUND: usize = 200;
 const MAX_REPORTED: usize = 10;
 /// Each subschema may visit each node, its key and its entries once.
 const STEPS_PER_NODE: usize = 3 * MAX_PARTS;
 const MAX_STEPS: usize = 20_000 * STEPS_PER_NODE;
-/// Of the subschemas that are being applied. Each takes stack.
+/// Maximum depth of the subschemas that are being applied. Each takes stack.
 const MAX_NESTING: usize = 300;
 
 /// A value, and where it is.
@@ -162,7 +162,7 @@ impl Checker<'_> {
         Ok((!is_valid || self.assumptions == before).then_some(is_valid))
     }
 
-    /// As [`violated`](Self::violated), for a message that may quote the value.
+    /// Records a violation like [`violated`](Self::violated), but does not quote a value that has a secret.
     fn failed(&mut self, at: At<'_>, kind: &ErrorKind<'_, '_>) -> bool {
         match (at.reports && at.node.has_secret())
             .then(|| without_content(kind))

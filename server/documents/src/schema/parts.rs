@@ -62,7 +62,7 @@ impl Part {
         lists.chain(dependent).chain(others).copied()
     }
 
-    /// Those that apply to the entries of a map or the items of a list.
+    /// The subschemas that apply to the entries of a map or the items of a list.
     pub(super) fn below(&self) -> impl Iterator<Item = Id> {
         let single = [
             self.additional_properties,
@@ -85,9 +85,9 @@ impl Part {
 struct Reader<'a> {
     root: &'a Value,
     parts: Parts,
-    /// By the address of their value.
+    /// The subschemas' ids, by the address of their JSON value.
     ids: HashMap<*const Value, Id>,
-    /// With their paths, for errors.
+    /// The subschemas that are still to be read, with their paths for errors.
     unread: Vec<(Id, &'a Value, String)>,
     path: String,
     patterns: Patterns,

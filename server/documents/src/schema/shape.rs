@@ -9,9 +9,9 @@ use super::parts::{Id, Part, Parts, ROOT};
 use crate::merge::index;
 use crate::tree::{Kind, MAX_DEPTH, Map, Node, field};
 
-/// Of the maps that are added. Keys beyond that stay as they are.
+/// Maximum number of maps that nesting may add. Keys beyond that stay as they are.
 const MAX_NEW_NODES: usize = 20_000;
-/// Of the places at which one key may be split.
+/// Maximum number of places at which one key may be split.
 const MAX_SPLITS: usize = 16;
 
 /// The subschemas that may apply to one value.

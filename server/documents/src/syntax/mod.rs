@@ -55,7 +55,7 @@ pub(crate) struct Text<'a> {
     pub(crate) content: &'a str,
     pub(crate) format: ConfigFormat,
     pub(crate) rules: ConfigRules,
-    /// Its index among those that will be merged.
+    /// The text's index among the layers that will be merged.
     pub(crate) layer: usize,
     /// A stored version is read whatever its size.
     pub(crate) is_limited: bool,
@@ -116,7 +116,7 @@ struct Source<'a> {
     /// Without a byte order mark.
     text: &'a str,
     given: Text<'a>,
-    /// Of the lines after the first.
+    /// The byte offsets of the lines after the first.
     line_starts: Vec<usize>,
     nodes: Cell<usize>,
 }
@@ -140,7 +140,7 @@ impl Source<'_> {
         self.line(self.line_starts.partition_point(|start| *start <= offset) + 1)
     }
 
-    /// Of a slice of the text.
+    /// The byte offset of a slice of the text.
     fn offset(&self, part: &str) -> usize {
         part.as_ptr().addr() - self.text.as_ptr().addr()
     }

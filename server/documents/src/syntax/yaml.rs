@@ -12,7 +12,7 @@ use yaml_rust2::scanner::TScalarStyle;
 use super::{Source, check_depth, json_real, repeated, too_many_nodes};
 use crate::tree::{Kind, Map, Node, Place, Problem, Quotes};
 
-/// Of all that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
+/// Maximum total size of the values that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
 const MAX_COPIED_BYTES: usize = 16 << 20;
 const BYTES_PER_COPY: usize = 72;
 /// The parser keeps every token of a collection in brackets until it knows whether that is a key. They take about half so
@@ -29,7 +29,7 @@ struct Reader<'a> {
     /// The number of events so far, and the numbers of those that are known to be large block scalars.
     events: usize,
     blocks: &'a mut Vec<usize>,
-    /// Of the latest event.
+    /// The column of the latest event.
     column: usize,
     anchors: HashMap<usize, Node>,
     copied: usize,

@@ -9,7 +9,7 @@ use crate::rules::{Condition, Finding};
 
 pub(crate) const NAMES: [&str; 2] = ["BackupFailed", "BackupLate"];
 
-/// What a member knows of its backups. The default is that of one that takes none.
+/// The state of a member's backups. The default is for a member that takes none.
 #[derive(Clone, Debug, Default)]
 pub struct Backups {
     /// Whether it has `--backup-to`.

@@ -1,4 +1,5 @@
-//! Which receiver is owed which alert. The record is stored with the alert, so it passes to the next leader.
+//! Tracks the alerts that are still to be sent to each receiver. The record is stored with the alert, so it passes to
+//! the next leader.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ pub struct Notification {
 pub struct Outbox {
     receiver: u64,
     repeat: Option<Duration>,
-    /// By alert and time of its last delivery.
+    /// The age of each alert's last delivery, keyed by the alert and the time of that delivery.
     ages: Stopwatch<(Identity, u64)>,
 }
 
@@ -142,7 +143,7 @@ pub fn mark_delivered(
 pub struct Retention(Stopwatch<(Identity, u64)>);
 
 impl Retention {
-    /// Those of the `stored` alerts, with their silences, that no receiver needs any more.
+    /// The resolved `stored` alerts, with their silences, that no receiver needs any more.
     pub fn settled(&mut self, mut stored: Vec<Alert>, receivers: &[u64], now: Now) -> Vec<Alert> {
         self.0.next_round();
         stored.retain(|alert| {

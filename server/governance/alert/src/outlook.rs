@@ -27,11 +27,11 @@ pub struct Risk {
     pub member: Option<u64>,
     /// Whether it has happened already.
     pub has_failed: bool,
-    /// What is wrong.
+    /// A description of the problem.
     pub problem: String,
     /// The next step.
     pub advice: &'static str,
-    /// In Unix seconds.
+    /// The expiry time, in Unix seconds.
     expires: Option<i64>,
 }
 

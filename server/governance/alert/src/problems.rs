@@ -23,7 +23,7 @@ pub struct Problem {
 const CHECK_INSTANCES: &str = "start instances, or see with 'quorate why' what happened to them";
 const CHECK_ROUTES: &str = "start instances of the subset, check their weights and overrides, or change the route; 'quorate policy explain' shows where calls go";
 
-/// The most serious first. `out_of_service` is the number of instances that overrides hide.
+/// A service's problems, the most serious first. `out_of_service` is the number of instances that overrides hide.
 pub fn problems(capacity: &ServiceCapacity, out_of_service: u32) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |code, outage, text, advice| {

@@ -45,7 +45,7 @@ pub struct Finding {
     pub name: &'static str,
     /// `None`: the cluster.
     pub service: Option<v1::ServiceKey>,
-    /// What was found.
+    /// The state of the alert's condition.
     pub condition: Condition,
     /// How long it must hold before the alert fires; `None`: the tracker's delay.
     pub pending: Option<Duration>,
@@ -56,9 +56,9 @@ pub struct Finding {
 /// The state of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It holds, as this summary describes.
+    /// The condition holds, as this summary describes.
     Holds(String),
-    /// It holds on too few calls to fire the alert, which is still reason enough not to resolve it.
+    /// The condition holds on too few calls to fire the alert, which is still reason enough not to resolve it.
     Lingers(String),
     /// The data is missing, so the alert neither fires nor resolves.
     Unknown,
@@ -209,7 +209,8 @@ pub fn rollout(service: &ServiceKey, rules: &Alerts, rollout: &v1::Rollout) -> O
     }
 }
 
-/// As [`rollout`], for a configuration document. The summary omits the reason, which may quote a validator.
+/// The condition of [`rollout`] for the release of a configuration document. The summary omits the reason, which may
+/// quote a validator.
 pub fn release(document: &ServiceKey, rollout: &v1::Rollout) -> Option<Finding> {
     let (name, state, pending) = match rollout.state() {
         RolloutState::RolledBack => (RELEASE_FAILED, "was rolled back", Some(Duration::ZERO)),

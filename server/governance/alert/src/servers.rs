@@ -12,7 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The period over which CPU use and latency are averaged.
 const WINDOW: Duration = MINUTE;
-/// Of the memory or CPU limit.
+/// The alert threshold, as a fraction of the memory or CPU limit.
 const MAX_USE: f64 = 0.9;
 const MAX_COMMIT_SECONDS: f64 = 0.25;
 /// An alert resolves only when its figure is below this part of the threshold.
@@ -46,7 +46,7 @@ pub(crate) const RULES: [(&str, Duration, Measure); 7] = [
     }),
 ];
 
-/// What is wrong with a disk, as a clause that names it.
+/// A disk's problem, as a clause that names the disk.
 pub fn disk_problem(disk: &DiskReport) -> Option<String> {
     let (path, latency) = (&disk.path, Duration::from_millis(disk.latency_ms));
     match disk.state() {
@@ -68,7 +68,8 @@ pub struct Servers(BTreeMap<u64, Server>);
 #[derive(Debug, Default)]
 pub(crate) struct Server {
     name: String,
-    /// The last one. It stays while the member is down, so an alert outlasts a member that its cause has ended.
+    /// The member's last report. It stays while the member is down, so an alert outlasts a member that its cause has
+    /// ended.
     report: MemberReport,
     /// The oldest is the last from before the window.
     samples: VecDeque<(Duration, ResourceReport)>,

@@ -9,7 +9,7 @@ use crate::rules::{EVICTION_BUDGET, NAMES};
 use crate::stopwatch::{Now, Stopwatch};
 use crate::{backups, outlook, servers};
 
-/// As a target's namespace.
+/// The namespace of a target that covers all namespaces.
 pub const ALL_NAMESPACES: &str = "*";
 const MIN_DURATION_MS: u64 = 1_000;
 const MAX_DURATION_MS: u64 = 30 * 86_400_000;
@@ -106,7 +106,7 @@ fn starts_at_ms(silence: &Silence) -> u64 {
     silence.signature.as_ref().map_or(0, |one| one.at_ms)
 }
 
-/// By the wall clock of the member that stored it.
+/// The silence's end, by the wall clock of the member that stored it.
 pub fn ends_at_ms(silence: &Silence) -> u64 {
     starts_at_ms(silence).saturating_add(silence.duration_ms)
 }

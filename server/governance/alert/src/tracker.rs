@@ -14,7 +14,7 @@ use quorate_share::Tally;
 use crate::rules::{Condition, Finding};
 use crate::stopwatch::{Now, Stopwatch};
 
-/// Namespaces share both limits. Further alerts fire when others have resolved.
+/// Maximum number of alerts. Namespaces share this limit and the next. Further alerts fire when others have resolved.
 pub const MAX_ALERTS: usize = 10_000;
 /// With its headroom, it fits in the 64 MiB that older command lines accept as a listing.
 const MAX_BYTES: usize = 32 << 20;
@@ -149,7 +149,7 @@ impl Tracker {
             .filter_map(|(_, service)| service.as_ref())
     }
 
-    /// What a change makes of the `current` stored alert; `None` if another leader's change has overtaken it.
+    /// Applies a change to the `current` stored alert; `None` if another leader's change has overtaken it.
     pub fn merge(change: &v1::Alert, current: Option<v1::Alert>) -> Option<v1::Alert> {
         let deliveries = match current {
             Some(current) if current.ends_at_ms == 0 => {

@@ -1,4 +1,4 @@
-//! What operators do with a rollout: start, pause, resume, promote and abort.
+//! Operator actions on a rollout: start, pause, resume, promote and abort.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a look has found out by each kind of evidence, and what it could not check.
+//! The result of each check in one evaluation of a rollout, including the checks that could not be made.
 
 use quorate_proto::v1::{RolloutCheck, RolloutCheckState as State};
 

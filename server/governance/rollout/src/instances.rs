@@ -1,4 +1,4 @@
-//! The health and the restarts of a rollout's instances, as the leader sees them from look to look.
+//! The health and the restarts of a rollout's instances, as the leader sees them across evaluations.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,8 @@ use quorate_types::InstanceStatus::{self, Down, Draining, Starting, Up};
 use crate::checks::{Checks, EXITS, HEALTH};
 use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
 
-/// A canary has vanished when it is missing at so many looks in a row. An instance is down for good after as many.
+/// A canary has vanished when it is missing in this many evaluations in a row. An instance is down for good after as
+/// many.
 pub(crate) const MAX_ABSENCES: u32 = 3;
 /// Beyond so many instances, those that have left are forgotten.
 const MAX_REMEMBERED: usize = 10_000;
@@ -21,13 +22,13 @@ pub struct Sighting {
     pub(crate) status: InstanceStatus,
 }
 
-/// What one leader has seen of one rollout.
+/// One leader's observations of one rollout's instances.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     tracks: HashMap<String, Track>,
-    /// The time of the latest look.
+    /// The time of the latest evaluation.
     looking_ms: u64,
-    /// The looks in a row at which no instance of the canary could take calls.
+    /// The consecutive evaluations in which no instance of the canary could take calls.
     pub(crate) absences: u32,
 }
 
@@ -38,7 +39,7 @@ struct Track {
     status: Option<InstanceStatus>,
     has_been_up: bool,
     up_ms: u64,
-    /// The looks since it went from up to down.
+    /// The evaluations since the instance went from up to down.
     down_for: u32,
     /// How often it went down, and how often it stayed so.
     downs: u64,
@@ -74,7 +75,7 @@ impl History {
         }
     }
 
-    /// The canary's and stable's.
+    /// The incidents of the canary and of stable.
     fn incidents(&self, count: fn(&Track) -> u64) -> [Incidents; 2] {
         [true, false].map(|side| {
             let tracks = self.tracks.values().filter(|one| one.is_canary == side);

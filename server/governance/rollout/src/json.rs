@@ -19,7 +19,7 @@ pub struct RolloutDocument {
     number: u64,
     #[schema(schema_with = state_schema)]
     state: &'static str,
-    /// From 1.
+    /// The current step, counted from 1.
     step: u32,
     /// The canary's share of the route's calls; null once the policy's own weights apply again.
     #[schema(required)]
@@ -29,7 +29,7 @@ pub struct RolloutDocument {
     plan: Plan,
     evidence: Evidence,
     started: Start,
-    /// The oldest first; the last 50.
+    /// The last 50 events, oldest first.
     events: Vec<Event>,
     /// From a read: for each action that would now move calls to a subset without instances, or to a canary that has
     /// failed. From a change: for that action.
@@ -88,7 +88,7 @@ struct Evidence {
     outage_calls: u64,
     /// The plan's absolute bounds.
     bounds: Vec<Bound>,
-    /// What was checked, and what could not be. Absent until the step has been judged.
+    /// The result of each check, including those that could not be made. Absent until the step has been judged.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
 }
@@ -113,7 +113,7 @@ struct Bound {
     max_rate: f64,
     /// The canary's calls that it applies to.
     calls: u64,
-    /// Those that count against it.
+    /// The calls that count against the bound.
     bad: u64,
 }
 
@@ -143,7 +143,7 @@ struct Event {
     at_ms: u64,
     #[schema(schema_with = state_schema)]
     state: &'static str,
-    /// As in the rollout.
+    /// The rollout's `percent` after this event.
     #[schema(required)]
     percent: Option<u32>,
     reason: String,

@@ -4,7 +4,7 @@
 //!   other targets of its route;
 //! - `incidents`: the test for crashes and failed health checks; `instances`: those of a rollout;
 //! - `verdict`: what may be concluded; `checks`: by each kind of evidence; `targets`: each side's instances; `stopwatch`: the times of a step;
-//! - `steps`: what the server does with a rollout after each look at its traffic; `actions`: what operators do;
+//! - `steps`: the decision after each evaluation of a rollout's traffic; `actions`: operator actions;
 //! - `releases`: the same judge and steps for a version of a configuration document;
 //! - `split`: the weights that a rollout lays over a policy; `json`: a rollout for HTTP and the command line.
 

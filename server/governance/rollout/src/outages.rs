@@ -9,16 +9,16 @@ use crate::judge::Rate;
 /// Fewer failures in a period begin no outage, whatever their fraction.
 const MIN_FAILURES: u64 = 5;
 
-/// By this factor, stable's failures in the latest period must exceed its usual ones to suggest an outage.
+/// The factor by which stable's failures in the latest period must exceed its usual ones to suggest an outage.
 const LATEST_FACTOR: f64 = 1.5;
 
 /// Periods, by their start.
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
-    /// Those in which stable was failing, or failed more than usual. The periods around an outage count too: as it begins
-    /// and ends, circuit breakers move failing calls between the sides.
+    /// The periods in which stable was failing, or failed more than usual. The periods around an outage count too: as it
+    /// begins and ends, circuit breakers move failing calls between the sides.
     pub(crate) periods: BTreeSet<u64>,
-    /// Those in which stable was failing, as it was before and after.
+    /// The periods in which stable was failing, as it was before and after.
     pub(crate) inner: BTreeSet<u64>,
     /// Whether stable was failing in the latest period.
     pub(crate) lasts: bool,

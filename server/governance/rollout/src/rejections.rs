@@ -16,7 +16,7 @@ const NEGLIGIBLE_PART: u64 = 20;
 pub(crate) struct Rejections {
     /// Whether the policy has a limit whose rejections a caller may have reported as overload.
     pub(crate) is_overload_ambiguous: bool,
-    /// Those that callers have reported as overload.
+    /// The rejections that callers have reported as overload.
     pub(crate) as_overload: u64,
     /// The callers whose errors cannot be told from rejections.
     unfit: BTreeSet<Name>,
@@ -28,7 +28,7 @@ type Name = Option<(String, String)>;
 /// One caller's calls.
 #[derive(Default)]
 struct Caller {
-    /// By the providers' count.
+    /// The rejected calls, as the providers count them.
     rejected: u64,
     reported: TrafficCounts,
     /// About how many of its rejections fall into one period. Providers may be that far ahead with their reports.

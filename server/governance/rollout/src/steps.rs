@@ -1,6 +1,6 @@
-//! What the server does with a rollout after a look at its traffic: wait, step on, pause or roll back.
+//! Evaluates a rollout's traffic, and decides whether to wait, advance, pause or roll back.
 //!
-//! A look depends on the stored rollout, on the traffic since its step began, and on what this leader has seen of the
+//! An evaluation depends on the stored rollout, the traffic since its step began, and what this leader has seen of the
 //! instances, so a new leader needs nothing from the old one.
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::verdict;
 
 const MAX_EVENTS: usize = 50;
 
-/// The facts for one look.
+/// The inputs of one evaluation.
 #[derive(Clone, Debug)]
 pub struct Observation {
     /// The service's policy.
@@ -33,14 +33,14 @@ pub struct Observation {
     pub targets: Targets,
     /// The times of the step.
     pub elapsed: Elapsed,
-    /// For how long this leader has been looking. An outage of the servers does not use up `max_wait`.
+    /// For how long this leader has been evaluating the rollout. An outage of the servers does not use up `max_wait`.
     pub looking_ms: u64,
     /// Empty unless the leader has called [`remember`](Self::remember).
     pub history: History,
 }
 
 impl Observation {
-    /// Adds this look's instances to those of the leader's earlier looks.
+    /// Adds this evaluation's instances to the leader's history.
     pub fn remember(&mut self, mut history: History) {
         let is_missing = self.targets.canary == Side::Missing;
         history.absences = if is_missing { history.absences + 1 } else { 0 };
@@ -54,7 +54,7 @@ impl Observation {
     }
 }
 
-/// The result of a look.
+/// The result of an evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     /// The rollout with its current evidence and what it waits for. There is nothing to store.
@@ -138,11 +138,11 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     decide(rollout, findings, elapsed, *looking_ms, now_ms)
 }
 
-/// What one look has found.
+/// The findings of one evaluation.
 pub(crate) struct Findings {
     pub(crate) evidence: RolloutEvidence,
     pub(crate) checks: Checks,
-    /// What a pass rests on.
+    /// The evidence for a pass, as text for the event's reason.
     pub(crate) proof: String,
     /// Whether there is anything to roll back to.
     pub(crate) stable: Side,

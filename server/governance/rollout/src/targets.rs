@@ -32,7 +32,7 @@ pub struct Targets {
     pub stable: Side,
     /// The id of an instance of the canary that is ejected for all callers.
     pub ejected: Option<String>,
-    /// Those of both sides; `None` while the registry cannot rule out others.
+    /// The instances of both sides; `None` while the registry cannot rule out others.
     pub instances: Option<Vec<Sighting>>,
 }
 

@@ -114,7 +114,7 @@ fn seen_in(periods: &[Vec<Calls>]) -> Observation {
     }
 }
 
-/// The look of a member that saw the step begin at its stored time.
+/// The evaluation by a member that saw the step begin at its stored time.
 fn after(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Rollout {
     let (service, mut watches) = (
         ServiceKey::new("default", "shop").unwrap(),

@@ -43,7 +43,7 @@ pub struct Session {
 /// The client that sends a report or a demand.
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
-    /// The same on every node.
+    /// The client's id, which is the same on every node.
     pub(crate) client: u64,
     pub(crate) session: Session,
     user: Option<Holder>,
@@ -88,14 +88,14 @@ impl Source {
     }
 }
 
-/// What a node's batches depend on, besides its clients' reports and demands.
+/// The node state that batches depend on, besides its clients' reports and demands.
 #[derive(Debug, Default)]
 pub struct NodeState {
     /// Whether replicas await its batches.
     pub has_sessions: bool,
     /// Once per report interval.
     pub subscribers: Vec<TrafficSubscribers>,
-    /// Those that it has [decided](crate::Replica::decided).
+    /// The ejections that the node has [decided](crate::Replica::decided).
     pub ejections: Vec<FleetEjections>,
     /// In a large cluster whose members all read `pause_ms`: the factor by which idle links lengthen their pauses.
     pub slowdown: Option<f64>,
@@ -117,7 +117,7 @@ pub struct Collector {
     names: Names,
     pending: Mutex<Pending>,
     demands: Mutex<Demands>,
-    /// By node.
+    /// The state of the link to each node.
     links: Mutex<HashMap<u64, Link>>,
     totals: Mutex<Totals>,
 }
@@ -159,7 +159,7 @@ impl Collector {
         }
     }
 
-    /// As [`Replica::with_registry`](crate::Replica::with_registry).
+    /// Sets the check for registered services, like [`Replica::with_registry`](crate::Replica::with_registry).
     #[must_use]
     pub fn with_registry(
         mut self,

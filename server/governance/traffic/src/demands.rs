@@ -13,7 +13,7 @@ use crate::name::traffic_name;
 const TTL: u64 = 5_000;
 /// For so many milliseconds after it begins to enforce a limit, a process also gets shares between ticks.
 const NEW_FOR: u64 = 1_000;
-/// Demands of one process, and of all.
+/// Maximum number of demands of one process, and of all.
 const MAX_LIMITS: usize = 256;
 const MAX_DEMANDS: usize = 100_000;
 

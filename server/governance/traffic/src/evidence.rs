@@ -24,10 +24,10 @@ const SIGNIFICANCE: f64 = 13.8;
 /// One report weighs at most as much as this many calls to an instance.
 const MAX_WEIGHT: f64 = 20.0;
 
-/// What a node's clients have seen of one service's instances since the last batch.
+/// The outcomes that a node's clients have reported for one service's instances since the last batch.
 #[derive(Default)]
 pub(crate) struct Testimony {
-    /// With the client that was added last.
+    /// Each instance's evidence, with the client that was added last.
     instances: Table<String, (InstanceEvidence, Option<u64>)>,
 }
 
@@ -87,7 +87,7 @@ impl Tally {
         (self.errors / self.calls).clamp(0.0, 1.0)
     }
 
-    /// Of these outcomes, if their error ratio is the true one.
+    /// The log-likelihood of these outcomes, if their error ratio is the true one.
     fn log_likelihood(self) -> f64 {
         let term = |part: f64| if part > 0.0 { part * part.ln() } else { 0.0 };
         self.calls * (term(self.ratio()) + term(1.0 - self.ratio()))
@@ -96,7 +96,7 @@ impl Tally {
 
 #[derive(Default)]
 struct Record {
-    /// Of the last one, two, ... intervals.
+    /// The tallies of the last one, two, ... intervals.
     windows: [Tally; WINDOWS],
     /// Clients, and how many intervals ago each last saw it fail.
     witnesses: Vec<(u64, usize)>,
@@ -113,7 +113,7 @@ pub(crate) struct Finding {
 #[derive(Default)]
 pub(crate) struct Evidence {
     services: HashMap<ServiceKey, Table<String, Record>>,
-    /// Of each of these services.
+    /// The user or namespace whose share each service counts against.
     holders: HashMap<ServiceKey, Holder>,
     records: Pool<MAX_SERIES>,
 }

@@ -1,4 +1,4 @@
-//! Makes one page from the answers of many replicas. Each slot comes from exactly one, so no call counts twice: its
+//! Makes one page from the responses of many replicas. Each slot comes from exactly one, so no call counts twice: its
 //! primary, or another replica that misses less of the requested time.
 
 use std::collections::BTreeMap;
@@ -39,13 +39,13 @@ impl Gather {
         }
     }
 
-    /// The slots that have no complete answer yet.
+    /// The slots that have no complete response yet.
     pub fn incomplete(&self) -> impl Iterator<Item = u32> {
         let slots = self.slots.iter();
         slots.filter_map(|(slot, best)| (best.missing_ms > 0).then_some(*slot))
     }
 
-    /// Takes a replica's answer for some slots.
+    /// Takes a replica's response for some slots.
     pub fn add(&mut self, slots: &[u32], answer: TrafficSlotAnswer) {
         let mut by_slot: BTreeMap<u32, Vec<_>> = BTreeMap::new();
         let mut last = None;

@@ -15,7 +15,7 @@ use crate::name::{service_key, traffic_name};
 use crate::sums::{MAX_SERIES, MAX_SERVICES, Sums};
 use crate::timing::Timing;
 
-/// The history of one service, and of all.
+/// Maximum size of the history of one service, and of all.
 const MAX_SERVICE_BYTES: usize = 16 << 20;
 const MAX_BYTES: usize = 256 << 20;
 /// A response takes no further service once its frames have this size.
@@ -28,7 +28,7 @@ pub(crate) struct Graph {
     /// The start of the open frame. Everything before it is history.
     pub(crate) closed: u64,
     services: BTreeMap<ServiceKey, Service>,
-    /// By number; `None` if it is not kept.
+    /// The slots by number; `None` for one that this node does not keep.
     slots: Vec<Option<Slot>>,
     pub(crate) names: Names,
     service_pool: Pool<MAX_SERVICES>,
@@ -41,7 +41,7 @@ pub(crate) struct Service {
     holder: Holder,
     open: Sums,
     pub(crate) history: History,
-    /// By session node: when it listed them, and its sessions by caller.
+    /// Each session node's subscribers by caller, with the time at which it listed them.
     subscribers: HashMap<u64, (u64, Vec<Subscribers>)>,
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct Link {
     statistics_at: u64,
     sent_at: u64,
     had_demands: bool,
-    /// Of the last batch: its `pause_ms`, and the digest of its ejections.
+    /// The last batch's `pause_ms`, and the digest of its ejections.
     pause: u64,
     ejections: u64,
     /// A batch may not have arrived.

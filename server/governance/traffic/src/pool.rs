@@ -1,4 +1,4 @@
-//! Who holds how much of a node's tables. The rules for a full one are in `quorate_share`.
+//! Accounts for each user's or namespace's use of a node's tables. The rules for a full one are in `quorate_share`.
 
 pub(crate) use quorate_share::Holder;
 use quorate_share::{Tally, Usage, ceiling};

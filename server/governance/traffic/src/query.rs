@@ -305,7 +305,7 @@ pub struct Selected {
 
 struct Selection {
     statistics: ServiceStatistics,
-    /// Of a neighbour: only the calls from the query's service count.
+    /// The only caller that counts. For a neighbour, this is the query's service.
     only_caller: Option<TrafficName>,
     frames: Vec<Frame>,
     /// A sample of the frames before those.

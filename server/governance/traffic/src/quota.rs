@@ -29,13 +29,13 @@ type Key = (Option<TrafficName>, String);
 
 #[derive(Default)]
 pub(crate) struct Quotas {
-    /// By service and limit.
+    /// The limits, by service and limit name.
     limits: HashMap<Key, Limit>,
 }
 
 #[derive(Default)]
 struct Limit {
-    /// By client. A client that moves to another node therefore counts once.
+    /// The demands, by client. A client that moves to another node therefore counts once.
     claims: HashMap<u64, Claim>,
     /// 0 if no member has sent it.
     per_second: f64,
@@ -150,7 +150,7 @@ impl Limit {
         self.burst + self.claims.len() as f64 + SLACK_CALLS
     }
 
-    /// As a part of the limit.
+    /// The slack of one process, as a fraction of the limit.
     fn slack(&self) -> f64 {
         match self.per_second {
             0.0 => 0.0,

@@ -14,7 +14,7 @@ use crate::counts::Counts;
 use crate::name::service_key;
 use crate::view::Row;
 
-/// Per service. Clients report the ids, so they can name any number of regions.
+/// Maximum number of regions per service. Clients report the ids, so they can name any number of regions.
 const MAX_REGIONS: usize = 16;
 
 /// The calls of all callers to a service's instances in one other region.
@@ -27,7 +27,7 @@ pub struct RemoteCalls {
     pub region: String,
     /// Attempts of every outcome.
     pub calls: u64,
-    /// Their part of the service's calls that were reported by instance, from 0 to 1.
+    /// These calls as a fraction of the service's calls that were reported by instance, from 0 to 1.
     pub share: f64,
 }
 

@@ -33,11 +33,11 @@ pub struct Replica {
     evidence: Evidence,
     ejections: Ejections,
     quotas: Quotas,
-    /// By session node: its epoch, and how many batches with statistics it had sent with its last one.
+    /// Each session node's epoch, and how many batches with statistics it had sent with its last one.
     senders: HashMap<u64, (u64, u64)>,
-    /// By session node: the ticks without a batch, which a stall of this node does not add to.
+    /// Each session node's ticks without a batch, which a stall of this node does not add to.
     silent_ticks: HashMap<u64, u64>,
-    /// By session node: the `pause_ms` of its last batch.
+    /// The `pause_ms` of each session node's last batch.
     pauses: HashMap<u64, u64>,
 }
 

@@ -9,21 +9,21 @@ use crate::counts::{Counts, timed};
 use crate::name::{service_key, traffic_name};
 use crate::timing::{RETENTION, Timing};
 
-/// Series in one report. Later ones are left out.
+/// Maximum number of series in one report. Later ones are left out.
 const MAX_SERIES: usize = 4_096;
 /// The highest rate that one process can plausibly report.
 const MAX_CALLS_PER_MS: u64 = 1_000;
-/// The name of a route, a subset or a limit, in bytes.
+/// Maximum length of the name of a route, a subset or a limit, in bytes.
 const MAX_LABEL: usize = 128;
 
-/// What a client is to a service.
+/// A client's role in a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It may report calls.
+    /// The client may report calls.
     Caller,
     /// The calls that it reports are evidence for ejections and rollouts.
     Witness,
-    /// It may report refusals, and the calls that it has served.
+    /// The client may report refusals, and the calls that it has served.
     Provider,
 }
 
@@ -141,7 +141,7 @@ fn merge_workers(instances: &mut Vec<InstanceTraffic>) {
     });
 }
 
-/// What a report may still hold. Repeating a series therefore gains nothing.
+/// The number of series and calls that a report may still add. Repeating a series therefore gains nothing.
 struct Budget {
     series: usize,
     /// For edges, instances, admissions and served calls, which count the same calls.

@@ -6,7 +6,7 @@ use quorate_proto::v1::{TraceSample, TrafficCounts};
 use quorate_types::status;
 
 const MAX_STATUSES: usize = 24;
-/// Of failed attempts, and again of slow ones.
+/// Maximum number of traces of failed attempts, and separately of slow ones.
 const MAX_TRACES: usize = 3;
 const TRACE_ID_BYTES: usize = 16;
 

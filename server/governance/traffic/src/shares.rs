@@ -29,7 +29,7 @@ pub struct Shares {
 /// One row's calls, by both sides' reports.
 #[derive(Default)]
 pub(crate) struct Reconciled {
-    /// By caller lists and by all limits.
+    /// The calls refused by caller lists and by all limits.
     pub(crate) refused: u64,
     /// The calls that they are a part of; 0 if that number is unknown.
     pub(crate) offered: u64,

@@ -11,13 +11,13 @@ use quorate_proto::v1::{
 
 use crate::counts::Counts;
 
-/// Per service: combinations of caller, route and subset.
+/// Maximum combinations of caller, route and subset per service.
 pub(crate) const MAX_EDGES: usize = 2_000;
-/// Per service.
+/// Maximum instances per service.
 pub(crate) const MAX_INSTANCES: usize = 5_000;
-/// Per service: combinations of caller and limit.
+/// Maximum combinations of caller and limit per service.
 const MAX_ADMISSIONS: usize = 500;
-/// Per node: series of all kinds.
+/// Maximum series of all kinds per node.
 pub(crate) const MAX_SERIES: usize = 100_000;
 /// The part of them that instances and untrusted edges cannot take.
 const KEPT_FOR_EVIDENCE: usize = MAX_SERIES / 4;
@@ -25,7 +25,7 @@ const KEPT_FOR_EVIDENCE: usize = MAX_SERIES / 4;
 const MAX_UNTRUSTED_EDGES: usize = MAX_EDGES * 3 / 4;
 /// The edges that a service has even on a full node, so that other services cannot hide its canary.
 const RESERVED_EDGES: usize = 8;
-/// Per node.
+/// Maximum services per node.
 pub(crate) const MAX_SERVICES: usize = 50_000;
 
 pub(crate) struct Table<K, V> {
@@ -49,7 +49,7 @@ impl<K: Eq + Hash, V: Default> Table<K, V> {
     }
 }
 
-/// As [`Table::entry`], with `None` for the overflow series.
+/// Finds or adds a series like [`Table::entry`], but returns `None` in place of the overflow series.
 fn find<'a, K: Eq + Hash, V: Default>(
     series: &'a mut HashMap<K, V>,
     key: Option<K>,
@@ -89,11 +89,11 @@ pub(crate) struct Sums {
     /// The overflow series is kept twice, trusted and untrusted, so that it makes no call evidence.
     edges: Table<EdgeKey, TrafficCounts>,
     untrusted_overflow: TrafficCounts,
-    /// By id, and whether it is untrusted.
+    /// The calls to each instance, by its id and by whether they are untrusted.
     instances: Table<(String, bool), TrafficCounts>,
     /// The same as the instances report them.
     served: Table<(String, bool), TrafficCounts>,
-    /// By caller and limit: denied, audited and limited calls.
+    /// The denied, audited and limited calls, by caller and limit.
     admissions: Table<(String, String), [u64; 3]>,
     admitted: u64,
 }
@@ -103,7 +103,8 @@ impl Sums {
         self.add_within(traffic, room, KEPT_FOR_EVIDENCE);
     }
 
-    /// As [`add`](Self::add), within a holder's share of a node's series. Its share of the headroom is for any kind.
+    /// Adds traffic like [`add`](Self::add), within a holder's share of a node's series. Its share of the headroom is
+    /// for any kind.
     pub(crate) fn add_for(
         &mut self,
         holder: Holder,

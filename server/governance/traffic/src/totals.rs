@@ -12,7 +12,7 @@ use crate::counts::Counts;
 use crate::name::service_key;
 use crate::sums::Table;
 
-/// Per kind, as in OpenTelemetry's default.
+/// Maximum series per kind, as in OpenTelemetry's default.
 const MAX_SERIES: usize = 2_000;
 /// After this many milliseconds without a call, a series gives up its place.
 const IDLE: u64 = 15 * 60_000;

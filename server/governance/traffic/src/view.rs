@@ -34,7 +34,7 @@ pub const UNNAMED: &str = "(unnamed)";
 /// Stands for the series over a limit.
 pub const OTHER: &str = "(other)";
 
-/// What every page has beside its content.
+/// The metadata of a page.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = TrafficPage)]
 pub struct Page {
@@ -81,7 +81,7 @@ pub struct Service {
 pub struct Row {
     /// `namespace/name` of the called service.
     pub service: String,
-    /// As `namespace/name`. Absent if it is unnamed or not grouped by.
+    /// The calling service, as `namespace/name`. Absent if it is unnamed or not grouped by.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
@@ -212,7 +212,7 @@ pub struct Point {
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = TrafficRefusal)]
 pub struct Refusal {
-    /// As `admit` received it. Absent if it is unnamed.
+    /// The caller's name, as `admit` received it. Absent if it is unnamed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub caller: String,
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -1,4 +1,4 @@
-//! What an edge node may know of the users and roles.
+//! The copy of the users and roles that an edge node gets, without secrets.
 
 use prost::Message as _;
 use quorate_proto::log::{AuthSettings, AuthUser};

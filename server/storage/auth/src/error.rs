@@ -54,7 +54,7 @@ errors! {
     NotEnabled = FailedPrecondition, "authentication is not enabled";
     /// Authentication cannot be enabled without the user `root`.
     RootUserMissing = FailedPrecondition, "root user does not exist";
-    /// Nor unless it has the role `root`.
+    /// Authentication cannot be enabled unless the user `root` has the role `root`.
     RootRoleMissing = FailedPrecondition, "root user does not have root role";
     /// The name is taken.
     UserExists = Conflict, "user name already exists";

@@ -18,7 +18,7 @@ pub const MAX_PEOPLE: usize = 5_000;
 /// The most mapped groups of one person.
 pub const MAX_GROUPS_PER_PERSON: usize = 100;
 
-/// In an error message.
+/// Maximum number of groups that an error message lists.
 const MAX_GROUPS_SHOWN: usize = 5;
 
 const GROUP: &str = "$group$";
@@ -102,7 +102,7 @@ impl<'a> External<'a> {
 pub struct Person {
     /// Starts with [`PERSON_PREFIX`].
     pub user: String,
-    /// As in [`External::Person`].
+    /// A digest of the issuer and of its ID for the person, as in [`External::Person`].
     pub subject: String,
     /// All of the person's groups.
     pub groups: Vec<String>,

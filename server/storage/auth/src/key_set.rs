@@ -3,7 +3,7 @@
 use quorate_proto::authpb::Permission;
 use quorate_proto::authpb::permission::Type;
 
-/// What is done with a key.
+/// A kind of access to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Ranges, watches, comparisons and previous values.

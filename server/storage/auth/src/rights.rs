@@ -1,4 +1,5 @@
-//! What the sender of a request may do. The same checks run when a request is admitted and when it is applied.
+//! Permission checks for the sender of a request. The same checks run when a request is admitted and when it is
+//! applied.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ pub enum Actor<'a> {
         name: &'a str,
         /// [`User::generation`] at the login; 0 for a certificate, which no password change affects.
         generation: u64,
-        /// Of the user's certificate; empty after a login.
+        /// The serial number of the user's certificate; empty after a login.
         serial: &'a [u8],
     },
 }

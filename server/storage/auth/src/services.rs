@@ -8,7 +8,7 @@ use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
 /// In a scope: every namespace.
 pub(crate) const ALL_NAMESPACES: &str = "*";
 
-/// What is done with a service, or with the configuration document of that name. The rights are independent, except that
+/// A right on a service, or on the configuration document of that name. The rights are independent, except that
 /// `Operate` includes `Discover`, and `WriteConfig` includes `ReadConfig`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ServiceRight {
@@ -27,7 +27,7 @@ pub enum ServiceRight {
 }
 
 impl ServiceRight {
-    /// In the order in which they are listed.
+    /// All rights, in the order in which they are listed.
     pub const ALL: [Self; 6] = [
         Self::Discover,
         Self::Register,
@@ -37,7 +37,7 @@ impl ServiceRight {
         Self::Secrets,
     ];
 
-    /// Its field in a permission.
+    /// This right's field in a permission.
     pub fn field(self, permission: &mut ServicePermission) -> &mut bool {
         match self {
             Self::Discover => &mut permission.discover,
@@ -49,7 +49,7 @@ impl ServiceRight {
         }
     }
 
-    /// Those that a permission names.
+    /// The rights that a permission names.
     pub fn named_in(permission: &ServicePermission) -> impl Iterator<Item = Self> + use<> {
         let mut permission = permission.clone();
         Self::ALL

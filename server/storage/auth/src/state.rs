@@ -123,12 +123,12 @@ impl AuthState {
         self.roles.get(name)
     }
 
-    /// In ascending order.
+    /// The users' names, in ascending order.
     pub fn user_names(&self) -> impl Iterator<Item = &str> {
         self.users.keys().map(String::as_str)
     }
 
-    /// In ascending order.
+    /// The roles' names, in ascending order.
     pub fn role_names(&self) -> impl Iterator<Item = &str> {
         self.roles.keys().map(String::as_str)
     }
@@ -138,7 +138,7 @@ impl AuthState {
 #[derive(Clone, PartialEq)]
 pub struct User {
     pub(crate) stored: AuthUser,
-    /// Of a person: its own roles, and those of its groups.
+    /// A single sign-on user's own roles, and those of its groups.
     pub(crate) all_roles: Option<Vec<String>>,
 }
 
@@ -150,7 +150,7 @@ impl User {
         }
     }
 
-    /// In ascending order, with those of the user's groups.
+    /// The user's roles in ascending order, including those of its groups.
     #[must_use]
     pub fn roles(&self) -> &[String] {
         self.all_roles.as_ref().unwrap_or(&self.stored.roles)

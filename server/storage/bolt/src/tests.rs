@@ -1,4 +1,4 @@
-//! What is written reads back, and no damage makes the reader panic or loop. `tests/etcd` checks both against etcd.
+//! Written files read back, and no damage makes the reader panic or loop. `tests/etcd` checks both against etcd.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;

@@ -76,7 +76,7 @@ impl Writer {
         self.put_with(bucket, key, value.len(), |out| out.extend_from_slice(value));
     }
 
-    /// As [`put`](Self::put), for a value of `length` bytes that `append` writes if they are needed.
+    /// Adds an entry like [`put`](Self::put), for a value of `length` bytes that `append` writes if they are needed.
     pub fn put_with(
         &mut self,
         bucket: &mut Bucket,

@@ -1,4 +1,4 @@
-//! A member whose disk hangs stands aside, while the others can go on without it.
+//! Takes a member whose disk hangs out of consensus, as long as the others can continue without it.
 //!
 //! openraft's core waits for the disk to save a vote, so it cannot learn of a new leader then, and whatever is sent to it
 //! piles up. So the server says who leads, and this member rejects what needs its log or its state. Safety does not rest
@@ -14,7 +14,7 @@ use crate::routing::Route;
 pub(crate) struct Aside {
     /// Replaces the route that openraft reports.
     route: watch::Sender<Option<Route>>,
-    /// Whether there is one, for asking on every request.
+    /// Whether `route` is set; cheap enough to check on every request.
     is_on: AtomicBool,
 }
 

@@ -1,5 +1,5 @@
-//! Keeps the log from growing: after each checkpoint, what is in the state for good may go, but for a tail that
-//! saves slower members a snapshot. The leader keeps more for [`Receivers`] that are behind that tail.
+//! Truncates the log after each checkpoint, except for a tail that lets slower members catch up without a snapshot. The
+//! leader keeps more for [`Receivers`] that are behind that tail.
 
 mod receivers;
 #[cfg(test)]

@@ -18,14 +18,14 @@ use crate::error::{EtcdError, StoreFault, disk};
 use crate::kinds::{self, Copies, KINDS};
 use crate::{consul, rows, standby, tables};
 
-/// Among the single rows: what is before a document's name.
+/// The prefix of a document's key in the metadata table.
 const ROW: &str = "catalog/";
-/// Among the single rows.
+/// The key of the catalog's version in the metadata table.
 const VERSION: &str = "catalog version";
 /// The document that holds the [`QuietVersions`].
 const QUIET: &str = "cluster/quiet-versions";
 
-/// Amendments whose names are remembered. A reader that is further behind compares all documents.
+/// The number of catalog updates whose changed names are kept. A reader that is further behind compares all documents.
 const JOURNAL: u64 = 4_096;
 
 /// The catalog at one version. Cheap to clone.
@@ -52,10 +52,10 @@ impl PartialEq for Catalog {
 impl Eq for Catalog {}
 
 impl Catalog {
-    /// As an amendment's version: it applies to every version. Needs cluster version 5.
+    /// The expected version of an update that applies unconditionally. Needs cluster version 5.
     pub const ANY_VERSION: u64 = u64::MAX;
 
-    /// Grows with each amendment.
+    /// The catalog's version, which grows with each update.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
@@ -129,7 +129,7 @@ impl Catalog {
         self.documents.get(name).map(|content| &**content)
     }
 
-    /// Names and contents of the documents whose names begin so, in their order.
+    /// Names and contents of the documents with this prefix, sorted by name.
     pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let from = self
             .documents
@@ -177,7 +177,7 @@ impl Catalog {
         self.page(since, after, max_bytes, kinds::is_mirrored)
     }
 
-    /// As [`mirrored`](Self::mirrored), of the documents whose names are `wanted`.
+    /// A page like that of [`mirrored`](Self::mirrored), with the documents whose names are `wanted`.
     #[must_use]
     pub fn page(
         &self,
@@ -261,7 +261,7 @@ impl Catalog {
         self.under("").map(document).collect()
     }
 
-    /// What another cluster can begin with.
+    /// A copy without the documents that are local to this cluster, from which another cluster can start.
     pub(crate) fn portable(&self) -> Self {
         let mut portable = self.clone();
         let local = KINDS.iter().filter(|kind| kind.copies == Copies::None);
@@ -273,7 +273,7 @@ impl Catalog {
         portable
     }
 
-    /// Whether it was meant for this version, and is made.
+    /// Applies an update if its expected version matches, and returns whether it did.
     pub fn amend(&mut self, amendment: Amendment) -> bool {
         if amendment.version != Self::ANY_VERSION
             && !(self.quiet_since()..=self.version).contains(&amendment.version)
@@ -328,7 +328,7 @@ impl Catalog {
             .map_or(self.version, |quiet| quiet.first)
     }
 
-    /// Changes documents that no amendment depends on, without making amendments in flight fail. Otherwise busy locks
+    /// Changes documents that no catalog update depends on, without making updates in flight fail. Otherwise busy locks
     /// would starve them.
     pub(crate) fn advance_quietly(&mut self, mut changes: Vec<(String, Option<Vec<u8>>)>) {
         if changes.is_empty() {
@@ -377,7 +377,7 @@ impl Catalog {
         Self::new(version, documents)
     }
 
-    /// Writes how it differs from the one that is on the disk; part of the caller's transaction.
+    /// Writes the differences from the catalog on disk; part of the caller's transaction.
     pub(crate) fn write(
         &self,
         before: &Self,

@@ -63,8 +63,8 @@ impl Store {
         self.checkpoint_after(|_| Ok(()))
     }
 
-    /// As [`checkpoint`](Self::checkpoint). First calls `flush_log` with the last entry that the checkpoint will have,
-    /// so that the durable state is never ahead of the log.
+    /// Makes a [`checkpoint`](Self::checkpoint). First calls `flush_log` with the last entry that the checkpoint will
+    /// have, so that the durable state is never ahead of the log.
     ///
     /// # Errors
     /// As [`Self::apply`], or the error of `flush_log`.
@@ -81,8 +81,8 @@ impl Store {
         Ok(pending.standing.mark)
     }
 
-    /// Begins a log behind what is stored, whatever log that came from: as if it had been [received](Self::install)
-    /// with `mark`, which must not be of entry 0. Blocks for the disk.
+    /// Starts a new log after the stored state, whichever log produced it: as if the state had been
+    /// [received](Self::install) with `mark`, which must not be of entry 0. Blocks for the disk.
     ///
     /// # Errors
     /// As [`Self::apply`].

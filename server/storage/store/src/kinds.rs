@@ -10,7 +10,8 @@ pub enum Copies {
     StandbyAndSnapshot,
     /// A restored snapshot has them. A standby keeps its own.
     Snapshot,
-    /// They are about this cluster's members. Their names must start with `cluster/`, by which older releases know them.
+    /// No copy has the documents, because they describe this cluster's members. Their names must start with `cluster/`,
+    /// by which older releases know them.
     None,
 }
 

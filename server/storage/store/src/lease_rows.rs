@@ -14,7 +14,7 @@ use crate::tables::{HOLDERS, LEASES};
 
 const READING: &str = "reading the leases";
 
-/// What is stored of a lease.
+/// The stored fields of a lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LeaseRow {
     /// Granted TTL in seconds.
@@ -46,7 +46,7 @@ impl LeaseRows {
         })
     }
 
-    /// By id.
+    /// The leases, in order of id.
     pub(crate) fn iter(
         &self,
     ) -> Result<impl Iterator<Item = Result<(i64, LeaseRow), StoreFault>>, StoreFault> {
@@ -65,7 +65,7 @@ impl LeaseRows {
     }
 }
 
-/// Part of the caller's transaction.
+/// Writes the changed leases in the caller's transaction.
 pub(crate) fn write(txn: &WriteTransaction, changes: &LeaseChanges) -> Result<(), StoreFault> {
     if changes.is_empty() {
         return Ok(());

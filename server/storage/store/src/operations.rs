@@ -18,7 +18,7 @@ use crate::watch::Change;
 /// Threads beyond this number share stripes, which is slower but still exact.
 const STRIPES: usize = 64;
 
-/// What is counted.
+/// A kind of counted operation.
 #[derive(Clone, Copy, Debug)]
 pub enum Counter {
     /// Range reads, also those in a transaction.
@@ -29,7 +29,7 @@ pub enum Counter {
     PutBytes,
     /// Range deletes, whatever they find, and keys deleted in another way, such as with their lease.
     Deletes,
-    /// As in etcd, transactions that have run more than one operation.
+    /// Transactions that have run more than one operation, as in etcd.
     Txns,
     /// Leases granted.
     LeaseGrants,
@@ -134,7 +134,7 @@ impl Operations {
 pub struct WatchCounts {
     /// The streams.
     pub streams: usize,
-    /// Their watchers.
+    /// The watchers on those streams.
     pub watchers: usize,
     /// The watchers that are catching up from the history.
     pub lagging: usize,

@@ -24,19 +24,20 @@ pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
 }
 
 impl Reader<'_> {
-    /// Answers a Range in a transaction: all of it, or [`EtcdError::AnswerTooLarge`]. The header has the current
+    /// Serves a Range in a transaction: all of it, or [`EtcdError::AnswerTooLarge`]. The header has the current
     /// revision, even of a read in the past.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
         self.read_range(request, false, true)
     }
 
-    /// Answers a plain Range. One with a limit ends early, with `more`, where the response would grow too large, but
-    /// has at least one key.
+    /// Serves a plain Range. One with a limit ends early, with `more`, where the response would grow too large, but has
+    /// at least one key.
     pub(crate) fn page(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
         self.read_range(request, request.limit > 0, true)
     }
 
-    /// As [`page`](Self::page), but `count` is not valid: counting the rest for each chunk would take quadratic time.
+    /// Reads a chunk like [`page`](Self::page), but `count` is not valid: counting the rest for each chunk would take
+    /// quadratic time.
     pub(crate) fn chunk(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
         self.read_range(request, true, false)
     }
@@ -205,7 +206,7 @@ fn filter(min: i64, max: i64) -> Span {
     }
 }
 
-/// The order of an answer. Versions arrive in key order, and sorting is stable.
+/// The order of a response. Versions arrive in key order, and sorting is stable.
 #[derive(Clone, Copy)]
 struct Order {
     target: SortTarget,

@@ -1,4 +1,4 @@
-//! What is kept in memory, made again of a database.
+//! Rebuilds the in-memory index and lease table from the database.
 
 use std::ops::Bound;
 

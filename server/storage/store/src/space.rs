@@ -24,7 +24,7 @@ pub(crate) struct RowBytes {
 }
 
 impl RowBytes {
-    /// Of one row.
+    /// The space of one row.
     pub(crate) fn of(length: usize) -> Self {
         let length = length as u64;
         // A leaf has a header of 4 bytes, and an entry has its key and its length.

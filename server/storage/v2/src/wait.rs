@@ -2,7 +2,7 @@
 
 use crate::{Path, V2Action, V2Event};
 
-/// What a watcher waits for.
+/// The node that a watcher waits on, with or without its descendants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
     /// The node, which need not exist.

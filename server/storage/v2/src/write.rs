@@ -62,7 +62,7 @@ impl<E> From<V2Error> for Stop<E> {
 struct Planner<'a, K> {
     keys: &'a K,
     write: &'a V2Write,
-    /// Before the write.
+    /// The tree's index before the write.
     index: u64,
     changes: Vec<Change>,
 }

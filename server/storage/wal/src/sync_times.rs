@@ -39,7 +39,7 @@ impl SyncTimes {
         recent.push_back(duration);
     }
 
-    /// All since the log was opened.
+    /// The durations of all syncs since the log was opened.
     #[must_use]
     pub fn all(&self) -> Distribution {
         self.all.read()

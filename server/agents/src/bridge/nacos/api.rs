@@ -24,7 +24,7 @@ const NEEDS_LOGIN: &str = "Nacos 3 shows this only after a login, or with nacos.
 pub(super) struct Api {
     http: Http,
     login: Option<(String, String)>,
-    /// With the time of the login.
+    /// The access token, and the time of the login.
     token: RefCell<Option<(String, Instant)>>,
     namespace: String,
     /// The routes that the server has only in v3.

@@ -17,9 +17,9 @@ const MAX_BYTES: usize = 64 << 20;
 
 pub(in crate::bridge) struct Config {
     pub(in crate::bridge) id: Name,
-    /// Or why it cannot be read.
+    /// The content, or the reason why it cannot be read.
     pub(in crate::bridge) content: Result<String, String>,
-    /// Those that the list has.
+    /// The fields that Nacos includes in its list of configurations.
     fields: Fields,
 }
 
@@ -79,7 +79,7 @@ impl Nacos {
         Ok(configs)
     }
 
-    /// API v3 lists only a hash of it.
+    /// A configuration's content. API v3 lists only its hash.
     async fn content(&self, id: &Name, item: &Value) -> Result<String, Trouble> {
         let text = |of: &Value, name: &str| of[name].as_str().map(str::to_owned);
         let known = || self.contents.borrow().get(item["md5"].as_str()?).cloned();
@@ -101,7 +101,7 @@ impl Nacos {
             .await
     }
 
-    /// Also the description and the tags, which no list has.
+    /// A configuration's fields, including the description and the tags, which no list has.
     pub(in crate::bridge) async fn fields(&self, config: &Config) -> Result<Fields, Trouble> {
         let mut fields = match self.detail(&config.id).await {
             Ok(detail) if detail["dataId"] == config.id.name => {

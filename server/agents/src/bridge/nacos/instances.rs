@@ -74,7 +74,7 @@ impl Nacos {
         Ok((hosts, false))
     }
 
-    /// With their true health.
+    /// A service's instances, with their true health.
     async fn hosts(&self, service: &str) -> Result<Vec<Host>, Trouble> {
         let (mut hosts, is_protected) = self.list(service, false).await?;
         if is_protected && !self.is_r_nacos() {
@@ -119,7 +119,7 @@ impl Nacos {
         }
     }
 
-    /// Whatever is at an address now, also if it is disabled. Nacos has no conditional write.
+    /// The instance that is at an address now, even if it is disabled. Nacos has no conditional write.
     pub(super) async fn host(&self, place: &Place, cluster: &str) -> Result<Option<Host>, Trouble> {
         match self
             .api

@@ -10,7 +10,7 @@ pub(in crate::bridge) const CLIENT_EXPIRY: Duration = Duration::from_secs(180);
 /// The metadata with the times in ms after which an instance without beats is unhealthy, and is removed.
 const TIMEOUTS: [&str; 2] = [BEAT_TIMEOUT, "preserved.ip.delete.timeout"];
 const MAX_CLUSTER: usize = 64;
-/// Of all keys and values, in UTF-16 units.
+/// Maximum total length of the metadata's keys and values, in UTF-16 units.
 const MAX_METADATA: usize = 1_024;
 
 /// A zone with only the characters of a cluster's name.

@@ -26,7 +26,7 @@ pub(super) use self::limits::CLIENT_EXPIRY;
 use super::Bridge;
 use super::http::Http;
 
-/// For names. The legacy rules have the same for all that they can store.
+/// The rules for mapping names. The legacy rules give the same result for every name that they can store.
 const RULES: Rules = Rules::Current;
 
 pub(super) struct Nacos {
@@ -78,7 +78,7 @@ fn stored(name: &Name) -> String {
         .map_or_else(|_| unchecked(name), |key| key.name().to_owned())
 }
 
-/// For reports and `--exclude`, of a name that Quorate rejects.
+/// The spelling, in reports and `--exclude`, of a name that Quorate rejects.
 fn unchecked(name: &Name) -> String {
     match &*name.group {
         DEFAULT_GROUP => name.name.clone(),

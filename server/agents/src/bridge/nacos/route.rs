@@ -25,7 +25,7 @@ pub(super) enum Route {
 }
 
 impl Route {
-    /// Below `v1` and `v3`; empty if that API is not used for it.
+    /// The route's paths below `v1` and `v3`; empty for an API that is not used.
     pub(super) fn paths(self) -> [&'static str; 2] {
         match self {
             Self::Register | Self::Deregister => ["ns/instance", "client/ns/instance"],
@@ -63,7 +63,7 @@ impl Route {
 #[derive(Clone)]
 pub(super) struct Query {
     pub(super) route: Route,
-    /// Of a service or a configuration.
+    /// The name of the service or configuration.
     name: Option<Name>,
     pairs: Vec<(&'static str, String)>,
 }

@@ -54,7 +54,7 @@ impl Subscriber {
     }
 }
 
-/// With the reason why they may not be all.
+/// Service names, and the reason if the list may be incomplete.
 type Names = (Vec<Name>, Option<String>);
 
 fn check<T>(services: &[T]) -> Result<(), Trouble> {

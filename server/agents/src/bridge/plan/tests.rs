@@ -17,7 +17,7 @@ impl Target for ByAddress {
     }
 }
 
-/// Of services, ids and addresses.
+/// A listing with an entry for each service, id and address.
 fn listing(all: &[(&str, &str, &str)]) -> Listing {
     let entries = all.iter().map(|&(service, id, address)| Entry {
         service: service.into(),

@@ -15,7 +15,7 @@ use crate::bridge::report::{Finding, Kind, Report};
 pub(super) const UNKNOWN: &str = "the old registry";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Of one bridge.
+/// The status of one bridge.
 pub(super) struct Status {
     pub(super) processes: usize,
     pub(super) report: Report,
@@ -64,7 +64,7 @@ pub(super) async fn settled(
     }
 }
 
-/// By name.
+/// Reads the status of each running bridge, by name.
 async fn read(context: &Context, only: Option<&str>) -> Result<BTreeMap<String, Status>, Failure> {
     let prefix = prefix(context, "leaders");
     let keys = Box::pin(context.client.range(RangeOptions::prefix(prefix.clone()))).await;

@@ -38,13 +38,13 @@ use crate::{FaultKind, blocking};
 const PART_BYTES: u64 = 16 << 20;
 /// More than any file of the log archive has.
 const MAX_READ_BYTES: usize = 1 << 30;
-/// Of 1,000 names each.
+/// Maximum pages in a listing, of 1,000 names each.
 const MAX_PAGES: usize = 1_000;
 /// A request is repeated for so long.
 const RETRY_TIME: Duration = Duration::from_secs(30);
 /// Before the first success, a wrong setting is the likelier cause.
 const FIRST_RETRY_TIME: Duration = Duration::from_secs(5);
-/// For attempts that end with a timeout.
+/// Minimum number of attempts, which matters when they time out.
 const MIN_ATTEMPTS: u32 = 3;
 const MAX_PAUSE: Duration = Duration::from_secs(3);
 

@@ -1,4 +1,4 @@
-//! What an error response of the storage or of STS means. Pure.
+//! Classifies the error responses of the storage and of STS. Pure.
 
 use http::StatusCode;
 use quorate_http::{Request, Response, is_transient};
@@ -11,7 +11,8 @@ const TRANSIENT: &str = "InternalError SlowDown ServiceUnavailable RequestTimeou
     XAmzContentSHA256Mismatch OperationAborted Throttling IDPCommunicationError";
 const EXPIRED: &str =
     "ExpiredToken TokenRefreshRequired InvalidToken InvalidTokenId InvalidAccessKeyId";
-/// Google's, R2's and Alibaba's. With Object Lock, a delete succeeds and keeps the version.
+/// The error codes of Google, R2 and Alibaba for a file under retention. With Object Lock, a delete succeeds and keeps
+/// the version.
 const LOCKED: &str =
     "RetentionPolicyNotMet ObjectUnderActiveHold ObjectLockedByBucketPolicy FileImmutable";
 
@@ -20,7 +21,7 @@ pub(super) struct Rejection {
     /// Empty unless the body is an error document.
     pub(super) code: String,
     explanation: String,
-    /// The bucket's, if the response names it.
+    /// The bucket's region, if the response names it.
     pub(super) region: Option<String>,
 }
 

@@ -102,7 +102,7 @@ impl Variables<'_> {
         Ok(url.join(if is_virtual { "." } else { bucket })?)
     }
 
-    /// In the order of AWS's SDKs.
+    /// The source of credentials, chosen in the same order as in AWS's SDKs.
     pub(super) fn source(&self) -> anyhow::Result<Source> {
         const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
         let keys = || {

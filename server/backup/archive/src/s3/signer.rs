@@ -23,7 +23,7 @@ use super::transport::{self, Exchange};
 use crate::blocking;
 use crate::fault::{Fault, FaultKind};
 
-/// For the head of a response, and for each piece of its body.
+/// Timeout for the head of a response, and for each piece of its body.
 const TIMEOUT: Duration = Duration::from_secs(45);
 /// An upload gets another second for so many bytes.
 const BYTES_PER_SECOND: usize = 64 << 10;

@@ -36,7 +36,7 @@ const MAX_FAILING_RATE: f64 = 0.5;
 
 /// The calls before a release.
 pub(super) struct Baseline {
-    /// Without its outages.
+    /// The usual rate of bad calls, excluding outages.
     pub(super) usual: Rate,
     pub(super) outages: Outages,
     /// The fraction from which the service counts as failing: more than 10% if it always fails nearly that many.
@@ -98,7 +98,8 @@ pub(super) fn outside(periods: &Periods, outages: &Outages) -> Rate {
         .map(|(_, rate)| rate))
 }
 
-/// As the judge's. One more bad call is assumed before, or a short time without any would make every later one count.
+/// The sequential test's score for the current calls against the earlier ones. One more bad call is assumed before, or
+/// a short time without any would make every later one count.
 fn score(now: Rate, before: Rate) -> f64 {
     let stable = before.plus(Rate { calls: 1, bad: 1 });
     let sides = Sides {

@@ -97,12 +97,12 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> (RolloutEvidence, S
     }
 }
 
-/// Of all subjects of one kind.
+/// The totals of all subjects of one kind.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Totals {
     failures: Sides,
     slow: Sides,
-    /// The highest.
+    /// The highest failure score of any subject.
     failure_score: Option<f64>,
     slow_score: Option<f64>,
     pub(super) outage_calls: u64,

@@ -1,4 +1,4 @@
-//! The listeners of all members, as one step of a release sees them. Times count back from the look, in ms.
+//! The listeners of all members, as one step of a release sees them. Times count back from the evaluation, in ms.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -88,7 +88,7 @@ pub(super) struct Step<'a> {
     pub(super) rollout: Cow<'a, Rollout>,
     pub(super) plan: RolloutPlan,
     pub(super) observation: &'a Observation,
-    /// With the departures.
+    /// The listeners, including those that have left.
     pub(super) listeners: Vec<Listener<'a>>,
     /// When the step began, and the release.
     pub(super) step_ms: u64,

@@ -47,10 +47,10 @@ const MAX_STEPS: usize = 10;
 const MAX_HOLD_MS: u64 = 3_600_000;
 /// The time before a release that it is compared with.
 const BASELINE_MS: u64 = 600_000;
-/// Of those that the chosen listeners have registered, so many are compared.
+/// Maximum number of the chosen listeners' services that are compared.
 const MAX_SERVICES: usize = 32;
 
-/// The facts for one look.
+/// The inputs of one evaluation.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
     /// With the release's target and the history.
@@ -66,7 +66,7 @@ pub struct Observation {
 }
 
 impl Observation {
-    /// The services whose calls a look needs, and for how long.
+    /// The services whose calls an evaluation needs, and for how long.
     pub fn services(&self, release: &ConfigRelease) -> (Vec<ServiceKey>, Duration) {
         let step = Step::new(release, self);
         let services = sources::services(&step).into_iter().take(MAX_SERVICES);
@@ -77,10 +77,10 @@ impl Observation {
     }
 }
 
-/// What a leader keeps between its looks at one release. The default only reports, and never ends a wait.
+/// The state that a leader keeps between evaluations of one release. The default only reports, and never ends a wait.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Judge {
-    /// As in a rollout's observation.
+    /// The time for which this leader has been evaluating the release.
     pub looking_ms: u64,
     /// Since which `looking_ms` too few of the chosen listeners have been fit to judge by.
     lacking_since: Option<u64>,

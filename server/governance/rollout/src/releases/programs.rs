@@ -33,7 +33,7 @@ struct Program<'a> {
     name: &'a str,
     listeners: Vec<&'a Listener<'a>>,
     by_slot: HashMap<(&'a str, std::borrow::Cow<'a, str>), Vec<&'a Listener<'a>>>,
-    /// Its instances' versions that have first appeared during the release.
+    /// The instance versions that have first appeared during the release.
     new_builds: HashSet<&'a str>,
 }
 

@@ -1,4 +1,4 @@
-//! What a member notes of one listener, from its first request until some time after its end. Times are in ms, on a clock
+//! A member's record of one listener, from its first request until some time after its end. Times are in ms, on a clock
 //! that never steps.
 
 use std::collections::VecDeque;
@@ -34,13 +34,14 @@ pub struct Record {
     announced: Option<ConfigEnd>,
     /// The index that it was sent, and when it first was.
     sent: Option<(u64, u64)>,
-    /// On that: `None` until it reports.
+    /// The listener's verdict on that index; `None` until it reports one.
     verdict: Option<Result<(), String>>,
-    /// With the time at which it began.
+    /// The current health, and the time at which it began.
     health: (ConfigHealth, u64),
-    /// The start and the end of each.
+    /// The start and the end of each downtime.
     downtimes: VecDeque<(u64, Option<u64>)>,
-    /// Its latest totals, and their growth by time: calls and failures, and then the two counts of [`success`].
+    /// The program's latest call totals, and their growth by time: calls and failures, and then the two counts of
+    /// [`success`].
     totals: Option<[u64; 4]>,
     samples: VecDeque<(u64, [u32; 4])>,
 }
@@ -68,7 +69,7 @@ impl Record {
         record
     }
 
-    /// Its latest description.
+    /// The listener's latest description.
     pub fn listener(&self) -> &Arc<ConfigListener> {
         &self.listener
     }
@@ -122,7 +123,7 @@ impl Record {
         is_new && has_rejected
     }
 
-    /// Notes that it has had that for `age_ms`, in force or not.
+    /// Records the listener's verdict on the version that it has had for `age_ms`.
     pub fn set_verdict(&mut self, verdict: Result<(), String>, age_ms: u64, now: u64) {
         self.verdict = Some(verdict);
         if let Some((_, at)) = &mut self.sent {
@@ -167,17 +168,17 @@ impl Record {
         self.will_return = true;
     }
 
-    /// Its end is an orderly one.
+    /// Records that the listener has announced an orderly stop.
     pub fn expect_end(&mut self) {
         self.announced = Some(ConfigEnd::Stop);
     }
 
-    /// Its program ends abnormally, even if it drains its instances.
+    /// Records that the listener's program ends abnormally, even if it drains its instances.
     pub fn expect_crash(&mut self) {
         self.announced = Some(ConfigEnd::Crash);
     }
 
-    /// Its stream or its long poll has ended.
+    /// Records that the listener's stream or its long poll has ended.
     pub fn end(&mut self, now: u64) {
         self.ended = Some(now);
     }

@@ -14,9 +14,9 @@ use crate::steps::is_active;
 
 /// The bits of a bucket that order the listeners of one host.
 pub const WITHIN_HOST: u64 = u32::MAX as u64;
-/// Those that order the workers at one address.
+/// The bits of a bucket that order the workers at one address.
 pub const WITHIN_ADDRESS: u64 = u16::MAX as u64;
-/// Of a release. Its record is rewritten with each of them.
+/// Maximum number of events that a release keeps. Its record is rewritten with each of them.
 const MAX_EVENTS: usize = 20;
 const MAX_PROGRAMS: usize = 64;
 /// A younger listener may be a script that reads the document once.
@@ -144,7 +144,7 @@ pub(super) fn can_replace(step: &Step<'_>) -> bool {
     is_adjustable(step) && (others.len() >= 2 || is_successor)
 }
 
-/// So many of the fit listeners: at least one.
+/// The number of listeners that make up `percent` of the fit ones; at least one.
 fn share(percent: u32, listeners: &[ConfigListenerState]) -> usize {
     ((fit(listeners).count() * percent as usize + 50) / 100).max(1)
 }

@@ -20,7 +20,7 @@ const SLOW_MARGIN_MICROS: u64 = 5_000;
 /// A report reaches a server up to this long after its interval.
 pub(super) const REPORT_DELAY_MS: u64 = 1_000;
 
-/// By their start.
+/// The calls of each period, by its start time.
 pub(super) type Periods = BTreeMap<u64, Rate>;
 
 /// The calls of one instance or one listener.
@@ -29,10 +29,10 @@ pub(super) struct Source {
     pub(super) group: Group,
     /// The start of `since`.
     pub(super) from_ms: u64,
-    /// Those of this step since its latest restart or downtime, and those before the release.
+    /// The calls of this step since the source's latest restart or downtime, and those before the release.
     pub(super) since: Vec<TrafficPoint>,
     pub(super) before: Vec<TrafficPoint>,
-    /// The last ones before it was sent its version, also in a later step.
+    /// The last calls before the source was sent its version, also in a later step.
     pub(super) prior: Vec<TrafficPoint>,
 }
 

@@ -29,9 +29,9 @@ const TTL: u64 = 15;
 struct Process {
     caller: usize,
     name: ServiceKey,
-    /// Its tags are indexes in `SUBSETS`.
+    /// The process's balancer, whose tags are indexes in `SUBSETS`.
     balancer: RoutedBalancer<usize>,
-    /// By subset: the outcomes, and the calls with each of the `LATENCIES`.
+    /// Each subset's outcomes, and its calls with each of the `LATENCIES`.
     counts: [(TrafficCounts, [u64; 2]); 3],
     phase: u64,
 }

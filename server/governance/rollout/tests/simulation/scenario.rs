@@ -9,11 +9,11 @@ use crate::reply::Reply;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Truth {
-    /// It fails as often as stable, and none of its instances crashes.
+    /// The canary fails as often as stable, and none of its instances crashes.
     Good,
-    /// It fails five times as often.
+    /// The canary fails five times as often.
     Faulty,
-    /// It fails every call.
+    /// The canary fails every call.
     Dead,
 }
 
@@ -25,9 +25,9 @@ pub(crate) enum Kind {
     OlderSdk,
     /// Reports no latencies and no fallbacks.
     Envoy,
-    /// As Envoy, and providers do not know its name.
+    /// Reports like Envoy, and providers do not know its name.
     Grpc,
-    /// As gRPC, and takes every rejection for a failure.
+    /// Reports like gRPC, and counts every rejection as a failure.
     GrpcJs,
 }
 

@@ -22,7 +22,7 @@ fn fleet(instances: usize, canaries: usize, outlier: &str) -> World {
 }
 
 impl World {
-    /// As the last node that is up knows it.
+    /// The ejected instances, according to the last node that is up.
     fn ejected(&self) -> Vec<usize> {
         let replica = &self.nodes[*self.up().last().unwrap()].replica;
         let ejections = replica.ejections(&key("orders")).into_iter();

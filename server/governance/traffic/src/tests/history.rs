@@ -1,4 +1,4 @@
-//! What queries return: sums, time series, pages, and whether they are complete.
+//! Query results: sums, time series, pages, and whether they are complete.
 
 use super::*;
 

@@ -101,10 +101,10 @@ struct World {
     reports: u64,
     /// Clients from this number on are no witnesses.
     first_untrusted: u64,
-    /// Of the service `orders`.
+    /// The policy of the service `orders`.
     policy: Policy,
     instances: Vec<Instance>,
-    /// By client.
+    /// Each client's share of the limit.
     shares: HashMap<u64, f64>,
 }
 

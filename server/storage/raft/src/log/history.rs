@@ -1,4 +1,4 @@
-//! What members compare of their logs: how much was written, and which entries are committed.
+//! The data by which members compare their logs: how much was written, and which entries are committed.
 
 mod archive;
 

@@ -1,4 +1,4 @@
-//! A leader that a majority cannot call hands over.
+//! Transfers the leadership if a majority cannot connect to the leader.
 //!
 //! Its appends and their responses use its own connections, so Raft sees no fault when only its peer port is blocked.
 //! But the followers can then forward no write and no read.

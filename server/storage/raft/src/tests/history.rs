@@ -1,4 +1,4 @@
-//! What a member's log shows to the comparison of histories.
+//! The log data by which members compare their histories.
 
 use quorate_proto::log::{LogId, Vote};
 use quorate_proto::v1::AppendRequest;

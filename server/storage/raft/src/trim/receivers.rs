@@ -47,7 +47,7 @@ struct Receiver {
     /// The first entry that the member may need.
     next: u64,
     is_behind: bool,
-    /// Its latest progress since it fell behind.
+    /// The time of the member's latest progress since it fell behind.
     progressed_at: Option<Instant>,
     /// The sent and the total bytes of a snapshot in transfer.
     transfer: Option<(u64, u64)>,

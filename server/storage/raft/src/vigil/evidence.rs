@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::types::{TypeConfig, Vote};
 
-/// A cheap handle.
+/// A cheap handle to the evidence about the leader's process.
 #[derive(Clone, Default)]
 pub(crate) struct Evidence {
     /// The sender of each open stream to this member.

@@ -32,7 +32,7 @@ pub struct Lock {
 /// A holder or a waiter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Contender {
-    /// Its key. The create revision is the fencing token.
+    /// The contender's key. The create revision is the fencing token.
     pub kv: KeyValue,
     /// With whom it can hold the lock.
     pub mode: LockMode,
@@ -189,7 +189,7 @@ impl Reader<'_> {
         Ok(Some(lock))
     }
 
-    /// By age, keys among which is the oldest that each of a lock's queues waits for.
+    /// Candidate keys, sorted by age, which include the oldest key that each of a lock's queues waits for.
     fn possible_blockers(
         &self,
         name: &[u8],

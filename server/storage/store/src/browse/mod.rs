@@ -1,4 +1,4 @@
-//! Reads for people who look around: a page of keys and folders, a key's history, and the locks.
+//! Reads for browsing the store: a page of keys and folders, a key's history, and the locks.
 //!
 //! Each costs in proportion to its page, however many keys there are.
 

@@ -1,4 +1,5 @@
-//! Who may send a command. The rights on keys are those of etcd's API: a condition or a result needs `read`.
+//! Permission checks for Consul's commands. The rights on keys are those of etcd's API: a condition or a result needs
+//! `read`.
 
 use quorate_auth::{Access, Rights};
 use quorate_proto::log::consul_write::Change;

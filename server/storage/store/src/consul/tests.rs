@@ -1,4 +1,4 @@
-//! What no request can show: amendments in flight, and the index of a prefix in a deep tree.
+//! Cases that no API request can show: catalog updates in flight, and the index of a prefix in a deep tree.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use crate::read_ahead;
 
 /// A read that takes longer than this, plus a nanosecond for each byte, has probably waited for the disk.
 const SLOW: Duration = Duration::from_micros(100);
-/// So many fast reads outweigh a slow one.
+/// The number of fast reads that outweigh a slow one.
 const SLOW_WEIGHT: u32 = 32;
 /// A single slow read may just have lost its processor.
 const COLD_SCORE: u32 = 4 * SLOW_WEIGHT;

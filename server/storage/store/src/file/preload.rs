@@ -20,13 +20,14 @@ impl Store {
         self.preload(read_by_put(request)?, |reader, key| load(reader, key))
     }
 
-    /// As [`Self::preload_put`], for the row that the deletion of a single key returns.
+    /// Preloads the row that the deletion of a single key returns; see [`Self::preload_put`].
     #[must_use]
     pub fn preload_delete(&self, request: &DeleteRangeRequest) -> Option<impl Send + use<>> {
         self.preload(read_by_delete(request)?, |reader, key| load(reader, key))
     }
 
-    /// As [`Self::preload_put`], for a transaction's compares and the branch that it would take now.
+    /// Preloads the rows of a transaction's compares and of the branch that it would take now; see
+    /// [`Self::preload_put`].
     #[must_use]
     pub fn preload_txn(&self, request: &TxnRequest) -> Option<impl Send + use<>> {
         let TxnRequest {

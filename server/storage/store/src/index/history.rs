@@ -11,7 +11,7 @@ use crate::revision::Revision;
 struct Change {
     main: i64,
     sub: u32,
-    /// Of a put's value, or [`TOMBSTONE`].
+    /// The length of a put's value, or [`TOMBSTONE`].
     value_bytes: u32,
 }
 

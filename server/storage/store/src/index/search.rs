@@ -68,7 +68,7 @@ impl Query {
 /// The result of a search in key order.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
-    /// Those with an unknown create revision have yet to pass the filter on it.
+    /// The versions found. Those with an unknown create revision have yet to pass the filter on it.
     pub(crate) versions: Vec<Seen>,
     /// How many of them are certain to match.
     matches: usize,

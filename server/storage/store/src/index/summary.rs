@@ -55,9 +55,9 @@ pub(super) struct Summary {
     pub(super) live: usize,
     /// The bytes of those keys and their values.
     pub(super) bytes: u64,
-    /// Their create revisions.
+    /// The span of the live keys' create revisions.
     pub(super) created: Span,
-    /// Their modification revisions.
+    /// The span of the live keys' modification revisions.
     pub(super) modified: Span,
 }
 

@@ -90,7 +90,7 @@ pub(super) struct Packer<W> {
     write: W,
     block: Vec<u8>,
     capacity: usize,
-    /// Of the block's last fragment.
+    /// The key of the block's last fragment.
     key: BlockKey,
     main: i64,
 }

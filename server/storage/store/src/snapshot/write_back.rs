@@ -12,7 +12,7 @@ use crate::error::{StoreFault, io_fault};
 const BYTES_PER_SYNC: usize = 16 << 20;
 const ACTION: &str = "syncing a new store file";
 
-/// Dropping it does not block.
+/// The background sync of one file. Dropping it does not block.
 pub(super) struct WriteBack {
     file: Arc<dyn DiskFile>,
     unsynced: usize,

@@ -17,7 +17,7 @@ use crate::store::Shared;
 pub(super) enum Wanted {
     /// The previous versions of live changes, if it asks for them.
     Changes(Vec<Delivery>),
-    /// Its history from this revision on.
+    /// The watcher's history from this revision on.
     History(i64),
 }
 

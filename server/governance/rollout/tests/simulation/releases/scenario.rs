@@ -11,13 +11,13 @@ pub(crate) const RELEASE_AT: u64 = 660;
 /// About how long a good release takes.
 const DURATION: u64 = 450;
 
-/// What the version does to its victims.
+/// The version's real effect on the programs that it harms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Truth {
     Good,
-    /// Their health checks fail.
+    /// The programs' health checks fail.
     Down,
-    /// Their processes end within a step.
+    /// The programs' processes end within a step.
     Crash,
     /// All the calls that they serve fail, or else all that they make.
     Dead,
@@ -35,9 +35,9 @@ pub(crate) struct Program {
     pub(crate) served_per_second: f64,
     pub(crate) made_per_second: f64,
     pub(crate) failure_rate: f64,
-    /// Its first host has always failed a third of its calls.
+    /// Whether the program's first host has always failed a third of its calls.
     pub(crate) has_sick_host: bool,
-    /// Its SDK neither says when it leaves, nor reports its calls.
+    /// Whether the program's SDK neither says when it leaves, nor reports its calls.
     pub(crate) has_older_sdk: bool,
     pub(crate) is_victim: bool,
 }

@@ -60,7 +60,7 @@ struct World<'a> {
     second: u64,
     services: Vec<ServiceKey>,
     processes: Vec<Process>,
-    /// By their second.
+    /// The pending process starts, each with the second at which it is due.
     starts: Vec<(u64, Slot)>,
     /// The hosts that a deployment ends: in good order or not, and whether their successors are on new ones.
     stops: Vec<(u64, usize, bool, bool)>,
@@ -274,7 +274,7 @@ impl World<'_> {
         (self.leader, self.judge) = ((self.leader + 1) % MEMBERS, Judge::default());
     }
 
-    /// Its listeners go to another member, and tell that how long they have had their version.
+    /// Restarts a member. Its listeners move to another one, and report how long they have had their version.
     fn restart_member(&mut self, member: usize) {
         self.processes
             .retain(|one| one.member != member || one.ended.is_none());

@@ -11,7 +11,7 @@ use crate::log::reader::read_one;
 use crate::types::{Entry, EntryPayload};
 use quorate_proto::log::log_entry::Payload;
 
-/// Consensus needs the same lock.
+/// Maximum entries read while the log's lock is held. Consensus needs the same lock.
 const ENTRIES_PER_LOCK: u64 = 512;
 const BYTES_PER_READ: usize = 1 << 20;
 

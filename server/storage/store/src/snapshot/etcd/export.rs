@@ -32,7 +32,7 @@ pub(in crate::snapshot) struct Export {
     pass: Pass,
     /// The result of the first pass.
     header: Option<Vec<u8>>,
-    /// What the first pass has laid out and the second has not returned yet, in bytes.
+    /// The bytes that the first pass has laid out and the second has not returned yet.
     remaining: u64,
     checksum: Sha256,
 }

@@ -23,7 +23,7 @@ impl Store {
         (standing.mark.index, standing.revision)
     }
 
-    /// As [`snapshot`](Self::snapshot), with what a [`Replay`] of the entries after it needs.
+    /// Starts a [`snapshot`](Self::snapshot), and also returns the state that a [`Replay`] of later entries needs.
     ///
     /// # Errors
     /// As [`snapshot`](Self::snapshot).
@@ -146,7 +146,7 @@ mod tests {
             .collect()
     }
 
-    /// Valid commands, among them amendments that depend on the catalog's version.
+    /// Valid commands, among them updates that depend on the catalog's version.
     fn commands() -> impl Strategy<Value = Vec<Command>> {
         let names = prop::sample::select(vec![CLUSTER_VERSION, "policy/a", "policy/b"]);
         let amend = (0_u64..4, names, 1_u8..4).prop_map(|(version, name, value)| {

@@ -1,4 +1,4 @@
-//! What every kind of copy keeps: the holders of leases, and a catalog of any size.
+//! The data that every kind of snapshot preserves: the holders of leases, and a catalog of any size.
 
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{
