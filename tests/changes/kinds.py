@@ -31,7 +31,8 @@ class Kind:
 
 
 BAD = [
-    Kind("slow", {"delay": 1.2}, hold=45),
+    # Balancers send a slow instance four calls a minute, so the verdict needs the default hold.
+    Kind("slow", {"delay": 1.2}, hold=120),
     Kind("hang", {"delay": 3600}, alone=True, supervised=False),
     Kind("blocked-loop", {"do": "block"}, alone=True, supervised=False),
     Kind("crash-on-load", {"load": "kill"}, alone=True),

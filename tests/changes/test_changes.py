@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from kinds import BAD, GOOD, Kind
 from servers import Servers
-from trial import ROLLED_BACK, Result, Results, Site, Trial
+from trial import Result, Results, Site, Trial
 
 SEED = int(os.environ.get("SEED") or 0)
 # The first test waits for all trials.
@@ -56,7 +56,7 @@ def test_bad_version_is_contained(trial: Trial, result: Result, request: pytest.
     if (trial.kind.name, trial.caller) == ("redirect-loop", "plain"):
         reason = "a 3xx status counts as a success, and no caller reports the loop"
         request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=True))
-    assert result.exit_code == ROLLED_BACK
+    assert result.exit_code == trial.expected_code
     assert 1 <= result.reached <= trial.kind.reach
     # Picks are random, so the step's share of the calls has a margin of four standard deviations.
     share = result.calls * (trial.kind.reach / 4 + trial.kind.usual_failures)

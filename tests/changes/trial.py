@@ -16,7 +16,7 @@ from kinds import GOOD, Kind, Settings
 from servers import QUORATE, ROOT, TIMEOUT, Program, Servers
 
 HERE = Path(__file__).parent
-ROLLED_BACK = 11
+ROLLED_BACK, PAUSED = 11, 12
 #: The most trials that share processes. Each has four clients, and hundreds starve a debug server on a loaded machine.
 BATCH = 7
 CALLS_PER_SECOND = 32
@@ -34,6 +34,13 @@ class Trial:
     way: str = "release"
     #: Whether each call has succeeded.
     calls: list[bool] = field(default_factory=list, repr=False)
+
+    @property
+    def expected_code(self) -> int:
+        if self.kind in GOOD:
+            return 0
+        # Python does not tell `atexit` the code of `sys.exit`, so that end looks orderly.
+        return PAUSED if (self.kind.new.get("do"), self.stack) == ("exit", "starlette") else ROLLED_BACK
 
     def __str__(self) -> str:
         return f"{self.kind.name}-{self.stack}-{self.caller}-{self.way}"
@@ -131,11 +138,13 @@ class Site:
         code, output = await self.quorate(f"{start} --wait --timeout 4m", json.dumps(kind.new | {"new": True}))
         calls = trial.calls[first:]
         _, status = await self.quorate(show)
+        if code == trial.expected_code == PAUSED:
+            await self.quorate(f"config abort {trial}.json")
         if not kind.supervised:
             for instance in self.reached(trial):
                 fleet[instance].kill()
                 fleet[instance].start()
-        recovered = code == (0 if kind in GOOD else ROLLED_BACK) and await becomes_usual(trial)
+        recovered = code == trial.expected_code and await becomes_usual(trial)
         return Result(code, len(self.reached(trial)), len(calls), calls.count(False), recovered, output + status)
 
     def reached(self, trial: Trial) -> list[int]:

@@ -51,6 +51,9 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> (RolloutEvidence, S
         == 1;
     let mut totals = [Totals::default(); 2];
     for subject in &subjects {
+        if subject.is_self_reported && subject.is_shown {
+            subject.judge_silence(checks);
+        }
         let totals = match subject.is_shown {
             true => &mut totals[usize::from(subject.check == MADE_CALLS)],
             false => &mut Totals::default(),

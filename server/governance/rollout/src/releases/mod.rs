@@ -3,6 +3,7 @@
 //!
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
 //! - `programs`: the verdict by health and exits, and by `starts`; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
+//! - `silence`: the verdict on instances that stop responding;
 //! - `selection`: the listeners that a step chooses; `casualties`: those that it does not replace.
 
 mod before;
@@ -13,6 +14,7 @@ mod programs;
 mod record;
 mod selection;
 mod siblings;
+mod silence;
 mod sources;
 mod starts;
 #[cfg(test)]

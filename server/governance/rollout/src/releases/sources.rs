@@ -8,6 +8,7 @@ use quorate_traffic::success;
 use quorate_types::{ServiceKey, worker};
 
 use super::listeners::{Group, Listener, Step, program};
+use super::silence::SHARE_INTERVALS;
 use super::{BASELINE_MS, WORSE};
 use crate::checks::{MADE_CALLS, SERVED_CALLS};
 use crate::evidence::failures_in;
@@ -34,6 +35,8 @@ pub(super) struct Source {
     pub(super) before: Vec<TrafficPoint>,
     /// The last calls before the source was sent its version, also in a later step.
     pub(super) prior: Vec<TrafficPoint>,
+    /// All calls since shortly before the step.
+    pub(super) recent: Vec<TrafficPoint>,
 }
 
 /// The calls that a subject's points have as their `errors`.
@@ -113,7 +116,10 @@ impl Source {
         let is_prior = |one: &&TrafficPoint| {
             (1..=3 * interval_ms).contains(&(now_ms + 1).saturating_sub(sent_ms + one.to_ms))
         };
+        let is_recent =
+            |one: &&TrafficPoint| one.to_ms + SHARE_INTERVALS * interval_ms + step.step_ms > now_ms;
         Some(Self {
+            recent: points.iter().filter(is_recent).copied().collect(),
             prior: points.iter().filter(is_prior).cloned().collect(),
             id: id.to_owned(),
             since: points
@@ -303,6 +309,7 @@ impl Subject<'_> {
             since: convert(&one.since),
             before: convert(&one.before),
             prior: convert(&one.prior),
+            recent: Vec::new(),
             ..*one
         });
         let mut points = self.sources.iter().flat_map(|one| &one.since);

@@ -502,3 +502,18 @@ fn a_version_that_fails_every_call_is_rolled_back_without_a_baseline() {
     alone(|_, at| if at >= START { (25, 25, 0) } else { (0, 0, 0) }).expect("paused");
     alone(|_, at| (0, u64::from(at + INTERVAL >= START), 0)).expect("paused");
 }
+
+#[test]
+fn instances_that_fall_silent_beside_their_siblings_are_rolled_back() {
+    let served = |calls| Fleet {
+        calls,
+        is_self_reported: true,
+        ..Fleet::new(4, |_| {})
+    };
+    let hangs = "rolled_back: the chosen instances have stopped responding";
+    served(|id, at| (8 * u64::from(id > 0 || at < START), 0, 0)).expect(hangs);
+    served(|id, at| (50 * u64::from(id > 0 || at < START + 60_000), 0, 0)).expect(hangs);
+    // A standby has had no calls to lose, and the end of all traffic is no fault of the version.
+    served(|id, at| (8 * u64::from(id > 0 && at >= START), 0, 0)).expect("running: passed");
+    served(|_, at| (50 * u64::from(at < START + 60_000), 0, 0)).expect("running: passed");
+}
