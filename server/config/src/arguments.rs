@@ -8,6 +8,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use quorate_protocol_rules::Rules;
 use quorate_types::input;
 
 use super::FrontEndSettings;
@@ -22,8 +23,7 @@ use super::staging::OutsideSetting;
 use super::tls::TlsArguments;
 use super::trace_url::TraceUrl;
 use super::values::{
-    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, ProtocolRules,
-    positive,
+    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
 };
 
 macro_rules! settings {
@@ -253,7 +253,7 @@ settings! {
     /// every member [default: current; legacy in a cluster that began below cluster version 6]
     #[arg(long, env = "QUORATE_PROTOCOL_RULES", value_name = "RULES", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
-    protocol_rules: ProtocolRules,
+    protocol_rules: Rules,
 
     /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
     /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than

@@ -49,7 +49,7 @@ pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
 pub use staging::OutsideSetting;
 pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
-pub use values::{LogFormat, LogLevel, Origin, ProtocolRules, canonical};
+pub use values::{LogFormat, LogLevel, Origin, canonical};
 pub use variables::misspelt_variables;
 
 use self::limits::CountLimits;
@@ -133,7 +133,7 @@ pub struct Config {
     pub staging_allow: Vec<OutsideSetting>,
     pub max_cluster_version: u32,
     /// `None`: the cluster's default.
-    pub protocol_rules: Option<ProtocolRules>,
+    pub protocol_rules: Option<quorate_protocol_rules::Rules>,
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
     pub near_quota: NearQuota,

@@ -158,15 +158,6 @@ impl FromStr for Percent {
     }
 }
 
-/// What a request to Consul's or Nacos's API means where releases differ.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum ProtocolRules {
-    /// As in Consul and Nacos
-    Current,
-    /// As in releases before cluster version 6
-    Legacy,
-}
-
 /// How log lines look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {

@@ -44,15 +44,18 @@ impl ClusterView {
                 advice: "set --oidc-user-claim to oid, or add the optional claim xms_edov and set --oidc-require-verified-email",
             });
         }
-        let has_rules = |are_current| {
-            reports
-                .iter()
-                .any(|(_, report)| report.has_current_protocol_rules == Some(are_current))
-        };
-        if has_rules(true) && has_rules(false) {
+        let mut rules = reports.iter().filter_map(|(_, report)| {
+            Some((
+                report.has_current_protocol_rules?,
+                report.has_exact_protocol_rules,
+            ))
+        });
+        let first = rules.next();
+        if rules.any(|other| Some(other) != first) {
             notes.push(Note {
                 code: "protocol_rules_differ",
-                remark: "some members serve Consul's and Nacos's clients by the legacy rules, and others by the current ones".to_owned(),
+                remark: "the members serve Consul's and Nacos's clients by different rules"
+                    .to_owned(),
                 advice: "give every member the same --protocol-rules",
             });
         }

@@ -9,7 +9,7 @@ use quorate_server_api::FrontEnd;
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::version::ClusterVersion;
 use quorate_server_base::{address, probe};
-use quorate_server_config::{Config, Duty, ProtocolRules, Role};
+use quorate_server_config::{Config, Duty, Role};
 use quorate_server_data_dir::DataDir;
 use quorate_server_node::member::limits::Limits;
 use quorate_server_node::member::{EtcdBehaviour, MemberOptions};
@@ -70,9 +70,7 @@ pub(super) fn member_options(
         max_cluster_version: config.max_cluster_version,
         began_new_cluster: data_dir.identity().began_new_cluster(),
         began_cluster_with: data_dir.identity().began_cluster_with(),
-        has_current_protocol_rules: config
-            .protocol_rules
-            .map(|rules| rules == ProtocolRules::Current),
+        protocol_rules: config.protocol_rules,
     }
 }
 

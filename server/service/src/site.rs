@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_protocol_rules::Rules;
 use quorate_registry::Registry;
 use quorate_server_node::edge::Edge;
 use quorate_server_node::host::Network;
@@ -23,11 +24,17 @@ pub(crate) enum Site {
 }
 
 impl Service {
-    /// Whether Consul's and Nacos's APIs keep the meaning that they had before cluster version 6.
-    pub fn has_legacy_protocol_rules(&self) -> bool {
-        !match self.site() {
-            Site::Member(admin, _) => admin.member.has_current_protocol_rules(),
-            Site::Edge(edge, _) => edge.status.borrow().has_current_protocol_rules,
+    /// The member's `--protocol-rules`, or else the cluster's default.
+    pub fn protocol_rules(&self) -> Rules {
+        match self.site() {
+            Site::Member(admin, _) => admin.member.protocol_rules(),
+            Site::Edge(edge, _) => {
+                let status = edge.status.borrow();
+                Rules::from_wire(
+                    status.has_current_protocol_rules,
+                    status.has_exact_protocol_rules,
+                )
+            }
         }
     }
 

@@ -71,11 +71,14 @@ impl Service {
             return Err(refused(EtcdError::NotStandby));
         }
         let action = format!("attach a mirror of cluster {:x}", request.source_cluster_id);
-        let are_current = request.has_current_protocol_rules;
+        let rules = quorate_protocol_rules::Rules::from_wire(
+            request.has_current_protocol_rules,
+            request.has_exact_protocol_rules,
+        );
         let status = self
             .change_standby(caller, Change::Attach(request), action, None)
             .await?;
-        Box::pin(member.adopt_protocol_rules(identity.actor(), are_current)).await?;
+        Box::pin(member.adopt_protocol_rules(identity.actor(), rules)).await?;
         Ok(status)
     }
 
@@ -243,7 +246,8 @@ fn full_status(member: &Member) -> v1::StandbyStatusResponse {
         .flat_map(|one| one.client_urls);
     let signer = records::authority(&catalog).and_then(|ca| ca.signer_fields().ok());
     v1::StandbyStatusResponse {
-        has_current_protocol_rules: member.has_current_protocol_rules(),
+        has_current_protocol_rules: member.protocol_rules().to_wire().0,
+        has_exact_protocol_rules: member.protocol_rules().to_wire().1,
         standbys: installation::standbys(&catalog),
         announcement: can_take_over.then(|| v1::StandbyCluster {
             cluster_id: options.cluster_id,

@@ -97,15 +97,11 @@ impl<'a> Cluster<'a> {
     /// The cluster's `--protocol-rules`. It needs a quorum.
     pub(super) async fn rules(&self) -> Result<Rules, Trouble> {
         let status = self.call(|server| server.standby_status(v1::StandbyStatusRequest::default()));
-        Ok(
-            match status
-                .await?
-                .is_some_and(|one| one.has_current_protocol_rules)
-            {
-                true => Rules::Current,
-                false => Rules::Legacy,
-            },
-        )
+        let status = status.await?.unwrap_or_default();
+        Ok(Rules::from_wire(
+            status.has_current_protocol_rules,
+            status.has_exact_protocol_rules,
+        ))
     }
 
     async fn services(&self) -> Result<BTreeSet<String>, Trouble> {

@@ -128,6 +128,9 @@ impl Session<'_> {
             // etcd has no such status, and no names whose meaning could change.
             let source = self.source.standby_status().await?;
             let request = MirrorAttachRequest {
+                has_exact_protocol_rules: source
+                    .as_ref()
+                    .is_some_and(|status| status.has_exact_protocol_rules),
                 has_current_protocol_rules: source
                     .is_none_or(|status| status.has_current_protocol_rules),
                 mirror: mirror.id,

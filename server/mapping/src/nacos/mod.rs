@@ -8,12 +8,4 @@ pub mod settings;
 mod tests;
 pub mod update;
 
-/// The cluster's `--protocol-rules`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Rules {
-    /// Requests behave as in Nacos.
-    #[default]
-    Current,
-    /// Requests behave as in earlier releases of Quorate.
-    Legacy,
-}
+pub use quorate_protocol_rules::Rules;

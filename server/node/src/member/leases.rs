@@ -308,7 +308,7 @@ mod tests {
             extensions: quorate_server_base::extensions::Extensions::default(),
             began_new_cluster: true,
             began_cluster_with: quorate_server_base::version::SUPPORTED,
-            has_current_protocol_rules: None,
+            protocol_rules: None,
             cluster_id: 1,
             member_id: 2,
             name: String::new(),

@@ -112,7 +112,7 @@ pub struct MemberOptions {
     /// If so, the newest cluster version of that release, and otherwise 0.
     pub began_cluster_with: u32,
     /// From `--protocol-rules`.
-    pub has_current_protocol_rules: Option<bool>,
+    pub protocol_rules: Option<quorate_protocol_rules::Rules>,
     pub limits: limits::Limits,
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,

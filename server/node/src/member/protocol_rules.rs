@@ -1,12 +1,16 @@
-//! Whether Consul's and Nacos's APIs keep the meaning that they had before cluster version 6.
+//! A member's `--protocol-rules`, and the cluster's stored default.
 
 use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
+use quorate_protocol_rules::Rules;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_store::kinds::{CLUSTER_VERSION, CURRENT_PROTOCOL_RULES};
 
 use super::Member;
+
+/// The content of the marker for `exact`. Release 0.3.0 ignores the content.
+const EXACT: &[u8] = b"exact";
 
 pub(super) fn marker() -> Document {
     Document {
@@ -17,15 +21,16 @@ pub(super) fn marker() -> Document {
 
 impl Member {
     /// `--protocol-rules`, or else the cluster's default.
-    pub fn has_current_protocol_rules(&self) -> bool {
+    pub fn protocol_rules(&self) -> Rules {
         let options = self.options();
-        options.has_current_protocol_rules.unwrap_or_else(|| {
+        options.protocol_rules.unwrap_or_else(|| {
             let catalog = self.catalog();
             // A new cluster stores the marker with its first version.
             let is_starting = options.began_cluster_with.min(options.max_cluster_version)
                 >= PROTOCOL_EXTENSIONS
                 && catalog.get(CLUSTER_VERSION).is_none();
-            is_starting || catalog.get(CURRENT_PROTOCOL_RULES).is_some()
+            let stored = catalog.get(CURRENT_PROTOCOL_RULES);
+            Rules::from_wire(is_starting || stored.is_some(), stored == Some(EXACT))
         })
     }
 
@@ -33,18 +38,23 @@ impl Member {
     pub async fn adopt_protocol_rules(
         &self,
         by: Actor<'_>,
-        are_current: bool,
+        rules: Rules,
     ) -> Result<(), ServiceError> {
+        let (has_current, has_exact) = rules.to_wire();
+        let wanted = has_current.then_some(if has_exact { EXACT } else { &[] });
         loop {
             let catalog = self.catalog();
             let mut amendment = Amendment {
                 version: catalog.version(),
                 ..Amendment::default()
             };
-            match (catalog.get(CURRENT_PROTOCOL_RULES), are_current) {
-                (None, true) => amendment.put.push(marker()),
-                (Some(_), false) => amendment.delete.push(marker().name),
-                _ => return Ok(()),
+            match wanted {
+                _ if catalog.get(CURRENT_PROTOCOL_RULES) == wanted => return Ok(()),
+                Some(content) => amendment.put.push(Document {
+                    content: content.to_vec(),
+                    ..marker()
+                }),
+                None => amendment.delete.push(marker().name),
             }
             if self.amend_for(by, Vec::new(), amendment).await? {
                 return Ok(());

@@ -43,7 +43,7 @@ pub const INSTALLATION: &str = "installation";
 /// The records that a standby takes over at its promotion.
 pub const HANDOVER: &str = "standby/handover";
 
-/// Present if `--protocol-rules` is `current` by default. A standby gets it when a mirror attaches.
+/// Present if `--protocol-rules` is `current` by default, or `exact` if that is its content. A standby gets it when a mirror attaches.
 pub const CURRENT_PROTOCOL_RULES: &str = "current-protocol-rules";
 
 /// All kinds. No prefix starts with another.
