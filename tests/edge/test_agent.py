@@ -171,3 +171,38 @@ def test_checks_run_on_the_host_and_the_members_stand_in(hosts):
     member.expect("outer", {a.ip: "passing"})
     a.server.start()
     member.expect("inner0", {a.ip: "passing"})
+
+
+@pytest.mark.parametrize("rules", ["legacy", "current", "exact"])
+@pytest.mark.usefixtures("hosts")
+def test_containers_with_one_address_belong_to_their_hosts_and_a_pools_client_to_none(servers, rules):
+    member, bridge = Host(servers, 1), "172.17.0.1"
+    consul = "--listen-consul", "0.0.0.0:8500"
+    flags = f"--listen-client {member.ip}:2379 --listen-peer {member.ip}:2380 --protocol-rules {rules}"
+    member.server = member.start(QUORATE, "serve", *flags.split(), *consul, *FLAGS)
+    member.wait()
+    a, b, *pool = (Host(servers, number, member) for number in (7, 8, 9, 10))
+    for one in (a, b, *pool):
+        flags = f"--name host-{one.ip} --join {member.ip}:2379 --listen-client {one.ip}:2379"
+        one.server = one.start(QUORATE, "edge", *flags.split(), *consul, *["--take-clients"] * (one in pool))
+        one.wait()
+    for one in (a, b, b):
+        # A request to this address also comes from it.
+        one.links(f"addr replace {bridge}/32 dev lo")
+        one.register("web", bridge, Address=one.ip, Check={"TTL": "10m"})
+    assert b.put("check/pass/service:web", at=bridge) == 200
+    member.expect("web", {a.ip: "critical", b.ip: "passing"})
+    nodes = [one["Node"] for one in member.get("catalog/service/web")]
+    assert nodes == [one.ip if rules == "legacy" else f"host-{one.ip}" for one in (a, b)]
+    assert a.put("service/deregister/web", at=bridge) == 200
+    status, text = a.http(f"{bridge}:8500/v1/agent/service/deregister/web", "PUT")
+    assert (status, "--protocol-rules" in text, a.get("agent/services", bridge)) == (404, True, {})
+    member.expect("web", {b.ip: "passing"})
+
+    a.register("bare", bridge)
+    assert [one["Address"] for one in member.get("catalog/service/bare")] == [a.ip if rules == "exact" else bridge]
+
+    for one in pool:
+        a.register("pooled", one.ip, Address="shop.test", Check={"TTL": "10m"})
+    assert [a.put("check/pass/service:pooled", at=one.ip) for one in pool] == [200, 200]
+    assert len(member.get("catalog/service/pooled")) == 1

@@ -1,21 +1,29 @@
-"""The differences between the legacy and the current rules of Consul's API, and the input that both accept."""
+"""The differences among the protocol rules of Consul's API, and the input that all accept."""
 
 from urllib.parse import quote
 
 import pytest
-from consul_support import Host, agents
+from consul_support import Agent, Host
+from migration_support import cluster
+from nacos_grpc import Connection
 
 PASSING = {"TTL": "10m", "Status": "passing"}
 
 
-@pytest.fixture(scope="module", params=[True, False], ids=["legacy", "current"])
-def legacy(request):
+@pytest.fixture(scope="module", params=["legacy", "current", "exact"])
+def rules(request):
     return request.param
 
 
+@pytest.fixture
+def legacy(rules):
+    return rules == "legacy"
+
+
 @pytest.fixture(scope="module")
-def agent(module_servers, legacy):
-    return agents(module_servers, 1, "--protocol-rules", "legacy" if legacy else "current")[0]
+def agent(module_servers, rules):
+    address = module_servers.address()
+    return Agent(address, cluster(module_servers, 1, "--listen-consul", address, "--protocol-rules", rules)[0])
 
 
 def test_a_hosts_clean_up_spares_other_hosts(agent, legacy):
@@ -26,7 +34,7 @@ def test_a_hosts_clean_up_spares_other_hosts(agent, legacy):
     assert ("theirs" in a.get("agent/services")) == ("service:theirs" in a.get("agent/checks")) == legacy
     assert a.http("agent/health/service/id/theirs")[0] == 200
     for path in ("check/deregister/service:theirs", "service/deregister/theirs"):
-        a.put(path, expect=200 if legacy else 404)
+        assert ("--protocol-rules legacy" in a.put(path, expect=200 if legacy else 404)) != legacy
     assert ("theirs" in a.statuses("web")) != legacy
     a.write("catalog/deregister", {"Node": b.ip, "ServiceID": "theirs"})
     assert a.statuses("web") == {"mine": "passing"}
@@ -40,17 +48,33 @@ def test_letter_case(agent, legacy):
     agent.until("SDK", {} if legacy else {"127.0.0.1:1": "passing"})
 
 
-def test_the_server_is_a_node(agent, legacy):
+def test_the_server_is_a_node(agent, legacy, rules):
     agent.register({"Name": "local"})
     assert agent.get("catalog/service/local")[0]["Node"] == ("127.0.0.1" if legacy else agent.server.name)
     assert agent.get("agent/service/local")["Address"] == ("127.0.0.1" if legacy else "")
     assert ("consul" in agent.get("catalog/services")) != legacy
-    assert agent.http("status/leader?dc=nowhere")[0] == (200 if legacy else 400)
+    assert agent.http("status/leader?dc=nowhere")[0] == (400 if rules == "exact" else 200)
+    [listed], [entry] = agent.get("catalog/service/local"), agent.get("health/service/local")
+    assert listed["ServiceAddress"] == entry["Service"]["Address"] == ("" if rules == "exact" else "127.0.0.1")
+    assert entry["Node"]["Address"] == "127.0.0.1"
 
 
-def test_doctor_counts_what_is_left_out(agent, legacy):
+def test_the_processes_at_an_address_are_one_entry(agent, rules, servers):
+    for weight in 2, 4:
+        Connection(servers, agent.server).register("shared", 1, clusterName="eu", weight=weight)
+    workers = ["127.0.0.1:2#7", "127.0.0.1:2#8"]
+    for name in (*workers, "named"):
+        body = '{"address": "127.0.0.1:2", "ttl": "10m"}'
+        assert agent.server.http(f"/v1/services/shared/instances/{quote(name)}", body, method="PUT")[0] == 200
+    expected = ["127.0.0.1:1#eu", "named", *(["127.0.0.1:2"] if rules == "exact" else workers)]
+    agent.until("shared", dict.fromkeys(expected, "passing"))
+    weights = [one["ServiceWeights"]["Passing"] for one in agent.get("catalog/service/shared")]
+    assert weights == [3] + [1] * (len(expected) - 1)
+
+
+def test_doctor_counts_what_is_left_out(agent, rules):
     agent.register({"Name": "plain", "Connect": {"Native": False, "SidecarService": None}, "Proxy": {}, "Kind": ""})
-    agent.register({"Name": "meshed", "Connect": {"SidecarService": {}}}, expect=200 if legacy else 400)
+    agent.register({"Name": "meshed", "Connect": {"SidecarService": {}}}, expect=400 if rules == "exact" else 200)
     agent.put("check/register", {"Name": "script", "Args": ["true"], "Interval": "1s"}, expect=400)
     for path in ("acl/info/s3cret", "acl/info/other?token=s3cret", "query/s3cret/execute"):
         assert agent.http(path)[0] == 501
