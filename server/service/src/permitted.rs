@@ -301,7 +301,7 @@ impl Permitted {
             at_ms: now_ms(),
             user: user.to_owned(),
         };
-        let amendment = catalog::audited(catalog, amendment, action.clone(), &signature)?;
+        let amendment = catalog::recorded(catalog, amendment, action.clone(), &signature)?;
         let signature = Some(signature);
         Ok(Some((
             amendment,

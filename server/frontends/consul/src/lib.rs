@@ -134,7 +134,7 @@ impl FrontEnd for Consul {
             });
             consul
         };
-        let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
+        let routes = api::routes(consul, datacenter, host);
         let routes = api::kv::with_service(routes, host.service.clone()).into_axum_router();
         let routes = routes.layer(map_request(move |request: Request| {
             first_use.notify_one();

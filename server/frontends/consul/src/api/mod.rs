@@ -4,6 +4,7 @@
 //! - `reads`, `nodes`, `agent`, `cluster`: the queries; `select`: their filters; `blocking`: their index and wait; `json`: their documents;
 //! - `writes`: registration, maintenance mode and heartbeats; `body`, `registration`, `check`: their bodies;
 //! - `catalog`: the writes without an agent; `left_out`: the routes and features that are rejected;
+//! - `dns`: the datacenters and nodes, for the DNS front end;
 //! - `agent_health`: an instance's health as a status code.
 
 mod agent;
@@ -13,6 +14,7 @@ mod body;
 mod catalog;
 mod check;
 mod cluster;
+mod dns;
 mod error;
 mod json;
 pub(crate) mod kv;
@@ -30,7 +32,8 @@ use axum::Router;
 
 use axum::routing::{get, put};
 use http::StatusCode;
-use quorate_server_api::http::{BrowserPolicy, for_browsers};
+use quorate_server_api::Host;
+use quorate_server_api::http::for_browsers;
 use tonic::service::Routes;
 
 use crate::service::ConsulService;
@@ -46,12 +49,14 @@ struct Api {
     node_name: Arc<str>,
 }
 
-pub(crate) fn routes(
-    consul: ConsulService,
-    datacenter: &str,
-    node_name: &str,
-    browsers: &Arc<BrowserPolicy>,
-) -> Routes {
+/// Also sets the host's `consul_names`.
+pub(crate) fn routes(consul: ConsulService, datacenter: &str, host: &Host<'_>) -> Routes {
+    let api = Api {
+        consul,
+        datacenter: datacenter.into(),
+        node_name: host.config.name.as_str().into(),
+    };
+    host.consul_names.get_or_init(|| Box::new(api.clone()));
     let router = Router::new()
         .route("/v1/health/service/{*service}", get(reads::health))
         .route("/v1/health/checks/{*service}", get(reads::service_checks))
@@ -103,10 +108,6 @@ pub(crate) fn routes(
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(left_out::fallback)
-        .with_state(Api {
-            consul,
-            datacenter: datacenter.into(),
-            node_name: node_name.into(),
-        });
-    for_browsers(router, browsers).into()
+        .with_state(api);
+    for_browsers(router, &host.browsers).into()
 }

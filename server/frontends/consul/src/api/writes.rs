@@ -41,8 +41,9 @@ pub(super) async fn deregister(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    let (sender, id) = (query.sender(&api)?, query.name(&id));
-    Ok(api.consul.deregister(&sender, &id).await?)
+    let (sender, name) = (query.sender(&api)?, query.name(&id));
+    let done = api.consul.deregister(&sender, &name).await;
+    done.map_err(|error| Rejection::of_service(error, &id))
 }
 
 pub(super) async fn maintenance(
@@ -51,8 +52,9 @@ pub(super) async fn maintenance(
     Path(id): Path<String>,
 ) -> Reply {
     let reason = maintenance_reason(&query)?;
-    let (sender, id) = (query.sender(&api)?, query.name(&id));
-    Ok(api.consul.set_maintenance(&sender, &id, reason).await?)
+    let (sender, name) = (query.sender(&api)?, query.name(&id));
+    let done = api.consul.set_maintenance(&sender, &name, reason).await;
+    done.map_err(|error| Rejection::of_service(error, &id))
 }
 
 pub(super) async fn node_maintenance(State(api): State<Api>, query: Query) -> Reply {
@@ -94,8 +96,9 @@ pub(super) async fn remove_check(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    let (sender, id) = (query.sender(&api)?, query.name(&id));
-    Ok(api.consul.remove_check(&sender, &id).await?)
+    let (sender, name) = (query.sender(&api)?, query.name(&id));
+    let done = api.consul.remove_check(&sender, &name).await;
+    done.map_err(|error| Rejection::of_check(error, &id))
 }
 
 pub(super) async fn heartbeat(
@@ -115,6 +118,7 @@ pub(super) async fn heartbeat(
         }
         _ => return Err(left_out::route(&api, "PUT /v1/agent/check")),
     };
-    let (sender, id) = (query.sender(&api)?, query.name(&id));
-    Ok(Box::pin(api.consul.heartbeat(&sender, &id, state)).await?)
+    let (sender, name) = (query.sender(&api)?, query.name(&id));
+    let done = Box::pin(api.consul.heartbeat(&sender, &name, state)).await;
+    done.map_err(|error| Rejection::of_check(error, &id))
 }

@@ -8,6 +8,7 @@ use quorate_proto::v1;
 use quorate_server_catalog::{Catalog, catalog};
 use quorate_server_service::Permitted;
 use quorate_types::ServiceKey;
+use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
 
 use super::Registration;
 use super::nodes::Nodes;
@@ -38,11 +39,12 @@ impl Name {
 }
 
 /// A service's registrations, by ID.
-pub(super) type Registrations = Arc<BTreeMap<String, Arc<Registration>>>;
+pub(super) type Registrations = Arc<RedBlackTreeMapSync<String, Arc<Registration>>>;
 
 /// The registrations that use each service ID or check ID, by their instances' IDs.
+/// Copies share their structure, because views keep earlier versions.
 #[derive(Clone, Default)]
-pub(super) struct Users(HashMap<Name, BTreeMap<String, Arc<Registration>>>);
+pub(super) struct Users(HashTrieMapSync<Name, BTreeMap<String, Arc<Registration>>>);
 
 impl Users {
     pub(super) fn of(&self, name: &Name) -> impl Iterator<Item = &Arc<Registration>> + use<'_> {
@@ -58,15 +60,18 @@ impl Users {
     }
 
     pub(super) fn add(&mut self, name: Name, one: &Arc<Registration>) {
-        let users = self.0.entry(name).or_default();
-        users.insert(one.instance.id.clone(), Arc::clone(one));
+        let (id, one) = (one.instance.id.clone(), Arc::clone(one));
+        match self.0.get_mut(&name) {
+            Some(users) => drop(users.insert(id, one)),
+            None => self.0.insert_mut(name, BTreeMap::from([(id, one)])),
+        }
     }
 
     pub(super) fn remove(&mut self, name: &Name, one: &Registration) {
         if let Some(users) = self.0.get_mut(name) {
             users.remove(&one.instance.id);
             if users.is_empty() {
-                self.0.remove(name);
+                self.0.remove_mut(name);
             }
         }
     }
@@ -220,7 +225,7 @@ impl Directory {
     fn insert(&mut self, new: Arc<Registration>) {
         self.remove(&new.name());
         let of_service = self.by_service.entry(new.service.clone()).or_default();
-        Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
+        Arc::make_mut(of_service).insert_mut(new.instance.id.clone(), Arc::clone(&new));
         let spellings = self.spellings.entry(Name::of_service(&new.service));
         spellings.or_default().insert(new.service.clone());
         self.by_node.add(new.node_name(), &new);
@@ -251,7 +256,7 @@ impl Directory {
             self.by_check.remove(&check, &old);
         }
         if let Some(of_service) = self.by_service.get_mut(&old.service) {
-            Arc::make_mut(of_service).remove(&name.id);
+            Arc::make_mut(of_service).remove_mut(&name.id);
             if of_service.is_empty() {
                 self.by_service.remove(&old.service);
                 let folded = Name::of_service(&old.service);

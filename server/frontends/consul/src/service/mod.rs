@@ -12,6 +12,7 @@
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries;
 //! - `nodes`: their index; `node_health`: a host's checks, and their effect on instances; `servers`: the members as nodes;
 //! - `catalog`: the catalog's transactions; `draft`: plans one; `session_checks`: sessions that end with a check;
+//! - `node_address`: a node's address, for DNS;
 //! - `spellings`: a service's name in other letter cases;
 //! - `edge`: the part that an edge node runs.
 
@@ -25,6 +26,7 @@ mod edge;
 mod edit;
 mod journal;
 mod monitor;
+mod node_address;
 mod node_health;
 mod nodes;
 mod overview;

@@ -20,17 +20,25 @@ pub(super) struct Nodes {
     /// The external nodes, by name.
     pub(super) by_name: Users,
     pub(super) by_host: Users,
+    /// The nodes that have an ID.
+    pub(super) by_id: Users,
 }
 
 impl Nodes {
     pub(super) fn add(&mut self, one: &Arc<Registration>) {
         let (users, names) = self.places(one);
         names.into_iter().for_each(|name| users.add(name, one));
+        if let Some(id) = node_id(one) {
+            self.by_id.add(id, one);
+        }
     }
 
     pub(super) fn remove(&mut self, one: &Registration) {
         let (users, names) = self.places(one);
         names.iter().for_each(|name| users.remove(name, one));
+        if let Some(id) = node_id(one) {
+            self.by_id.remove(&id, one);
+        }
     }
 
     fn places(&mut self, one: &Registration) -> (&mut Users, Vec<Name>) {
@@ -93,6 +101,11 @@ fn hosts(namespace: &str, record: &Record, address: &str) -> Vec<Name> {
         .flatten()
         .map(|host| Name::new(namespace, host))
         .collect()
+}
+
+fn node_id(one: &Registration) -> Option<Name> {
+    let id = &one.record.node.as_ref()?.id;
+    (!id.is_empty()).then(|| Name::new(one.service.namespace(), id))
 }
 
 impl Registration {

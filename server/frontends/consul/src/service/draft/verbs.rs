@@ -13,7 +13,7 @@ use crate::node::{External, Indexes, Node, ReportedCheck};
 use crate::record::CheckStatus;
 use crate::service::edit::Version;
 use crate::service::node_health::Failures;
-use crate::service::{Object, Operation, Registration, Verb};
+use crate::service::{Name, Object, Operation, Registration, Verb};
 
 impl Draft<'_> {
     pub(super) fn apply(&mut self, operation: &Operation) -> Result<Version, Error> {
@@ -141,8 +141,8 @@ impl Draft<'_> {
         let kept = self
             .directory
             .nodes
-            .by_name
-            .all()
+            .by_id
+            .of(&Name::new(self.namespace, id))
             .filter(|one| !self.changed.contains_key(&one.instance.id));
         let changed = self.changed.values().filter_map(|one| one.new.as_ref());
         let mut all = kept.chain(changed).chain(self.servers);
