@@ -59,6 +59,13 @@ def test_the_server_is_a_node(agent, legacy, rules):
     assert entry["Node"]["Address"] == "127.0.0.1"
 
 
+def test_the_oldest_registration_has_the_lowest_create_index(agent, rules):
+    for port, name in enumerate(["old", "new", "old"]):
+        agent.register({"Name": "broker", "ID": name, "Port": port, "Check": PASSING})
+    first = min(agent.get("catalog/service/broker"), key=lambda one: one["CreateIndex"])
+    assert first["ServiceID"] == ("old" if rules == "exact" else "new")
+
+
 def test_the_processes_at_an_address_are_one_entry(agent, rules, servers):
     for weight in 2, 4:
         Connection(servers, agent.server).register("shared", 1, clusterName="eu", weight=weight)

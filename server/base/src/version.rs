@@ -72,6 +72,8 @@ pub const PROTOCOL_EXTENSIONS: u32 = 6;
 pub const AUTO_DEFRAG: u32 = 6;
 /// The first version in which the documents of one push are released together, and edits outside a push are marked.
 pub const RELEASE_GROUPS: u32 = 7;
+/// The first version in which Consul's registrations and sessions can depend on their host's edge node.
+pub const CONSUL_HOSTS: u32 = 7;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 7;
 

@@ -33,6 +33,9 @@ pub trait ConnectedAgents {
     /// `None` if the edge node is not connected, and `Some(None)` if it is no agent.
     fn agent(&self, edge: u64) -> Option<Option<HostAgent>>;
 
+    /// Whether an edge node takes the clients of other hosts. True if it is not connected.
+    fn is_pooled(&self, edge: u64) -> bool;
+
     /// `None` unless the probe's agent is connected, and there is room for the probe.
     fn probe(&self, probe: AgentProbe) -> Option<BoxFuture<'static, AgentProbeResult>>;
 }

@@ -71,7 +71,10 @@ pub async fn list_edges(member: &Member, own: &dyn EdgeRelay) -> EdgeList {
     let responses = join_all(calls.collect::<Vec<_>>()).await;
     for (other, response) in others.into_iter().zip(responses) {
         match response {
-            Ok(Ok(PeerAnswer::Edges(list))) => all.edges.extend(list.edges),
+            Ok(Ok(PeerAnswer::Edges(list))) => {
+                all.edges.extend(list.edges);
+                all.agents.extend(list.agents);
+            }
             _ => all.unreachable.push(other.member.name),
         }
     }

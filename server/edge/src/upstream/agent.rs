@@ -18,6 +18,11 @@ impl ConnectedAgents for Inner {
         Some(self.connections.lock().get(&edge)?.agent.clone())
     }
 
+    fn is_pooled(&self, edge: u64) -> bool {
+        let all = self.connections.lock();
+        all.get(&edge).is_none_or(|one| one.node.takes_referrals)
+    }
+
     fn probe(&self, probe: AgentProbe) -> Option<BoxFuture<'static, AgentProbeResult>> {
         let wanted = probe.agent.as_ref()?;
         let may_run = |edge: &&Arc<Connection>| {

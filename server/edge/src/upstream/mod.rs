@@ -137,6 +137,8 @@ impl Edges for Upstream {
         let (caller, _) = caller::split(request);
         let Inner { member, auth, .. } = &*self.0;
         auth.require_user(&caller.credentials).map_err(denied)?;
-        Ok(Response::new(list_edges(member, self).await))
+        let mut list = list_edges(member, self).await;
+        list.agents.clear();
+        Ok(Response::new(list))
     }
 }

@@ -221,12 +221,13 @@ impl EdgeRelay for Upstream {
 
     fn list(&self) -> EdgeList {
         let name = &self.0.member.options().name;
+        let all = self.connections();
         EdgeList {
-            edges: self
-                .connections()
+            agents: all
                 .iter()
-                .map(|one| one.describe(name))
+                .filter_map(|one| Some((one.node.id, one.agent.clone()?)))
                 .collect(),
+            edges: all.iter().map(|one| one.describe(name)).collect(),
             unreachable: Vec::new(),
         }
     }

@@ -128,8 +128,12 @@ impl FrontEnd for Consul {
                 first_use.notify_one();
             }
             let first_use = Arc::clone(&first_use);
+            let idle = consul.clone();
             host.tasks.spawn(async move {
-                first_use.notified().await;
+                tokio::select! {
+                    () = first_use.notified() => {}
+                    () = idle.until_agents_matter() => {}
+                }
                 Box::pin(task).await;
             });
             consul

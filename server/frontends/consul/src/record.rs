@@ -69,6 +69,13 @@ pub(crate) struct Record {
     /// Whether another user's service had its ID on its host, so that only the service tells the two apart.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) shares_id: bool,
+
+    /// Whether its agent is gone, so that `serfHealth` is critical. Needs cluster version 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_agent_lost: bool,
+    /// The catalog version of its first registration, if the rules keep that. Needs cluster version 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) create_index: Option<u64>,
 }
 
 /// A [`HostAgent`] on disk.
@@ -111,6 +118,13 @@ impl From<&Agent> for HostAgent {
 }
 
 impl Agent {
+    /// Whether an IP address or a name stands for this agent's host.
+    pub(crate) fn is_at(&self, host: &str) -> bool {
+        [&self.address, &self.source, &self.name]
+            .iter()
+            .any(|own| own.eq_ignore_ascii_case(host))
+    }
+
     /// Whether a registration is of this agent's host. `address` is the instance's.
     pub(crate) fn has(&self, record: &Record, address: &str) -> bool {
         match &record.agent {
@@ -259,6 +273,7 @@ impl Record {
         let reported = self.reported_checks().map(|(_, check)| check.status);
         reported
             .chain(self.node_failures.values().copied())
+            .chain(self.is_agent_lost.then_some(CheckStatus::Critical))
             .fold(own, Ord::max)
     }
 

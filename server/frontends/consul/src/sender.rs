@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
+use quorate_server_base::address::is_local;
 use quorate_server_service::Caller;
 
-use crate::record::{Agent, Record};
+use crate::record::{Agent, Record, host_of};
 
 /// A caller, and the host that it stands for.
 #[derive(Clone)]
@@ -14,11 +15,45 @@ pub(crate) struct Sender<'a> {
     pub(crate) host: Option<String>,
     /// The edge node that has forwarded the request.
     pub(crate) agent: Option<Agent>,
-    pub(crate) has_legacy_rules: bool,
+    /// Whether the client counts as on its edge node's host, whatever its own address.
+    pub(crate) is_adopted: bool,
+    /// Whether a member's agent routes list the registrations of all hosts.
+    pub(crate) sees_all_hosts: bool,
 }
 
 impl Sender<'_> {
-    /// The edge node, if the client is on its host.
+    /// The edge node whose Consul node the client belongs to.
+    pub(crate) fn node_agent(&self) -> Option<&Agent> {
+        let adopting = self.agent.as_ref().filter(|_| self.is_adopted);
+        adopting.or_else(|| self.local_agent())
+    }
+
+    /// The agent of a new instance. A container with a published port shows its host by the address that it registers.
+    pub(crate) fn agent_for(&self, address: &str) -> Option<&Agent> {
+        let is_named = |agent: &&Agent| {
+            self.host.is_some() && !is_local(address) && agent.is_at(host_of(address))
+        };
+        self.node_agent()
+            .or_else(|| self.agent.as_ref().filter(is_named))
+    }
+
+    /// The address of the client's node, which an instance without an address gets.
+    pub(crate) fn node_address(&self) -> Option<IpAddr> {
+        match (self.node_agent(), self.local_agent()) {
+            (Some(agent), None) => agent.address.parse().ok(),
+            _ => self.source(),
+        }
+    }
+
+    /// Whether a container behind another edge node has made a registration. Containers' addresses repeat on each host.
+    fn is_behind_other_agent(&self, record: &Record, address: &str) -> bool {
+        let (Some(own), Some(other), Some(host)) = (&self.agent, &record.agent, &self.host) else {
+            return false;
+        };
+        !own.has(record, address) && !other.is_at(host)
+    }
+
+    /// The edge node, if the client is on its loopback or its address.
     pub(crate) fn local_agent(&self) -> Option<&Agent> {
         let source = self.caller.source?;
         let agent = self.agent.as_ref();
@@ -37,10 +72,10 @@ impl Sender<'_> {
     pub(crate) fn owns(&self, record: &Record, address: &str) -> bool {
         let is_from_host =
             || (self.host.as_ref()).is_some_and(|host| record.is_from(address, host));
-        match self.local_agent() {
+        match self.node_agent() {
             _ if record.external.is_some() => false,
             Some(agent) => agent.has(record, address) || (record.agent.is_none() && is_from_host()),
-            None => is_from_host(),
+            None => is_from_host() && !self.is_behind_other_agent(record, address),
         }
     }
 
@@ -49,7 +84,7 @@ impl Sender<'_> {
         let is_listed = match &self.agent {
             _ if record.external.is_some() => false,
             Some(agent) => agent.has(record, address),
-            None => self.has_legacy_rules && !record.is_node,
+            None => self.sees_all_hosts && !record.is_node,
         };
         is_listed || self.owns(record, address)
     }
@@ -57,7 +92,7 @@ impl Sender<'_> {
     /// The client of a load balancer, or of a pool of edge nodes, may have another source with each request.
     pub(crate) fn may_change(&self, record: &Record, address: &str) -> bool {
         let may_be_own =
-            self.agent.is_none() || (self.local_agent().is_none() && record.agent.is_none());
+            self.agent.is_none() || (self.node_agent().is_none() && record.agent.is_none());
         self.sees(record, address) || (may_be_own && !record.is_node)
     }
 }

@@ -1,6 +1,7 @@
 //! Consul's keys and transactions (`keys`), its sessions (`sessions`), the writes of its catalog (`catalog`), and the
-//! members as its servers (`servers`).
+//! members as its servers (`servers`). `agents` has the edge nodes.
 
+mod agents;
 mod catalog;
 mod keys;
 mod servers;
@@ -15,6 +16,7 @@ use quorate_store::EtcdError;
 pub use quorate_store::consul::{Scope, holder, is_read_only};
 use tokio::time::{Instant, sleep_until};
 
+pub use self::agents::Agents;
 pub(crate) use self::catalog::Combined;
 pub use self::servers::Server;
 use crate::{Caller, Service};

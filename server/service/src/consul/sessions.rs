@@ -113,7 +113,7 @@ impl Trusted {
         let catalog = self.catalog();
         away(move || {
             Ok(sessions(&catalog)
-                .filter(|one| !one.checks.is_empty())
+                .filter(|one| !one.checks.is_empty() || one.agent.is_some())
                 .collect())
         })
         .await

@@ -34,7 +34,7 @@ pub(super) fn nameable<'a>(
     registered(
         query.instances(views),
         &Sender {
-            has_legacy_rules: true,
+            sees_all_hosts: true,
             ..sender.clone()
         },
     )
@@ -71,7 +71,9 @@ pub(super) async fn service(
             )
         };
         let mut service = found.ok_or_else(unknown)?.agent_service();
-        service.indexes.take_if(|_| !sender.has_legacy_rules);
+        service
+            .indexes
+            .take_if(|_| api.consul.rules().returns_services_as_registered());
         let mut document = json!(service);
         let hash = content_hash(&document);
         document["ContentHash"] = hash.as_str().into();
@@ -84,12 +86,13 @@ pub(super) async fn service(
 pub(super) async fn checks(State(api): State<Api>, Listing(query): Listing) -> Reply {
     let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
+        let is_as_registered = api.consul.rules().returns_services_as_registered();
         let all = registered(query.entries(views), &sender).into_iter();
         let all = all.flat_map(|one| {
-            if sender.has_legacy_rules {
-                one.checks()
-            } else {
+            if is_as_registered {
                 one.registered_checks()
+            } else {
+                one.checks()
             }
         });
         let found = query.filtered_by(all, Check::clone)?;

@@ -25,7 +25,7 @@ const MAX_WAIT: Duration = Duration::from_secs(600);
 const MAX_COUNT: u64 = i32::MAX as u64;
 
 pub(super) type Reply = Result<Response, Rejection>;
-type Render<'a, T> = dyn Fn(&[Arc<ServiceView>]) -> Result<T, Error> + Sync + 'a;
+pub(super) type Render<'a, T> = dyn Fn(&[Arc<ServiceView>]) -> Result<T, Error> + Sync + 'a;
 
 pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>, Error> {
     serde_json::to_vec(document).map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))

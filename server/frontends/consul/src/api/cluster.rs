@@ -10,7 +10,7 @@ use quorate_server_base::address;
 use serde_json::{Value, json};
 
 use super::Api;
-use super::error::Rejection;
+use super::error::{Rejection, invalid};
 use super::request::{Query, named_origin};
 use crate::node::{Node, VERSION};
 
@@ -72,19 +72,21 @@ pub(super) async fn version(_: Query) -> Json<Value> {
     Json(json!({"HumanVersion": VERSION, "SHA": "", "FIPS": ""}))
 }
 
-/// The members, and the edge node that has forwarded the request.
+/// Lists the members and the edge nodes.
 pub(super) async fn members(
     State(api): State<Api>,
     query: Query,
 ) -> Result<Json<Vec<Value>>, Rejection> {
     let is_wan = query.flag("wan")?.unwrap_or_default();
+    let sender = query.sender(&api)?;
+    let edges = api.consul.edge_nodes(&sender).await;
     let servers = api.consul.servers().into_iter().map(|(one, mut node)| {
         if is_wan {
             node.name = format!("{}.{}", node.name, api.datacenter);
         }
         member(&api, &node, Some(port_of(&one.address)), one.is_alive)
     });
-    let edge = query.sender(&api)?.agent.filter(|_| !is_wan);
+    let edge = edges.into_iter().filter(|_| !is_wan);
     let edge = edge.map(|edge| member(&api, &Node::new(&edge.name, &edge.address), None, true));
     Ok(Json(query.filtered_by(servers.chain(edge), Value::clone)?))
 }
@@ -120,11 +122,16 @@ pub(super) async fn leader(
     headers: HeaderMap,
 ) -> Result<Json<String>, Rejection> {
     let query = query
-        .filter(|_| !api.consul.has_legacy_rules())
+        .filter(|_| api.consul.rules().checks_leaders_datacenter())
         .unwrap_or_default();
     let named = url::form_urlencoded::parse(query.as_bytes())
         .find(|(key, value)| key == "dc" && !value.is_empty());
-    named_origin(&api, named.as_ref().map(|(_, name)| &**name), true)?;
+    named_origin(&api, named.as_ref().map(|(_, name)| &**name), true).map_err(|error| {
+        invalid(format!(
+            "{}; with --protocol-rules current, this route ignores dc",
+            error.message()
+        ))
+    })?;
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     let leader = api.consul.has_leader().then(|| host.unwrap_or("localhost"));
     Ok(Json(leader.unwrap_or_default().to_owned()))

@@ -70,7 +70,7 @@ fn feature(api: &Api, feature: &str, field: &str) -> Error {
     ))
 }
 
-/// An empty `SidecarService` is no default: it requests a proxy. Legacy rules register the service without one.
+/// An empty `SidecarService` requests a proxy. Rules that accept it register the service without one.
 pub(super) fn check_sidecar(api: &Api, document: &Value) -> Result<(), Error> {
     let mut service = document;
     while let Some(inner) = field(service, "service") {
@@ -83,11 +83,13 @@ pub(super) fn check_sidecar(api: &Api, document: &Value) -> Result<(), Error> {
         return Ok(());
     }
     let error = feature(api, CONNECT, "connect");
-    if api.consul.has_legacy_rules() {
-        Ok(())
-    } else {
-        Err(error)
+    if !api.consul.rules().rejects_empty_sidecar() {
+        return Ok(());
     }
+    Err(invalid(format!(
+        "{}; with --protocol-rules current, an empty SidecarService is ignored",
+        error.message()
+    )))
 }
 
 fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {

@@ -1,13 +1,14 @@
 //! The queries of nodes and their checks. A user sees the nodes of the services that it may discover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
+use quorate_types::origin::LOCAL;
 use serde_json::{Value, json};
 
 use super::Api;
-use super::blocking::{Reply, encode, respond};
+use super::blocking::{Render, Reply, encode, respond};
 use super::error::invalid;
 use super::json::{Check, Listed};
 use super::request::{Listing, Query};
@@ -17,7 +18,7 @@ use crate::service::ServiceView;
 
 /// The servers come last in a list, and know most of their nodes.
 pub(super) async fn list(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    respond(&api, &query, query.all_services(), &|views| {
+    respond_with_edges(&api, &query, &|views| {
         let named = query.entries(views).map(|one| {
             (
                 (one.entry.node_name().to_lowercase(), one.entry.region()),
@@ -64,7 +65,7 @@ async fn services(
     node: &str,
     render: fn(&[Listed<'_>]) -> Value,
 ) -> Reply {
-    respond(api, query, query.all_services(), &|views| {
+    respond_with_edges(api, query, &|views| {
         let all = on_node(query, views, node);
         let instances = all.iter().copied().filter(|one| !one.is_node());
         let services = render(&query.filtered_by(instances, |one| one.node_service())?);
@@ -81,7 +82,7 @@ pub(super) async fn checks(
     Listing(query): Listing,
     Path(node): Path<String>,
 ) -> Reply {
-    respond(&api, &query, query.all_services(), &|views| {
+    respond_with_edges(&api, &query, &|views| {
         query.encode_filtered(all_checks(on_node(&query, views, &node)))
     })
     .await
@@ -96,12 +97,29 @@ pub(super) async fn checks_in_state(
     if wanted.is_none() && state != "any" {
         return Err(invalid("the state must be any, passing, warning or critical").into());
     }
-    let lists_agents = !api.consul.has_legacy_rules();
+    let lists_agents = api.consul.rules().lists_agent_checks();
+    // Traefik watches this route, so it does not wait for the other members' edge nodes.
     respond(&api, &query, query.all_services(), &|views| {
         let all = all_checks(query.entries(views))
             .filter(|check| lists_agents || check.check_id != AGENT_CHECK);
         query
             .encode_filtered(all.filter(|check| wanted.is_none_or(|wanted| check.status == wanted)))
+    })
+    .await
+}
+
+/// Responds from all services, after the edge nodes that are connected when the query begins, if the rules list them.
+async fn respond_with_edges(api: &Api, query: &Query, render: &Render<'_, Vec<u8>>) -> Reply {
+    let is_local = query.origin.as_deref().is_none_or(|origin| origin == LOCAL);
+    let mut edges = None;
+    if api.consul.rules().lists_edge_nodes() && is_local && !query.is_anonymous {
+        let sender = query.sender(api)?;
+        edges = Box::pin(api.consul.edge_view(&sender, &query.namespace))
+            .await?
+            .map(Arc::new);
+    }
+    respond(api, query, query.all_services(), &|views| {
+        render(&Vec::from_iter(edges.iter().chain(views).cloned()))
     })
     .await
 }
@@ -125,9 +143,16 @@ fn all_checks<'a>(
 ) -> impl Iterator<Item = Check<'a>> {
     let (mut of_nodes, mut with_outputs, mut of_instances) =
         (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut lost: BTreeSet<&str> = BTreeSet::new();
     let keyed = |check: Check<'a>| ((check.node, check.check_id.clone()), check);
     for one in entries {
-        of_nodes.extend(one.node_checks().into_iter().map(keyed));
+        let mut checks = one.node_checks();
+        // Only the agent's own registrations record its loss.
+        checks.retain(|check| check.check_id != AGENT_CHECK || !lost.contains(check.node));
+        if one.is_agent_lost() {
+            lost.insert(one.entry.node_name());
+        }
+        of_nodes.extend(checks.into_iter().map(keyed));
         let own = if one.is_node() {
             &mut with_outputs
         } else {

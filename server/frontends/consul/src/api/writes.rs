@@ -27,7 +27,7 @@ struct CheckUpdate {
 pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -> Reply {
     let definition: ServiceDefinition = read(&api, body).await?;
     let sender = query.sender(&api)?;
-    let host = match sender.source() {
+    let host = match sender.node_address() {
         Some(source) => Some(api.consul.host_at(source).await),
         None => None,
     };

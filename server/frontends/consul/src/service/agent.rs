@@ -35,11 +35,11 @@ impl ConsulService {
         user.require(&new.service, Register)?;
         let first = first_states(&checks);
         let mut checks = Vec::from_iter(checks.into_iter().map(|(check, _)| check));
-        new.record.agent = sender.local_agent().cloned();
+        new.record.agent = sender.agent_for(&new.instance.address).cloned();
         let right = probe_target::admit(&user, &new, &mut checks, sender).await?;
         new.set_checks(checks)?;
         new.record.host.clone_from(&sender.host);
-        if let Some(agent) = &new.record.agent {
+        if let Some(agent) = sender.local_agent() {
             new.record.host = Some(agent.source.clone());
         }
         new.clone().settled()?;
@@ -99,13 +99,14 @@ impl ConsulService {
     /// Records a new registration's node, and how it stands to the others there.
     async fn place(&self, user: &Permitted, sender: &Sender<'_>, new: &mut Registration) {
         let has_nodes = user.cluster_version() >= version::PROTOCOL_EXTENSIONS;
-        if has_nodes && !self.has_legacy_rules() {
-            new.record.node = self
-                .state
-                .node_of(sender, new.service.namespace())
-                .map(Box::new);
-        } else {
-            new.record.given.has_no_address = false;
+        if has_nodes && self.rules().names_nodes_after_agents() {
+            new.record.node = self.state.node_of(sender, new).map(Box::new);
+        }
+        new.record.given.has_no_address &=
+            has_nodes && self.rules().returns_services_as_registered();
+        if self.rules().keeps_create_index() && user.cluster_version() >= version::CONSUL_HOSTS {
+            // The commit sets the value.
+            new.record.create_index = Some(0);
         }
         if has_nodes && !new.is_node() {
             new.record.node_failures = self.state.node_failures(new).await;
@@ -121,8 +122,12 @@ impl ConsulService {
         let is_foreign = sender.host.is_some()
             && one.record.host.is_some()
             && !sender.sees(&one.record, &one.instance.address);
-        if is_foreign && !sender.has_legacy_rules && Box::pin(self.state.may_be_alive(one)).await {
-            let why = "this ID belongs to a live instance of another host; send the request from there, or use /v1/catalog/deregister";
+        if is_foreign
+            && self.rules().protects_other_hosts()
+            && Box::pin(self.state.may_be_alive(one)).await
+        {
+            let why = "this ID belongs to a live instance of another host; send the request from there, use \
+                       /v1/catalog/deregister, or run the members with --protocol-rules legacy";
             return Err(Error::new(ErrorCode::NotFound, why));
         }
         Ok(())

@@ -81,7 +81,7 @@ async fn commit(state: &State, jobs: &[Job]) -> Result<Vec<Result<Plan, Error>>,
                 let plan = change.plan(&directory)?;
                 let mut claims = vec![("instance", change.name.clone(), None)];
                 if let Some(new) = &plan.new {
-                    let host = &new.record.host;
+                    let host = new.record.host.as_ref().map(|_| new.host().to_owned());
                     claims.push(("service", new.client_name(), host.clone()));
                     claims.extend(new.check_names().map(|name| ("check", name, host.clone())));
                 }

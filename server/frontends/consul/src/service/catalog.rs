@@ -177,7 +177,7 @@ async fn live_on_deleted_nodes(
                 .of(&Name::of_node(namespace, &operation.node))
                 .cloned(),
         );
-        all.retain(|one| one.record.external.is_none());
+        all.retain(|one| one.record.external.is_none() && !one.record.is_agent_lost);
         for one in all {
             let best = state
                 .statuses(&one)

@@ -21,6 +21,7 @@ impl ConsulService {
         datacenter: String,
     ) -> (Self, impl Future<Output = ()>) {
         let state = State::new(
+            service.clone(),
             server,
             Journal::default(),
             batch::Queue::new().0,

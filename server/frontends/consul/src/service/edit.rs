@@ -34,6 +34,8 @@ pub(super) enum Edit {
     Outlast(Arc<Registration>),
     /// Records the failures of these nodes, unless they have changed since.
     NodeFailures(Vec<Arc<Registration>>, Failures),
+    /// Records whether the agent of this registration is lost, unless the registration has changed since.
+    AgentLost(Arc<Registration>, bool),
     /// Stores the change that is held.
     Resume,
     /// Deregisters this registration, unless it has been replaced.
@@ -66,6 +68,13 @@ impl Edit {
                 replaces_checks,
             } => {
                 new = Registration::clone(given);
+                new.record.create_index = match old.filter(|old| old.shares_host(given)) {
+                    Some(old) => old.record.create_index,
+                    None => given
+                        .record
+                        .create_index
+                        .and(Some(directory.catalog.version() + 1)),
+                };
                 if let Some(old) = old {
                     inherit(&mut new, old, *replaces_checks)?;
                 }
@@ -111,6 +120,14 @@ impl Edit {
                 }
                 new = existing()?;
                 new.record.node_failures.clone_from(failures);
+                at_ms = new.record.changed_at_ms;
+            }
+            Self::AgentLost(one, is_lost) => {
+                if old != Some(one) {
+                    return Ok(old.cloned());
+                }
+                new = existing()?;
+                new.record.is_agent_lost = *is_lost;
                 at_ms = new.record.changed_at_ms;
             }
             Self::Resume => match (directory.held.get(name), directory.stored(name)) {

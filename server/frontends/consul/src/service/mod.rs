@@ -14,6 +14,7 @@
 //! - `catalog`: the catalog's transactions; `draft`: plans one; `session_checks`: sessions that end with a check;
 //! - `node_address`: a node's address, for DNS;
 //! - `spellings`: a service's name in other letter cases;
+//! - `lost_agents`: `serfHealth` of the edge nodes' hosts; `workers`: one entry for the processes at an address;
 //! - `edge`: the part that an edge node runs.
 
 mod agent;
@@ -25,6 +26,7 @@ mod draft;
 mod edge;
 mod edit;
 mod journal;
+mod lost_agents;
 mod monitor;
 mod node_address;
 mod node_health;
@@ -41,12 +43,14 @@ mod session_checks;
 mod spellings;
 mod upkeep;
 mod view;
+mod workers;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate_protocol_rules::Rules;
 use quorate_server_base::failure::Failure;
 use quorate_server_base::turns::Turns;
 use quorate_server_catalog::links;
@@ -75,6 +79,8 @@ pub(crate) struct ConsulService {
 }
 
 struct State {
+    /// The source of the protocol rules.
+    service: Service,
     /// For the index and the overviews, which all users share, and for the background loop.
     server: Trusted,
     directory: Mutex<Directory>,
@@ -111,7 +117,7 @@ impl ConsulService {
         let (journal, changes) = Journal::open(pending, &server)?;
         let (queue, jobs) = batch::Queue::new();
         let mut has_work = !changes.is_empty() || node != Node::default();
-        let state = State::new(server, journal, queue, node);
+        let state = State::new(service.clone(), server, journal, queue, node);
         has_work |= !state.directory().nodes.by_host.is_empty();
         for change in changes {
             state.directory().hold(change);
@@ -143,16 +149,20 @@ impl ConsulService {
             _ => source.to_string(),
         });
         let agent = self.state.server.agent_of(caller)?.map(Into::into);
+        let is_adopted = self.rules().adopts_edge_clients()
+            && host.is_some()
+            && !self.state.server.is_through_pool(caller);
         Ok(Sender {
             caller,
             host,
             agent,
-            has_legacy_rules: self.has_legacy_rules(),
+            is_adopted,
+            sees_all_hosts: !self.rules().lists_only_own_host(),
         })
     }
 
-    pub(crate) fn has_legacy_rules(&self) -> bool {
-        self.service.has_legacy_protocol_rules()
+    pub(crate) fn rules(&self) -> Rules {
+        self.service.protocol_rules()
     }
 
     /// Counts a route or a feature for `quorate doctor`.
@@ -189,8 +199,15 @@ impl ConsulService {
 }
 
 impl State {
-    fn new(server: Trusted, journal: Journal, queue: batch::Queue, node: Node) -> Arc<Self> {
+    fn new(
+        service: Service,
+        server: Trusted,
+        journal: Journal,
+        queue: batch::Queue,
+        node: Node,
+    ) -> Arc<Self> {
         Arc::new(Self {
+            service,
             server,
             directory: Mutex::default(),
             journal,

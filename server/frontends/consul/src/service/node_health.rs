@@ -66,7 +66,7 @@ impl ConsulService {
     }
 
     async fn host_node(&self, sender: &Sender<'_>, namespace: &str) -> Result<Registration, Error> {
-        let source = sender.source().ok_or_else(|| {
+        let source = sender.node_address().ok_or_else(|| {
             invalid(
                 "a proxy hides which host sends this request; send it directly, or name a service",
             )
@@ -199,7 +199,9 @@ impl State {
 
     async fn failing(&self) -> Failing {
         let nodes = Arc::clone(&self.directory().nodes);
-        let all = Vec::from_iter(nodes.by_name.all().chain(nodes.by_host.all()));
+        let mut all = Vec::from_iter(nodes.by_name.all());
+        all.retain(|node| node.record.reported_checks().next().is_some());
+        all.extend(nodes.by_host.all());
         let mut failing = Failing::new();
         for node in all {
             tokio::task::consume_budget().await;

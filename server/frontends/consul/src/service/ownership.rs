@@ -48,6 +48,16 @@ pub(super) fn find(
     let mut others = Vec::from_iter(candidates().filter(is_permitted));
     if others.is_empty() {
         candidates().try_for_each(|one| one.require_register(user))?;
+        if users
+            .of(name)
+            .any(|one| !one.is_node() && one.is_open_to(user))
+        {
+            let why = format!(
+                "{}. Another host has this ID, and an edge node acts only for its own; a member with --protocol-rules legacy acts for all",
+                unknown(kind, name).message()
+            );
+            return Err(Error::new(ErrorCode::NotFound, why));
+        }
         return Err(unknown(kind, name));
     }
     let id = printable(&name.id, MAX_ID);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::Discover;
 use quorate_mapping::consul::SERVERS;
+use quorate_protocol_rules::Rules;
 use quorate_server_base::service_error::{server_stopped, to_error};
 use quorate_server_service::consul::Server;
 use quorate_server_service::{Caller, Permitted, RegistryWatch};
@@ -33,7 +34,7 @@ pub(crate) struct Reader<'a> {
     seen: Option<Views>,
     watch: Option<RegistryWatch>,
     has_waited: bool,
-    has_legacy_rules: bool,
+    rules: Rules,
     /// The servers that the last read included.
     servers: Option<Arc<[Server]>>,
 }
@@ -48,7 +49,7 @@ impl ConsulService {
             seen: None,
             watch: None,
             has_waited: false,
-            has_legacy_rules: self.has_legacy_rules(),
+            rules: self.rules(),
             servers: None,
         })
     }
@@ -69,7 +70,7 @@ impl Reader<'_> {
         match &self.subject {
             Subject::Service(key) => {
                 let mut views = self.read_all(self.spellings(key, false).await).await;
-                if !self.has_legacy_rules
+                if self.rules.ignores_service_case()
                     && views.as_ref().map_or_else(is_denial, |all| is_empty(all))
                 {
                     views = self.read_all(self.spellings(key, true).await).await;
@@ -95,7 +96,7 @@ impl Reader<'_> {
     async fn spellings(&self, key: &ServiceKey, with_listed: bool) -> BTreeSet<ServiceKey> {
         let mut all = BTreeSet::new();
         // Rights are case-sensitive, so with users, another spelling may be another team's service.
-        if !self.has_legacy_rules && (with_listed || self.user.name().is_none()) {
+        if self.rules.ignores_service_case() && (with_listed || self.user.name().is_none()) {
             let name = Name::of_service(key);
             all = self
                 .state
@@ -135,7 +136,10 @@ impl Reader<'_> {
             Subject::Namespace(namespace) => namespace == DEFAULT_NAMESPACE,
         };
         self.servers = None;
-        if !has_servers || self.has_legacy_rules || origin.is_some_and(|origin| origin != LOCAL) {
+        if !has_servers
+            || !self.rules.lists_servers()
+            || origin.is_some_and(|origin| origin != LOCAL)
+        {
             return Ok(views);
         }
         let key = ServiceKey::new(DEFAULT_NAMESPACE, SERVERS)?;

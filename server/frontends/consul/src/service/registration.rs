@@ -207,8 +207,20 @@ impl Registration {
         checks.map(|check| Name::new(self.service.namespace(), &check.id))
     }
 
+    /// The address of its host. For a container, that is its agent's.
     pub(super) fn host(&self) -> &str {
-        self.record.host(&self.instance.address)
+        match &self.record.agent {
+            Some(agent) => &agent.source,
+            None => self.record.host(&self.instance.address),
+        }
+    }
+
+    /// Whether the same container has made `other`, at a time when it got no agent.
+    fn succeeds(&self, other: &Self) -> bool {
+        other.record.agent.is_none()
+            && other.record.host == self.record.host
+            && [other.host(), host_of(&self.instance.address)]
+                .contains(&host_of(&other.instance.address))
     }
 
     pub(super) fn is_from(&self, host: &str) -> bool {
@@ -219,8 +231,10 @@ impl Registration {
         let address = &other.instance.address;
         match (&self.record.agent, &other.record.agent) {
             _ if self.record.external.is_some() != other.record.external.is_some() => false,
-            (Some(agent), _) => agent.has(&other.record, address),
-            (_, Some(agent)) => agent.has(&self.record, &self.instance.address),
+            (Some(agent), _) => agent.has(&other.record, address) || self.succeeds(other),
+            (_, Some(agent)) => {
+                agent.has(&self.record, &self.instance.address) || other.succeeds(self)
+            }
             _ => {
                 self.is_from(other.host())
                     || (!address::is_local(address) && self.is_from(host_of(address)))
@@ -249,7 +263,8 @@ impl Registration {
             Some(agent) if agent.address != agent.source => {
                 Some(format!("{}\0{}", agent.source, agent.address))
             }
-            _ => self.record.host.clone(),
+            Some(agent) => Some(agent.source.clone()),
+            None => self.record.host.clone(),
         };
         match host {
             Some(host) if self.record.shares_id => Name::new(

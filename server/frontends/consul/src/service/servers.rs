@@ -1,10 +1,11 @@
-//! The members as nodes, and as the instances of the service `consul`.
+//! The members and the edge nodes as nodes, and the members as the instances of the service `consul`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quorate_mapping::consul::SERVERS;
+use quorate_auth::ServiceRight::Discover;
+use quorate_mapping::consul::{NODES, SERVERS};
 use quorate_server_base::version;
 use quorate_server_service::consul::Server;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
@@ -12,10 +13,11 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
 use super::catalog::write;
 use super::commit::Change;
 use super::edit::Edit;
-use super::{ConsulService, Name, Object, Operation, Registration, State, Verb};
+use super::{ConsulService, Name, Object, Operation, Registration, ServiceView, State, Verb};
 use crate::node::{AGENT_CHECK, External, Node, VERSION};
-use crate::record::{CheckStatus, Metadata, host_of};
+use crate::record::{Agent, CheckStatus, Metadata, host_of};
 use crate::sender::Sender;
+use crate::status::States;
 
 /// Blocked queries poll the list, so they share it for this long.
 const MAX_AGE: Duration = Duration::from_millis(200);
@@ -36,6 +38,51 @@ impl Servers {
 }
 
 impl ConsulService {
+    /// The name of an edge node's node, as its registrations have it.
+    pub(crate) fn node_name(&self, agent: &Agent, namespace: &str) -> String {
+        let node = self.state.agent_node(agent, namespace);
+        node.map_or_else(|| agent.address.clone(), |node| node.name)
+    }
+
+    /// The sender's edge node, and all others if the rules list them.
+    pub(crate) async fn edge_nodes(&self, sender: &Sender<'_>) -> Vec<Agent> {
+        let mut all = Vec::from_iter(sender.agent.clone());
+        if self.rules().lists_edge_nodes()
+            && let Ok(agents) = Box::pin(self.state.server.connected_agents()).await
+        {
+            all.extend(agents.by_edge.into_values().map(Agent::from));
+        }
+        all.sort_by(|a, b| (&a.name, &a.address).cmp(&(&b.name, &b.address)));
+        all.dedup_by(|a, b| a.name == b.name && a.address == b.address);
+        all
+    }
+
+    /// The edge nodes as nodes, if the user may see nodes without services. They are not stored.
+    pub(crate) async fn edge_view(
+        &self,
+        sender: &Sender<'_>,
+        namespace: &str,
+    ) -> Result<Option<ServiceView>, Error> {
+        let key = ServiceKey::new(namespace, NODES)?;
+        if self
+            .service
+            .permit(sender.caller)?
+            .require(&key, Discover)
+            .is_err()
+        {
+            return Ok(None);
+        }
+        let mut all = Vec::new();
+        for agent in self.edge_nodes(sender).await {
+            let mut one = Registration::of_node(namespace, &agent.address)?;
+            one.record.node = self.state.agent_node(&agent, namespace).map(Box::new);
+            one.record.agent = Some(agent);
+            all.push(one);
+        }
+        let nodes = all.iter().map(|one| (one, States::default()));
+        Ok(Some(self.state.view_of(&key, nodes)))
+    }
+
     pub(crate) fn servers(&self) -> Vec<(Server, Node)> {
         let with_node = |one: &Server| {
             (
@@ -115,22 +162,27 @@ impl State {
         servers.iter().map(instance).collect()
     }
 
-    /// The node of the edge node or the member on the sender's host, if there is one.
-    pub(super) fn node_of(&self, sender: &Sender<'_>, namespace: &str) -> Option<Node> {
-        if let Some(agent) = sender.local_agent() {
-            // Cloned hosts have one name, and clients tell instances apart by node and ID.
-            let is_namesake = |one: &Server| {
-                one.name.eq_ignore_ascii_case(&agent.name) && host_of(&one.address) != agent.address
-            };
-            let is_taken = self.servers().iter().any(is_namesake)
-                || (self
-                    .directory()
-                    .by_node
-                    .of(&Name::of_node(namespace, &agent.name)))
-                .any(|one| {
-                    one.record.agent.is_some() && !agent.has(&one.record, &one.instance.address)
-                });
-            return (!is_taken).then(|| Node::new(&agent.name, &agent.address));
+    /// An edge node's node, unless another host has its name.
+    fn agent_node(&self, agent: &Agent, namespace: &str) -> Option<Node> {
+        // Cloned hosts have one name, and clients tell instances apart by node and ID.
+        let is_namesake = |one: &Server| {
+            one.name.eq_ignore_ascii_case(&agent.name) && host_of(&one.address) != agent.address
+        };
+        let is_taken = self.servers().iter().any(is_namesake)
+            || (self
+                .directory()
+                .by_node
+                .of(&Name::of_node(namespace, &agent.name)))
+            .any(|one| {
+                one.record.agent.is_some() && !agent.has(&one.record, &one.instance.address)
+            });
+        (!is_taken).then(|| Node::new(&agent.name, &agent.address))
+    }
+
+    /// The node of a new registration's agent, or of the member on the sender's host, if there is one.
+    pub(super) fn node_of(&self, sender: &Sender<'_>, new: &Registration) -> Option<Node> {
+        if let Some(agent) = &new.record.agent {
+            return self.agent_node(agent, new.service.namespace());
         }
         let (host, servers) = (sender.host.as_deref()?, self.servers());
         let is_loopback = sender.caller.source?.is_loopback();

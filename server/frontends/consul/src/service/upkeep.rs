@@ -68,6 +68,7 @@ pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::
     };
     tokio::join!(
         Box::pin(state.follow_nodes()),
+        Box::pin(state.follow_agents()),
         Box::pin(state.reap_abandoned_nodes()),
         Box::pin(state.follow_session_checks()),
         Box::pin(repairing),

@@ -123,7 +123,11 @@ impl<'a> Listed<'a> {
                 Check {
                     check_id: AGENT_CHECK.into(),
                     name: "Serf Health Status",
-                    status: status(AGENT_CHECK),
+                    status: if self.is_agent_lost() {
+                        CheckStatus::Critical
+                    } else {
+                        status(AGENT_CHECK)
+                    },
                     ..blank
                 },
             );

@@ -6,6 +6,7 @@ mod node;
 use std::collections::BTreeMap;
 
 use quorate_mapping::consul::{self, NODES};
+use quorate_protocol_rules::Rules;
 use serde::{Serialize, Serializer};
 
 pub(super) use self::check::Check;
@@ -22,6 +23,7 @@ pub(super) struct Listed<'a> {
     host: &'a str,
     port: u16,
     weight_unit: u32,
+    rules: Rules,
 }
 
 /// The instances of a service.
@@ -35,6 +37,7 @@ pub(super) fn listed(view: &ServiceView) -> impl Iterator<Item = Listed<'_>> {
             host: host.trim_matches(['[', ']']),
             port: port.parse().unwrap_or_default(),
             weight_unit,
+            rules: view.rules,
         }
     })
 }
@@ -127,6 +130,13 @@ impl<'a> Listed<'a> {
         self.service == NODES
     }
 
+    pub(super) fn is_agent_lost(self) -> bool {
+        self.entry
+            .record
+            .as_ref()
+            .is_some_and(|record| record.is_agent_lost)
+    }
+
     fn given(self) -> Option<&'a Given> {
         self.entry.record.as_ref().map(|record| &record.given)
     }
@@ -169,19 +179,20 @@ impl<'a> Listed<'a> {
             locality: given.and_then(|given| given.locality.as_ref()),
             proxy: None,
             connect: None,
-            indexes: Some(
-                entry
-                    .external()
-                    .map_or(Indexes::at(entry.index()), |it| it.indexes),
-            ),
+            indexes: Some(self.indexes()),
         }
     }
 
-    /// The service document for the catalog. Only an external instance is sure to have its node's address, and may
-    /// leave out its own.
+    /// The service as the catalog has it. Clients use the node's address in place of an empty one.
     pub(super) fn node_service(self) -> AgentService<'a> {
         let service = self.agent_service();
         if self.entry.external().is_none() {
+            let has_node_address = self
+                .known_node()
+                .is_none_or(|node| !node.address.is_empty());
+            if self.rules.keeps_address_empty() && has_node_address {
+                return service;
+            }
             return AgentService {
                 address: self.address(),
                 ..service
@@ -212,6 +223,17 @@ impl<'a> Listed<'a> {
             service_locality: service.locality,
             indexes: service.indexes,
         }
+    }
+
+    /// RabbitMQ joins the entry with the lowest `CreateIndex`, so a registration from before the rules kept it counts as oldest.
+    fn indexes(self) -> Indexes {
+        let mut own = Indexes::at(self.entry.index());
+        if self.rules.keeps_create_index()
+            && let Some(record) = &self.entry.record
+        {
+            own.create_index = record.create_index.unwrap_or(1);
+        }
+        self.entry.external().map_or(own, |it| it.indexes)
     }
 
     /// The weight for the current status is the one after overrides.

@@ -20,15 +20,26 @@ pub(super) async fn create(
     query: Query,
     body: Body,
 ) -> Reply {
-    let mut session = wire::new_session(
-        &read_body(body, MAX_BODY).await?,
-        &api.node_name,
-        &query.namespace,
-    )?;
+    let body = read_body(body, MAX_BODY).await?;
+    let sender = query.sender(&api)?;
+    let (server, node) = match &sender.agent {
+        Some(agent) => (
+            agent.name.as_str(),
+            api.consul.node_name(agent, &query.namespace),
+        ),
+        None => (&*api.node_name, api.node_name.to_string()),
+    };
+    let mut session = wire::new_session(&body, &node, &query.namespace)?;
+    let is_local = session.node == node || session.node.eq_ignore_ascii_case(server);
     if !session.checks.is_empty() {
-        let (sender, is_local) = (query.sender(&api)?, session.node == *api.node_name);
-        Box::pin(api.consul.bind_checks(&sender, &mut session, is_local)).await?;
+        let has_own_checks = is_local || session.node == *api.node_name;
+        Box::pin(
+            api.consul
+                .bind_checks(&sender, &mut session, has_own_checks),
+        )
+        .await?;
     }
+    Box::pin(api.consul.bind_agent(&sender, &mut session, is_local)).await?;
     let id = Box::pin(service.consul_create_session(&query.caller, session)).await?;
     json(&serde_json::json!({ "ID": wire::uuid(id) }))
 }

@@ -152,7 +152,7 @@ pub(crate) fn new_session(
     Ok(session)
 }
 
-/// A session without a TTL has the longest, because no agent's failure can end it.
+/// A session without a TTL gets the longest, because not every host has an agent whose failure can end it.
 fn ttl(text: &str) -> Result<Duration, Invalid> {
     match input::duration(text, None) {
         _ if text.is_empty() => Ok(MAX_TTL),
