@@ -118,7 +118,7 @@ impl Replica {
                 .retain(|user, _| now.auth().user(user).is_some());
         }
         if catalog::slots_or_overrides_changed(&before, &now) {
-            slot_placement::hand_over(&now, &self.registry);
+            slot_placement::hand_over(Some(&before), &now, &self.registry);
         }
         self.catalog.send_replace(now);
         self.auth.set_has_copy();
