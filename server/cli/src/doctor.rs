@@ -8,6 +8,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::{
     Finding, Note, Severity, check_documents, check_own_certificate, check_services, diagnose,
+    note_outdated_grays,
 };
 use serde_json::{Value, json};
 
@@ -72,8 +73,12 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),
         Err(_) => warn("services were not checked: no list in time"),
     }
+    let mut notes = Vec::from_iter(survey.clusters.iter().flat_map(|cluster| cluster.notes()));
     match drifting {
-        Ok(Ok(documents)) => findings.extend(check_documents(&documents)),
+        Ok(Ok(documents)) => {
+            findings.extend(check_documents(&documents));
+            notes.extend(note_outdated_grays(&documents));
+        }
         // An older server has no documents, and the other checks report a server's trouble.
         Ok(Err(_)) => {}
         Err(_) => warn("documents were not checked: no list in time"),
@@ -86,7 +91,7 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         code,
         remark,
         advice,
-    } in survey.clusters.iter().flat_map(|cluster| cluster.notes())
+    } in notes
     {
         let _ = writeln!(
             std::io::stderr(),

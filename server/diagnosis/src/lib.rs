@@ -26,7 +26,7 @@ mod view;
 mod warm_up;
 
 pub use self::checks::{Finding, Severity, diagnose};
-pub use self::documents::check_documents;
+pub use self::documents::{check_documents, note_outdated_grays};
 pub use self::edges::ListedEdgeNode;
 pub use self::notes::Note;
 pub use self::outlook::check_own_certificate;

@@ -21,7 +21,7 @@ pub(crate) struct Overrides {
     /// The overrides indexed by the service's name in the target; the empty name matches every service.
     by_service: HashMap<String, Matches>,
     /// Nacos's updates of instances, which apply before the overrides.
-    pub(crate) updates: Arc<Updates>,
+    pub(crate) updates: Updates,
 }
 
 /// Indexes into [`Overrides::all`], in ascending order.
@@ -103,11 +103,11 @@ impl Overrides {
         Self {
             all,
             by_service,
-            updates: Arc::default(),
+            updates: Updates::default(),
         }
     }
 
-    fn with_updates(self, updates: Arc<Updates>) -> Self {
+    fn with_updates(self, updates: Updates) -> Self {
         Self { updates, ..self }
     }
 
@@ -252,17 +252,13 @@ impl<'a> Rules<'a> {
 }
 
 impl Plane {
-    pub(crate) fn set_updates(&self, updates: Updates) {
+    /// Replaces the updates in force, which differ in these services.
+    pub(crate) fn set_updates(&self, updates: Updates, services: &HashSet<ServiceKey>) {
         let before = self.slots.lock_number(0).overrides.clone();
-        if *before.updates == updates {
-            return;
-        }
-        let now = Arc::new(Overrides::new(before.all.clone()).with_updates(updates.into()));
-        let mut changed: HashMap<u16, HashSet<&ServiceKey>> = HashMap::new();
-        for key in before.updates.keys().chain(now.updates.keys()) {
-            if before.updates.get(key) != now.updates.get(key) {
-                changed.entry(key.slot().number()).or_default().insert(key);
-            }
+        let now = Arc::new(Overrides::new(before.all.clone()).with_updates(updates));
+        let mut changed: HashMap<u16, Vec<&ServiceKey>> = HashMap::new();
+        for key in services {
+            changed.entry(key.slot().number()).or_default().push(key);
         }
         let moment = self.lease.moment();
         for number in 0..SLOTS {

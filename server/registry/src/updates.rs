@@ -1,12 +1,12 @@
 //! Nacos's updates of instances. Like overrides, they change only what consumers are shown.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{HashMap, HashSet};
 
 use quorate_proto::convert;
 use quorate_proto::v1::AddressUpdate;
 use quorate_types::instance::check_metadata;
 use quorate_types::{InstanceStatus, ServiceKey};
+use rpds::HashTrieMapSync;
 
 use crate::Registry;
 use crate::record::{Draft, Record};
@@ -15,13 +15,26 @@ use crate::service::Service;
 /// See [`AddressUpdate::enabled`].
 const STATUS_IF_ENABLED: &str = "nacos.disabled";
 
-pub(crate) type Updates = HashMap<ServiceKey, ServiceUpdates>;
+/// Copies share their structure, so a change does not visit the other updates.
+pub(crate) type Updates = HashTrieMapSync<ServiceKey, ServiceUpdates>;
 
 /// One service's updates by address, with one update for each zone.
-#[derive(Default, PartialEq)]
-pub(crate) struct ServiceUpdates(HashMap<Vec<u8>, Vec<AddressUpdate>>);
+#[derive(Clone, Default)]
+pub(crate) struct ServiceUpdates(HashTrieMapSync<Vec<u8>, Vec<AddressUpdate>>);
 
 impl ServiceUpdates {
+    /// Replaces or removes the update of an address in a zone.
+    fn set(&mut self, address: &str, zone: &str, new: Option<&AddressUpdate>) {
+        let mut all = self.0.get(address.as_bytes()).cloned().unwrap_or_default();
+        all.retain(|one| one.zone != zone);
+        all.extend(new.cloned());
+        if all.is_empty() {
+            self.0.remove_mut(address.as_bytes());
+        } else {
+            self.0.insert_mut(address.into(), all);
+        }
+    }
+
     pub(crate) fn of(&self, record: &Record) -> Option<&AddressUpdate> {
         let mut all = self.0.get(record.address())?.iter();
         all.find(|one| one.zone.as_bytes() == record.place().1 && record.region().is_none())
@@ -64,25 +77,33 @@ pub(crate) fn apply(update: &AddressUpdate, record: &Record) -> Record {
 }
 
 impl Registry {
-    /// Replaces the updates in force.
-    pub fn set_updates(&self, all: Vec<AddressUpdate>) {
-        let mut updates = Updates::new();
-        for one in all {
-            if let Ok(key) = convert::service_key(one.service.as_ref()) {
-                let by_address = &mut updates.entry(key).or_default().0;
-                by_address
-                    .entry(one.address.clone().into())
-                    .or_default()
-                    .push(one);
+    /// Changes the updates in force. Each pair is an old and a new update of one address in one zone.
+    pub fn change_updates(&self, changes: &[[Option<AddressUpdate>; 2]]) {
+        let mut all = self.plane.slots.lock_number(0).overrides.updates.clone();
+        let mut changed = HashSet::new();
+        for [old, new] in changes {
+            if let Some(one) = new.as_ref().or(old.as_ref())
+                && let Ok(key) = convert::service_key(one.service.as_ref())
+            {
+                let mut updates = all.get(&key).cloned().unwrap_or_default();
+                updates.set(&one.address, &one.zone, new.as_ref());
+                changed.insert(key.clone());
+                if updates.0.is_empty() {
+                    all.remove_mut(&key);
+                } else {
+                    all.insert_mut(key, updates);
+                }
             }
         }
-        self.plane.set_updates(updates);
+        if !changed.is_empty() {
+            self.plane.set_updates(all, &changed);
+        }
     }
 
     /// The updates that apply to no instance, of the complete slots that this node leads.
     #[must_use]
     pub fn unused_updates(&self) -> Vec<AddressUpdate> {
-        let all = Arc::clone(&self.plane.slots.lock_number(0).overrides.updates);
+        let all = self.plane.slots.lock_number(0).overrides.updates.clone();
         let mut unused = Vec::new();
         for (key, updates) in all.iter().filter(|(key, _)| self.leads(key)) {
             let mut left = HashMap::<_, _>::from_iter(

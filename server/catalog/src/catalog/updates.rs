@@ -31,8 +31,17 @@ pub fn name(update: &AddressUpdate) -> String {
     )
 }
 
-pub fn all(catalog: &Catalog) -> Vec<AddressUpdate> {
-    super::all(catalog, UPDATES)
+/// The old and the new state of each update that differs between two versions. Without `before`, all are new.
+pub fn changes(before: Option<&Catalog>, now: &Catalog) -> Vec<[Option<AddressUpdate>; 2]> {
+    let Some(before) = before else {
+        let all = super::all::<AddressUpdate>(now, UPDATES).into_iter();
+        return all.map(|one| [None, Some(one)]).collect();
+    };
+    let names = now.changed_since(before).into_iter();
+    names
+        .filter(|name| name.starts_with(UPDATES))
+        .map(|name| [before, now].map(|catalog| decode::<AddressUpdate>(name, catalog.get(name)?)))
+        .collect()
 }
 
 /// The stored update with the service, address and zone of `like`.

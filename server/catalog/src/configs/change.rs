@@ -220,6 +220,12 @@ impl Change<'_> {
 
     fn steer(&mut self, action: RolloutAction) -> Result<u64, Error> {
         let key = self.key;
+        if !self.document.grays.is_empty() {
+            return Err(rejected(format!(
+                "{key} has no release, but a gray version; publish its content, and then stop it ({})",
+                gray::LEGACY_HINT
+            )));
+        }
         let rollout = active_release(&self.document).and_then(|release| release.rollout.as_ref());
         let rollout = rollout.ok_or_else(|| {
             rejected(format!("{key} has no release that is running or paused; to undo a finished one, use 'quorate config revert'"))

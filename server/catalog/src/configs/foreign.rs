@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use quorate_documents::foreign::{DATA_KEY, TYPE, is_only_text, is_valid, mistake};
 use quorate_documents::{format_name, format_of_file};
 use quorate_proto::v1::ConfigFormat::{Text, Unspecified, Yaml};
-use quorate_proto::v1::{ConfigBody, ConfigFormat, ConfigPublication, ConfigVersion};
+use quorate_proto::v1::{
+    ConfigBody, ConfigDocument, ConfigFormat, ConfigPublication, ConfigVersion,
+};
 use quorate_server_base::version::PROTOCOL_EXTENSIONS;
+use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
-use super::{Request, invalid, rules};
+use super::{Request, invalid, rules, store};
 
 const MAX_ATTRIBUTES: usize = 32;
 const MAX_ATTRIBUTE_BYTES: usize = 128 << 10;
@@ -121,20 +124,47 @@ pub(super) fn require_version(request: &Request<'_>, feature: &str) -> Result<()
     )))
 }
 
-/// Fails for a version whose format has lapsed, so that the readers of values keep those that they have.
-pub(super) fn require_values(key: &ServiceKey, version: &ConfigVersion) -> Result<(), Error> {
-    let Some(body) = version
-        .body
-        .as_ref()
-        .filter(|body| body.lapsed_format() != Unspecified)
-    else {
-        return Ok(());
+/// Replaces a version whose format has lapsed by the document's last valid one, and returns a description of the mistake.
+///
+/// # Errors
+/// `InvalidArgument` if no such version is kept.
+pub(super) fn fall_back(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    version: &mut ConfigVersion,
+) -> Result<Option<String>, Error> {
+    let Some(body) = lapsed_body(version) else {
+        return Ok(None);
     };
     let why = mistake(body.lapsed_format(), &body.content, version.rules());
-    Err(invalid(format!(
+    let warning = format!(
         "version {} of {key} came from Nacos, and is not valid {}{}; publish a correction",
         version.number,
         format_name(body.lapsed_format()),
         why.map(|why| format!(": {why}")).unwrap_or_default(),
-    )))
+    );
+    // The reader's rights and parents were chosen for a version without either.
+    *version = last_valid(catalog, key, &store::existing(catalog, key)?)
+        .filter(|one| {
+            one.format() != Text && one.secret_names.is_empty() && one.inherits.is_empty()
+        })
+        .ok_or_else(|| invalid(warning.clone()))?;
+    Ok(Some(warning))
+}
+
+/// The newest version that has been current and whose format has not lapsed.
+pub(super) fn last_valid(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    document: &ConfigDocument,
+) -> Option<ConfigVersion> {
+    let numbers = document.history.iter().rev();
+    numbers
+        .filter_map(|number| store::version(catalog, key, *number).ok())
+        .find(|one| lapsed_body(one).is_none())
+}
+
+fn lapsed_body(version: &ConfigVersion) -> Option<&ConfigBody> {
+    let body = version.body.as_ref();
+    body.filter(|body| body.lapsed_format() != Unspecified)
 }

@@ -15,6 +15,9 @@ const MAX_GRAYS: usize = 10;
 /// Maximum size of a gray version's tag, or of all its addresses together.
 const MAX_RULE_BYTES: usize = 20 << 10;
 
+/// Ends the refusals of actions that work where a beta is a release.
+pub(super) const LEGACY_HINT: &str = "a beta is a release only with --protocol-rules legacy";
+
 pub(super) fn publish(
     editor: &mut Editor<'_>,
     (key, mut document): (&ServiceKey, ConfigDocument),
@@ -66,7 +69,7 @@ pub(super) fn publish(
     stop(editor, key, &mut document, |number| number == old.number);
     if document.grays.len() >= MAX_GRAYS {
         return Err(invalid(format!(
-            "{key} has {MAX_GRAYS} gray versions, which is the limit; stop one"
+            "{key} has {MAX_GRAYS} gray versions, which is the limit; stop one ({LEGACY_HINT})"
         )));
     }
     document.last_version += 1;
@@ -79,6 +82,20 @@ pub(super) fn publish(
     document.grays.sort_by(|a, b| a.tag.cmp(&b.tag));
     editor.put_document(key, &mut document);
     Ok(change(version.number, true))
+}
+
+/// A warning for each gray version, whose listeners do not get a new main version.
+pub(super) fn warnings(document: &ConfigDocument) -> impl Iterator<Item = String> {
+    document.grays.iter().map(|gray| {
+        let listeners = match &*gray.tag {
+            "" => format!("of the beta for {:.200}", gray.addresses.join(", ")),
+            tag => format!("with the tag {tag:.200}"),
+        };
+        format!(
+            "the listeners {listeners} keep version {} until it is stopped, through Nacos's API or with 'quorate config abort'",
+            number(gray.version.as_ref())
+        )
+    })
 }
 
 /// Removes the gray versions with these numbers. Like drafts, they leave no history.

@@ -49,6 +49,8 @@ pub struct Choice {
     pub versions: Vec<(ServiceKey, u64)>,
     /// The documents whose version has secrets.
     pub with_secrets: Vec<ServiceKey>,
+    /// Whether the document's version is a beta or has a tag.
+    pub is_gray: bool,
 }
 
 /// A listener's place in the order of a release. In a group, a process has the same place for every document.
@@ -136,7 +138,10 @@ impl Lineage {
             );
             Ok::<_, Error>(chosen.map_or(current, |((head, ..), _)| head))
         };
-        let mut choice = Choice::default();
+        let mut choice = Choice {
+            is_gray: gray.is_some(),
+            ..Choice::default()
+        };
         for key in head(&self.key)?.inherits.iter().chain([&self.key]) {
             let head = head(key).map_err(|error| {
                 Error::new(

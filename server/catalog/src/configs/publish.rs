@@ -313,6 +313,7 @@ fn add(
         )));
     } else {
         let has_steps = given.plan.as_ref().is_some_and(|plan| plan.steps != [100]);
+        change.warnings.extend(gray::warnings(&document));
         let group = group.filter(|_| document.grays.is_empty());
         let is_unheard = is_unheard(key, given, request);
         let reason = if current.is_none() {

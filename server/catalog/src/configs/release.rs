@@ -51,7 +51,8 @@ pub(super) fn start(
     }
     if !document.grays.is_empty() {
         return Err(rejected(format!(
-            "{key} has a gray version from Nacos's API, whose listeners no step would reach; stop it with 'quorate config abort'"
+            "{key} has a gray version from Nacos's API, whose listeners no step would reach; stop it with 'quorate config abort' ({})",
+            super::gray::LEGACY_HINT
         )));
     }
     let needs_listeners = group.as_ref().is_none_or(|group| !group.is_unjudged);

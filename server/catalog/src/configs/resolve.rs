@@ -96,16 +96,17 @@ pub fn resolve(
     let layers = choice.versions.iter();
     let layers =
         layers.map(|(key, number)| Ok((key.clone(), store::version(catalog, key, *number)?)));
-    let layers = layers.collect::<Result<Vec<_>, Error>>()?;
+    let mut layers = layers.collect::<Result<Vec<_>, Error>>()?;
+    let warning = match layers.last_mut() {
+        Some((key, own)) if form != ConfigForm::Content => foreign::fall_back(catalog, key, own)?,
+        _ => None,
+    };
     check_parents(&layers)?;
     let opened = layers
         .iter()
         .map(|(key, version)| open_secrets(key, version, keys));
     let opened = opened.collect::<Result<Vec<_>, Error>>()?;
     let (stack, (key, own)) = (Stack::stored(versions(&layers)), &layers[layers.len() - 1]);
-    if form != ConfigForm::Content {
-        foreign::require_values(key, own)?;
-    }
     let has_schema = own
         .body
         .as_ref()
@@ -139,6 +140,7 @@ pub fn resolve(
         format: format.into(),
         has_secrets: !revealed.is_empty(),
         data: data.into(),
+        warning,
     };
     Ok(Resolved {
         update,

@@ -10,7 +10,7 @@ use quorate_store::Catalog;
 use quorate_store::kinds::CONFIGS;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::rejected;
+use super::{foreign, rejected};
 use crate::catalog::{self, decode};
 use crate::holder::Owner;
 use crate::pool::Pool;
@@ -169,10 +169,12 @@ impl<'a> Editor<'a> {
 
     /// Stores a document, and deletes its oldest versions while it has too many or all documents are too large.
     pub(super) fn put_document(&mut self, key: &ServiceKey, document: &mut ConfigDocument) {
+        let last_valid = foreign::last_valid(&self.after, key, document);
         let in_use = [
             document.current.as_ref(),
             document.draft.as_ref(),
             candidate(document),
+            last_valid.as_ref(),
         ]
         .map(number);
         let in_use = Vec::from_iter(grays(document).chain(in_use));

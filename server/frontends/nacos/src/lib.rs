@@ -28,7 +28,7 @@ use quorate_server_catalog::Catalog;
 use quorate_server_catalog::catalog::NACOS_AUTHOR;
 use quorate_server_config::{Config, FrontEndPort, FrontEndSettings, ListenAddress};
 use quorate_server_service::{Service, Trusted, list_clients};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
 use tokio::sync::watch;
 
 /// The ports' names in the ready file and the banner. The first is also the stage in `policy explain`.
@@ -74,10 +74,7 @@ struct Api {
 
 impl Api {
     fn rules(&self) -> Rules {
-        match self.service.has_legacy_protocol_rules() {
-            true => Rules::Legacy,
-            false => Rules::Current,
-        }
+        self.service.protocol_rules()
     }
 }
 
@@ -199,6 +196,21 @@ fn signature(why: &str) -> Option<v1::Signature> {
         why: why.to_owned(),
         ..Default::default()
     })
+}
+
+/// Adds to a refusal how the legacy rules treat the request.
+fn with_legacy_hint(error: &Error, difference: &str) -> Error {
+    Error::new(error.code(), legacy_hint(error.message(), difference))
+}
+
+fn legacy_hint(message: &str, difference: &str) -> String {
+    format!("{message} (with --protocol-rules legacy, {difference})")
+}
+
+/// The difference for [`legacy_hint`], if the legacy rules take this id for another namespace.
+fn namespace_difference(rules: Rules, id: &str) -> Option<&'static str> {
+    (id == DEFAULT_NAMESPACE && rules.separates_default_namespace())
+        .then_some("the namespace id 'default' means 'public'")
 }
 
 fn failed(error: ServiceError) -> Error {

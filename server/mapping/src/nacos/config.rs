@@ -143,9 +143,9 @@ pub fn publication(
         .ok()
         .filter(|format| *format != ConfigFormat::Text);
     if !TYPES.contains(&kind.as_str()) {
-        match rules {
-            Rules::Current => "text".clone_into(kind),
-            Rules::Legacy => kind.clear(),
+        match rules.defaults_to_text_type() {
+            true => "text".clone_into(kind),
+            false => kind.clear(),
         }
     }
     if ![key.name(), &*unescape(key.name())].contains(&&*whole(name)) {

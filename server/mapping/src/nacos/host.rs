@@ -208,6 +208,12 @@ fn record_of(metadata: &BTreeMap<String, String>) -> Record {
 }
 
 impl Host {
+    /// Whether the request has a cluster, which may be the default one.
+    pub fn names_cluster(&self) -> bool {
+        let mut names = self.cluster_name.iter().chain(&self.cluster);
+        names.any(|name| !name.is_empty())
+    }
+
     pub fn zone(&self) -> &str {
         self.cluster_name
             .as_deref()

@@ -43,7 +43,7 @@ fn is_word(text: &str, punctuation: &str, max: usize) -> bool {
 pub fn namespace(rules: Rules, id: &str) -> Cow<'_, str> {
     match id {
         "" | PUBLIC => DEFAULT_NAMESPACE.into(),
-        DEFAULT_NAMESPACE if rules == Rules::Current => NAMED_DEFAULT.into(),
+        DEFAULT_NAMESPACE if rules.separates_default_namespace() => NAMED_DEFAULT.into(),
         _ if is_word(id, "_-", MAX_NAMESPACE) => escape(id),
         _ => id.into(),
     }

@@ -37,12 +37,12 @@ impl Change {
 
     pub fn apply(&self, rules: Rules, update: &mut AddressUpdate) -> Result<(), Error> {
         // In Nacos, even a partial first update starts from the defaults, and not from the registration.
-        let has_defaults = rules == Rules::Current;
+        let has_defaults = rules.updates_end_with_instance();
         update.enabled = self
             .enabled
             .or(update.enabled)
             .or(has_defaults.then_some(true));
-        if rules == Rules::Legacy && self.enabled == Some(false) {
+        if !has_defaults && self.enabled == Some(false) {
             // An override hides the instance, and its own status counts again after that.
             update.enabled = None;
         }

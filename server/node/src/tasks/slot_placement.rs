@@ -16,34 +16,38 @@ use crate::member::Member;
 const EVERY: Duration = Duration::from_millis(250);
 
 /// Gives the registry what is agreed on.
-pub fn hand_over(catalog: &Catalog, registry: &Registry) {
+/// `before` is the catalog of the previous call.
+pub fn hand_over(before: Option<&Catalog>, catalog: &Catalog, registry: &Registry) {
     if let Some(table) = catalog::slot_table(catalog) {
         registry.adopt(table);
     }
     registry.set_overrides(catalog::overrides(catalog));
-    registry.set_updates(catalog::updates::all(catalog));
+    registry.change_updates(&catalog::updates::changes(before, catalog));
     registry.set_region(links::region(catalog));
 }
 
 /// Does that with every change, and removes the updates of departed instances, until this future is dropped.
-pub async fn follow(member: Member, registry: Registry) {
+/// The registry already has the catalog `known`.
+pub async fn follow(member: Member, registry: Registry, known: Catalog) {
     let expiring = Box::pin(super::update_expiry::run(member.clone(), registry.clone()));
-    tokio::join!(expiring, follow_changes(member, registry));
+    tokio::join!(expiring, follow_changes(member, registry, known));
 }
 
-async fn follow_changes(member: Member, registry: Registry) {
+async fn follow_changes(member: Member, registry: Registry, mut known: Catalog) {
     let mut changes = member.store().catalog();
     changes.mark_changed();
-    let mut before = None;
     while changes.changed().await.is_ok() {
         registry.set_upgraded(member.is_upgraded());
         let (catalog, registry) = (member.catalog(), registry.clone());
-        let before = before.replace(catalog.clone());
-        if before.is_some_and(|before| !catalog::slots_or_overrides_changed(&before, &catalog)) {
+        let before = std::mem::replace(&mut known, catalog.clone());
+        if !catalog::slots_or_overrides_changed(&before, &catalog) {
             continue;
         }
         // It may look at a million instances. It fails only when this process ends.
-        drop(tokio::task::spawn_blocking(move || hand_over(&catalog, &registry)).await);
+        drop(
+            tokio::task::spawn_blocking(move || hand_over(Some(&before), &catalog, &registry))
+                .await,
+        );
     }
 }
 

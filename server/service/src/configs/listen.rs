@@ -46,6 +46,10 @@ pub(super) struct Subscription {
     sent: Option<Result<u64, Error>>,
     /// The content with the index in `sent`, if it has secrets.
     with_secrets: Option<Arc<Resolved>>,
+    /// The warning of the latest update, which counts as the reader's rejection.
+    warning: Option<String>,
+    /// The index of the reader's values, which may be from another member; 0 if it has none.
+    held_index: u64,
     /// Whether the member has confirmed its state with a leader since the reader came.
     has_caught_up: bool,
 }
@@ -181,6 +185,8 @@ impl Service {
             listening,
             sent: None,
             with_secrets: None,
+            warning: None,
+            held_index: request.report.as_ref().map_or(0, |report| report.index),
             has_caught_up,
         };
         subscription.note(request)?;
@@ -258,7 +264,8 @@ impl Subscription {
         if self.sent != Some(Ok(report.index)) {
             return false;
         }
-        let verdict = report.rejection.map_or(Ok(()), |why| {
+        let rejection = self.warning.clone().or(report.rejection);
+        let verdict = rejection.map_or(Ok(()), |why| {
             let why = printable(&why, MAX_REJECTION);
             let secrets = self
                 .with_secrets
@@ -297,15 +304,25 @@ impl Subscription {
             if self.sent == Some(Ok(choice.index)) {
                 return Ok(None);
             }
-            view.resolve(&self.member, choice, (self.form, &self.profiles))
-                .await
-                .map(Some)
+            let resolved = view
+                .resolve(&self.member, choice, (self.form, &self.profiles))
+                .await?;
+            // The reader may have the values of an earlier gray version, which is not stored any more.
+            if let Some(warning) = &resolved.update.warning
+                && choice.is_gray
+                && ![0, choice.index].contains(&self.held_index)
+            {
+                return Err(Error::new(ErrorCode::InvalidArgument, warning.clone()));
+            }
+            Ok(Some(resolved))
         };
         match resolved.await {
             Ok(None) => {}
             Ok(Some(resolved)) => {
                 self.listening.set_sent(choice.ok());
                 self.sent = Some(Ok(resolved.update.index));
+                self.held_index = resolved.update.index;
+                self.warning.clone_from(&resolved.update.warning);
                 event.update = Some(resolved.update.clone());
                 self.with_secrets = resolved.update.has_secrets.then_some(resolved);
             }

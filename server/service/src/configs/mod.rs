@@ -102,11 +102,20 @@ impl Service {
                 .await;
         }
         let is_dry_run = request.dry_run;
+        let is_foreign = request.documents.iter().any(|one| one.foreign.is_some());
         let publish = move |catalog: &Catalog, parts: &Request<'_>| {
             configs::publish(catalog, &request, parts)
         };
         let mut changes = Box::pin(change.make(admin, &keys, is_dry_run, publish)).await?;
         changes.warnings.extend(warning);
+        // Nacos's responses have no field for warnings.
+        if is_foreign && !is_dry_run {
+            for (key, change) in keys.iter().zip(&changes.changes) {
+                for warning in &change.warnings {
+                    tracing::warn!(document = %key, ?warning, "a publication from Nacos has a warning");
+                }
+            }
+        }
         Ok(changes)
     }
 

@@ -14,10 +14,12 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::OnceCell;
 
 use crate::names::Name;
-use crate::{Api, MAX_CACHE_BYTES, Rules, absent_if_probe};
+use crate::{Api, MAX_CACHE_BYTES, absent_if_probe, legacy_hint};
 
 /// How often a listener compares again while this member cannot read the configuration.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Nacos's message for an absent configuration.
+pub(super) const NO_CONFIG: &str = "config data not exist";
 
 /// Cached contents, by document and the index of the chosen version.
 type Contents = HashMap<(ServiceKey, u64), Arc<OnceCell<Arc<Content>>>>;
@@ -79,6 +81,14 @@ fn no_leader() -> Error {
 }
 
 impl Api {
+    /// The message for a read that has found no configuration with this tag, which may be empty.
+    pub(super) fn absence(&self, tag: &str) -> String {
+        match !tag.trim().is_empty() && self.rules().selects_gray_by_request() {
+            true => legacy_hint(NO_CONFIG, "a read ignores its tag"),
+            false => NO_CONFIG.to_owned(),
+        }
+    }
+
     pub(super) fn config_key(&self, name: &Name) -> Result<ServiceKey, Error> {
         config::key(self.rules(), name)
     }
@@ -182,7 +192,7 @@ impl Api {
         listener: Option<&v1::ConfigListener>,
         tag: &str,
     ) -> Result<Option<Arc<Content>>, Error> {
-        if tag.trim().is_empty() || self.rules() == Rules::Legacy {
+        if tag.trim().is_empty() || !self.rules().selects_gray_by_request() {
             return self.read(caller, name, listener).await;
         }
         let mut listener = listener.cloned().unwrap_or_default();

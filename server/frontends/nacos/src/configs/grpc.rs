@@ -64,8 +64,7 @@ impl Server {
                         Failure(400, message) => Failure(500, message),
                         other => other,
                     });
-                let content =
-                    read?.ok_or_else(|| Failure(ABSENT, "config data not exist".to_owned()))?;
+                let content = read?.ok_or_else(|| Failure(ABSENT, self.api.absence(tag)))?;
                 // Python's client reports its new MD5 only after 5 minutes, so the read confirms the version.
                 if tag.is_empty()
                     && connection.follows(&Topic::Config(name.clone()))

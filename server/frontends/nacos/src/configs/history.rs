@@ -66,7 +66,13 @@ pub(super) async fn route(
         (_, Some(id)) => all.into_iter().find(|one| one.id == id),
     };
     let why = "the history has no such entry; list it for those that are kept";
-    let entry = entry.ok_or_else(|| Error::new(ErrorCode::NotFound, why))?;
+    let entry = entry.ok_or_else(|| {
+        let error = Error::new(ErrorCode::NotFound, why);
+        match !is_new && rules.history_has_previous_content() {
+            true => crate::with_legacy_hint(&error, "every version is an entry"),
+            false => error,
+        }
+    })?;
     let mut one = described(api, request, &entry, true)?;
     if path == ["detail"] {
         let before = (entry.operation != "I").then(|| one.clone());

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::http::request::Request;
 use crate::names::Name;
-use crate::{Api, Rules, failed, invalid};
+use crate::{Api, failed, invalid};
 
 const MAX_LISTENED: usize = 3_000;
 const MAX_WAIT: Duration = Duration::from_secs(120);
@@ -24,8 +24,14 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// A request names no client, and a read must get the version that the long poll has compared. So all programs with one
 /// address and tag are one listener. Like the address that a gRPC client reports, a proxy's header grants no right.
 pub(super) fn listener(api: &Api, request: &Request<'_>) -> Option<v1::ConfigListener> {
-    let is_current = api.rules() == Rules::Current;
-    let header = |name| if is_current { request.header(name) } else { "" };
+    let has_headers = api.rules().selects_gray_by_request();
+    let header = |name| {
+        if has_headers {
+            request.header(name)
+        } else {
+            ""
+        }
+    };
     let address = |name| {
         header(name)
             .split(',')

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::routes::result;
 use crate::http::request::Request;
 use crate::http::unsupported;
-use crate::{Api, Rules, failed, invalid, names, signature};
+use crate::{Api, failed, invalid, names, signature};
 
 /// Nacos reports this number of configurations, and by default does not enforce it either.
 const QUOTA: u32 = 200;
@@ -51,10 +51,7 @@ pub(super) async fn route(
                 public.into_iter().chain(all.into_values()).collect(),
             ));
         }
-        ("POST", [] | ["list"]) => {
-            create(api, request, id).await?;
-            true.into()
-        }
+        ("POST", [] | ["list"]) => create(api, request, id).await?.into(),
         ("PUT" | "DELETE", []) if id.is_empty() => return Err(invalid("give the namespace's id")),
         ("PUT", []) => {
             if all(api, request).await?.contains_key(&*stored) {
@@ -71,7 +68,8 @@ pub(super) async fn route(
     Ok(request.data(data))
 }
 
-async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<(), Error> {
+/// Returns whether the response reports success.
+async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<bool, Error> {
     if id.is_empty() {
         if request.get(&["namespaceName"]).is_empty() {
             return Err(invalid("give the namespace's id or its namespaceName"));
@@ -82,21 +80,26 @@ async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<(), Error>
             .for_each(|at| id.insert(at, '-'));
         return change(api, request, NamespaceAction::Create, &id)
             .await
-            .map(drop);
+            .map(|_| true);
     }
     // A namespace is usable without a description, and pipelines rely on the success of v1 and v3 for any valid id.
-    let is_optional = request.version != 2;
+    let is_optional = request.version != 2 && !api.rules().reports_existing_namespace();
     ServiceKey::new(&names::namespace(api.rules(), id), "any")?;
     if is_optional && !api.service.has_config_extensions() {
-        return Ok(());
+        return Ok(true);
     }
     match change(api, request, NamespaceAction::Create, id).await {
+        Ok(false) if !is_optional && request.version == 1 => Ok(false),
         Ok(false) if !is_optional => Err(invalid(format!(
             "the namespace {id} exists; edit it with PUT"
         ))),
-        Err(_) if is_optional && api.rules() == Rules::Legacy => Ok(()),
-        Err(error) if is_optional && error.code() == ErrorCode::PermissionDenied => Ok(()),
-        result => result.map(drop),
+        Err(_) if is_optional && !api.rules().reports_unstored_namespace() => Ok(true),
+        Err(error) if is_optional && error.code() == ErrorCode::PermissionDenied => Ok(true),
+        Err(error) if request.version != 2 => Err(crate::with_legacy_hint(
+            &error,
+            "this succeeds and stores nothing",
+        )),
+        result => result.map(|_| true),
     }
 }
 

@@ -10,7 +10,15 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use super::content::md5;
 use super::gray;
 use crate::names::Name;
-use crate::{Api, Rules, failed, signature};
+use crate::{Api, failed, signature};
+
+/// Nacos's message for a publication whose `casMd5` is outdated.
+pub(super) const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
+
+fn cas_failed() -> Error {
+    let why = format!("the configuration's MD5 has changed; read it again. {CAS_FAILED}");
+    Error::new(ErrorCode::Conflict, why)
+}
 
 /// An empty text is an absent field.
 pub(super) struct Publication<'a> {
@@ -88,7 +96,7 @@ impl Api {
         }
         let (mut rule, mut plan) = (gray::rule(given.beta_ips, given.tag), None);
         let completes_release = rule.is_none() && gray::release(&document).is_some();
-        if self.rules() == Rules::Legacy || !self.service.has_config_extensions() {
+        if !self.rules().keeps_gray_versions() || !self.service.has_config_extensions() {
             plan = rule
                 .take()
                 .map(|rule| gray::plan(rule, &document))
@@ -96,6 +104,7 @@ impl Api {
         }
         let mut publication =
             config::publication(self.rules(), name, given.content.to_owned(), given.fields)?;
+        let is_strict = self.rules().rejects_repeated_swap();
         if !given.cas_md5.is_empty() {
             let replaced = rule
                 .as_ref()
@@ -110,10 +119,10 @@ impl Api {
                 known.push((one.number, self.md5_of(caller, &key, one.number)?));
             }
             // A request may arrive twice. Without a document, any MD5 creates it.
-            let accepted = [given.cas_md5.to_owned(), md5(given.content)];
-            if !known.is_empty() && !known.iter().any(|(_, md5)| accepted.contains(md5)) {
-                let why = "the configuration's MD5 has changed; read it again";
-                return Err(Error::new(ErrorCode::Conflict, why));
+            let repeated = (!is_strict).then(|| md5(given.content));
+            let is_accepted = |md5: &str| md5 == given.cas_md5 || repeated.as_deref() == Some(md5);
+            if !known.is_empty() && !known.iter().any(|(_, md5)| is_accepted(md5)) {
+                return Err(cas_failed());
             }
             publication.if_version = Some(match rule {
                 Some(_) => number(replaced.as_ref()),
@@ -134,6 +143,7 @@ impl Api {
         }
         foreign.gray = rule;
         let is_gray = foreign.gray.is_some() || plan.is_some();
+        let expected = publication.if_version.filter(|_| is_strict);
         let request = v1::PublishConfigRequest {
             documents: vec![publication],
             plan,
@@ -148,6 +158,12 @@ impl Api {
             {
                 self.act(caller, &key, ConfigAction::PromoteFull, change.version)
                     .await
+            }
+            // Another client has just published the same content.
+            Some(change)
+                if !change.is_new && expected.is_some_and(|version| version != change.version) =>
+            {
+                Err(cas_failed())
             }
             _ => Ok(()),
         }

@@ -4,16 +4,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
-use http::HeaderValue;
+use http::{HeaderValue, StatusCode};
 use quorate_mapping::nacos::config::{self, DATA_KEY, TYPE};
 use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
-use super::publish::Publication;
+use super::content::NO_CONFIG;
+use super::publish::{CAS_FAILED, Publication};
 use super::{gray, history, listeners, namespaces, search, transfer};
 use crate::http::request::Request;
-use crate::http::{JSON, unsupported, within_budget};
-use crate::{Api, Rules, invalid};
+use crate::http::{
+    JSON, RESOURCE_CONFLICT, RESOURCE_NOT_FOUND, unsupported, verbatim_failure, within_budget,
+};
+use crate::{Api, invalid};
 
 /// `path` begins with the API's version.
 pub(crate) async fn route(
@@ -58,7 +61,9 @@ async fn configs(
     is_admin: bool,
 ) -> Result<Response, Error> {
     // As with X-Forwarded-For: a beta for a proxy's own host must not reach all clients behind it.
-    if api.rules() == Rules::Current && request.header("x-real-ip").parse::<IpAddr>().is_ok() {
+    if api.rules().selects_gray_by_request()
+        && request.header("x-real-ip").parse::<IpAddr>().is_ok()
+    {
         request.caller.source = None;
     }
     let (caller, name) = (&request.caller, request.name("dataId"));
@@ -85,8 +90,21 @@ async fn configs(
                 beta_ips: request.get_or_header("betaIps"),
                 tag: request.get(&["tag"]),
             };
-            Box::pin(api.publish(caller, &name, publication)).await?;
-            Ok(request.data(true.into()))
+            match Box::pin(api.publish(caller, &name, publication)).await {
+                Err(error)
+                    if error.code() == ErrorCode::Conflict
+                        && api.rules().has_verbatim_config_errors() =>
+                {
+                    let status = StatusCode::INTERNAL_SERVER_ERROR;
+                    Ok(verbatim_failure(
+                        &request,
+                        status,
+                        RESOURCE_CONFLICT,
+                        CAS_FAILED,
+                    ))
+                }
+                published => published.map(|()| request.data(true.into())),
+            }
         }
         ("DELETE", "") => {
             Box::pin(api.remove(caller, &name, request.get(&["tag"]))).await?;
@@ -130,9 +148,17 @@ async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Respon
         .read_tagged(&request.caller, &name, listener.as_ref(), tag)
         .await?
     else {
-        return match shows_all && request.version == 1 && api.rules() == Rules::Current {
-            true => Ok(().into_response()),
-            false => Err(Error::new(ErrorCode::NotFound, "config data not exist")),
+        return if shows_all && request.version == 1 && api.rules().shows_absent_as_empty() {
+            Ok(().into_response())
+        } else if api.rules().has_verbatim_config_errors() {
+            Ok(verbatim_failure(
+                request,
+                StatusCode::NOT_FOUND,
+                RESOURCE_NOT_FOUND,
+                NO_CONFIG,
+            ))
+        } else {
+            Err(Error::new(ErrorCode::NotFound, api.absence(tag)))
         };
     };
     if shows_all || request.version == 3 {

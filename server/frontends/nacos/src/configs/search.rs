@@ -13,7 +13,7 @@ use super::content::Content;
 use crate::http::request::{Request, paged};
 use crate::lists::page;
 use crate::names::{self, Name, matches};
-use crate::{Api, Rules, failed, invalid};
+use crate::{Api, failed, invalid};
 
 pub(super) const MAX_PAGE: usize = 500;
 const MAX_PAGE_BYTES: usize = 16 << 20;
@@ -142,11 +142,11 @@ pub(super) async fn selected(
         request.group(),
         request.get(&["config_detail", "configDetail"]),
     );
-    let is_legacy = api.rules() == Rules::Legacy;
+    let requires_field = api.rules().search_requires_field();
     let is_wanted = |name: &Name, fields: &Fields, content: &str| {
         let field = |name: &str| fields.get(name).map_or("", String::as_str);
         // Earlier releases stored neither field, and ignored its filter.
-        let is_unknown = |name| is_legacy && field(name).is_empty();
+        let is_unknown = |name| !requires_field && field(name).is_empty();
         matches(group, &name.group)
             && matches(data_id, &name.name)
             && (app.is_empty() || is_unknown(APP) || app == field(APP))

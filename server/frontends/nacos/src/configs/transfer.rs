@@ -20,7 +20,7 @@ use super::search::Found;
 use super::{archive, search};
 use crate::http::request::Request;
 use crate::names::Name;
-use crate::{Api, Rules, failed, invalid, signature};
+use crate::{Api, failed, invalid, signature};
 
 const MAX_ZIP_BYTES: usize = 32 << 20;
 /// Maximum number of documents in one publication, which is one Raft entry.
@@ -77,12 +77,12 @@ async fn items(
 }
 
 pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (ids, is_legacy) = (search::ids(request)?, api.rules() == Rules::Legacy);
+    let (ids, is_as_nacos) = (search::ids(request)?, api.rules().exports_as_nacos());
     let (found, is_partial) = match ids.is_empty() {
         true => search::selected(api, request).await?,
         false => (api.configs_by_id(&request.caller, &ids).await?, true),
     };
-    if found.is_empty() && (is_partial || is_legacy) {
+    if found.is_empty() && (is_partial || !is_as_nacos) {
         let why = "no configuration matches; check the namespace, and the user's right read-config";
         return Err(Error::new(ErrorCode::NotFound, why));
     }
@@ -95,7 +95,7 @@ pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response,
         ));
     }
     let items = items(api, &request.caller, found, true).await?;
-    let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true" && !is_legacy;
+    let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true" && is_as_nacos;
     let zip = away(move || {
         let files = export::write(
             items.into_iter().map(|(_, item)| item).collect(),
@@ -207,7 +207,7 @@ async fn store(
         if conflict.is_some() || (exists && policy == "SKIP") {
             skipped.push(named);
         } else if exists && policy != "OVERWRITE" {
-            if rules == Rules::Legacy {
+            if !rules.imports_until_conflict() {
                 let why = format!(
                     "{key} exists, so nothing is imported; pass the policy SKIP or OVERWRITE"
                 );

@@ -168,7 +168,8 @@ impl Connection {
                 let registry = server.api.service.registry();
                 let session =
                     registry.open_session(caller, self.listener.id.clone(), self.name.clone())?;
-                none.insert(Registrations::new(session)).clone()
+                none.insert(Registrations::new(Arc::clone(&server.api), session))
+                    .clone()
             }
         };
         registrations.replace(service, instances).await
@@ -202,7 +203,7 @@ impl Connection {
     }
 }
 
-/// An open stream. Dropping it detaches the session, so the instances stay until the client has registered them again.
+/// An open stream. Dropping it also drops the connection's [`Registrations`].
 struct Stream {
     server: Arc<Server>,
     number: usize,

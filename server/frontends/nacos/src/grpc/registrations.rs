@@ -4,12 +4,13 @@
 //! that loses the id while it is still connected goes on as a [worker](quorate_types::worker) at that address.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use quorate_server_service::ConnectionSession;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::host;
+use crate::{Api, host};
 
 /// The handle of the task that has the session. Dropping the last one detaches the session.
 #[derive(Clone)]
@@ -25,6 +26,7 @@ enum Command {
 }
 
 struct Task {
+    api: Arc<Api>,
     session: ConnectionSession,
     instances: HashMap<ServiceKey, Vec<Instance>>,
 }
@@ -37,10 +39,11 @@ fn ended() -> Error {
 }
 
 impl Registrations {
-    pub(super) fn new(session: ConnectionSession) -> Self {
+    pub(super) fn new(api: Arc<Api>, session: ConnectionSession) -> Self {
         let (sender, commands) = mpsc::channel(1);
         tokio::spawn(
             Task {
+                api,
                 session,
                 instances: HashMap::new(),
             }
@@ -77,13 +80,14 @@ impl Task {
         loop {
             tokio::select! {
                 biased;
-                command = commands.recv() => match command.ok_or_else(ended)? {
-                    Command::Replace(service, mut instances, result) => {
+                command = commands.recv() => match command {
+                    None => return Box::pin(self.close()).await,
+                    Some(Command::Replace(service, mut instances, result)) => {
                         self.keep_ids(&service, &mut instances);
                         drop(result.send(Box::pin(self.replace(service, instances)).await));
                         continue;
                     }
-                    Command::Heartbeat => self.session.heartbeat()?,
+                    Some(Command::Heartbeat) => self.session.heartbeat()?,
                 },
                 changed = self.session.changed() => changed?,
             }
@@ -92,6 +96,18 @@ impl Task {
                 drop(Box::pin(self.replace(service, instances)).await);
             }
         }
+    }
+
+    /// Handles the end of the connection. Instances that stay wait for their client to register them again.
+    async fn close(&mut self) -> Result<(), Error> {
+        if self.api.rules().deregisters_on_disconnect()
+            && !self.api.server.stopping().is_cancelled()
+        {
+            for service in std::mem::take(&mut self.instances).into_keys() {
+                self.session.replace(&service, &[]).await?;
+            }
+        }
+        Ok(())
     }
 
     /// A worker stays one, or it would displace the others with each change.

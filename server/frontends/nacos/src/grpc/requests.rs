@@ -112,8 +112,9 @@ impl Server {
             } else {
                 &fields.namespace
             };
-            let namespace =
-                names::namespace(self.api.rules(), namespace.as_deref().unwrap_or_default());
+            let id = namespace.as_deref().unwrap_or_default();
+            let difference = crate::namespace_difference(self.api.rules(), id);
+            let namespace = names::namespace(self.api.rules(), id);
             let mut headers = request.metadata.headers.iter();
             set_token(
                 &mut caller,
@@ -128,19 +129,26 @@ impl Server {
                 .identify(&caller, None)
                 .await
                 .map_err(unidentified)?;
-            match is_config {
+            let result = match is_config {
                 true => {
                     Box::pin(self.config(class, &connection, &caller, &request.body.value)).await
                 }
-                false => Ok(Box::pin(self.naming(
+                false => Box::pin(self.naming(
                     class,
                     &connection,
                     &caller,
                     fields.service(self.api.rules()),
                     fields,
                 ))
-                .await?),
-            }
+                .await
+                .map_err(Failure::from),
+            };
+            result.map_err(|failure| match (failure.0, difference) {
+                (code @ (ABSENT | 403), Some(difference)) => {
+                    Failure(code, crate::legacy_hint(&failure.1, difference))
+                }
+                _ => failure,
+            })
         };
         let (members, code) = match result.await {
             Ok(members) => (

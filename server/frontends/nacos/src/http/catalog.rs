@@ -14,7 +14,7 @@ use crate::host::Shown;
 use crate::lists::{self, page};
 use crate::names::{self, Name, PUBLIC};
 use crate::naming::services::{not_found, settings};
-use crate::{Api, Rules, invalid};
+use crate::{Api, invalid};
 
 /// Maximum size of a page of services with their instances.
 const MAX_PAGE_BYTES: usize = 16 << 20;
@@ -76,7 +76,7 @@ async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
         .map(|name| format!("*{}*", request.get(&[name]).replace(".*", "*")));
     all.retain(|one| names::matches(&group, &one.group) && names::matches(&name, &one.name));
     let has_default_group =
-        api.rules() == Rules::Legacy && request.get(&["groupNameParam"]).is_empty();
+        !api.rules().lists_all_groups() && request.get(&["groupNameParam"]).is_empty();
     if request.version == 3 && (has_default_group || !request.group().is_empty()) {
         let group = request.name("serviceName").group;
         all.retain(|one| one.group == group);

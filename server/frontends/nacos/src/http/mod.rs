@@ -24,7 +24,7 @@ use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use self::request::Request;
-use crate::{Api, configs, unidentified};
+use crate::{Api, configs, namespace_difference, unidentified, with_legacy_hint};
 
 pub(crate) const MAX_MESSAGE: usize = 1_024;
 pub(crate) const JSON: [(http::HeaderName, &str); 1] =
@@ -32,6 +32,10 @@ pub(crate) const JSON: [(http::HeaderName, &str); 1] =
 /// A token's TTL in seconds. While authentication is off, clients log in this often, and so notice when it is turned
 /// on.
 const OPEN_TOKEN_TTL: u64 = 30;
+
+/// Nacos's codes in an envelope.
+pub(crate) const RESOURCE_NOT_FOUND: u32 = 20_004;
+pub(crate) const RESOURCE_CONFLICT: u32 = 20_005;
 
 pub(crate) fn set_token(caller: &mut Caller, token: Option<&str>) {
     if let Some(token) = token
@@ -115,7 +119,8 @@ async fn route(
     }
     let is_beat = path.last() == Some(&"beat") || request.get(&["heartBeat"]) == "true";
     request.identify(api, is_beat).await?;
-    match path {
+    let difference = namespace_difference(api.rules(), request.namespace());
+    let response = match path {
         ["v1" | "v2", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
             Box::pin(naming::route(api, method, rest, &request, false)).await
         }
@@ -123,7 +128,14 @@ async fn route(
             Box::pin(naming::route(api, method, rest, &request, true)).await
         }
         _ => Box::pin(configs::routes::route(api, method, path, request)).await,
-    }
+    };
+    response.map_err(|error| match (error.code(), difference) {
+        (
+            ErrorCode::NotFound | ErrorCode::PermissionDenied | ErrorCode::InvalidArgument,
+            Some(difference),
+        ) => with_legacy_hint(&error, difference),
+        _ => error,
+    })
 }
 
 async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
@@ -166,14 +178,27 @@ pub(crate) fn envelope(code: u32, message: &str, data: &str) -> String {
     )
 }
 
+/// A failure with only Nacos's own message. `code` is Nacos's, for the envelope.
+pub(crate) fn verbatim_failure(
+    request: &Request<'_>,
+    status: StatusCode,
+    code: u32,
+    message: &str,
+) -> Response {
+    match request.has_envelope() {
+        true => (status, JSON, envelope(code, message, "null")).into_response(),
+        false => (status, format!("{message}\n")).into_response(),
+    }
+}
+
 fn failure(error: &Error, has_envelope: bool) -> Response {
     let (status, code) = match error.code() {
         ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition => {
             (StatusCode::BAD_REQUEST, 20_002)
         }
         ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => (StatusCode::FORBIDDEN, 10_001),
-        ErrorCode::NotFound => (StatusCode::NOT_FOUND, 20_004),
-        ErrorCode::Conflict => (StatusCode::CONFLICT, 20_005),
+        ErrorCode::NotFound => (StatusCode::NOT_FOUND, RESOURCE_NOT_FOUND),
+        ErrorCode::Conflict => (StatusCode::CONFLICT, RESOURCE_CONFLICT),
         code => (quorate_server_api::http::error::status(code), 30_000),
     };
     failure_with(status, code, error, has_envelope)

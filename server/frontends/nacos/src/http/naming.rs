@@ -82,7 +82,7 @@ pub(super) async fn route(
         ("PUT", ["instance", "beat"]) => return Box::pin(beat(api, request)).await,
         ("POST", ["instance"]) if request.flag(&["heartBeat"])? == Some(true) => {
             if api
-                .beat(caller, &name.key()?, host(request)?.id()?)
+                .beat(caller, &name.key()?, &mut host(request)?)
                 .await?
                 .is_none()
             {
@@ -98,8 +98,11 @@ pub(super) async fn route(
                 .await?,
         ),
         ("DELETE", ["instance"]) => {
-            api.deregister(caller, &name.key()?, &host(request)?, kind)
-                .await?
+            let (service, mut host) = (name.key()?, host(request)?);
+            if kind == Kind::Beats {
+                Box::pin(api.infer_cluster(&service, &mut host)).await?;
+            }
+            api.deregister(caller, &service, &host, kind).await?;
         }
         ("PUT" | "PATCH", ["instance"]) | ("PUT", ["instance", "partial"]) => {
             let is_partial = method == "PATCH" || path.len() > 1;
@@ -184,15 +187,12 @@ async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     {
         host.cluster = Some(request.get(&["clusterName"]).to_owned());
     }
-    let id = described
-        .as_ref()
-        .map_or_else(|| host(request)?.id(), Host::id)?;
-    let ttl_ms = match (api.beat(caller, &service, id).await?, described) {
-        (None, Some(host)) => {
-            Some(Box::pin(api.register(caller, &service, host, Kind::Beats)).await?)
-        }
-        (ttl_ms, _) => ttl_ms,
-    };
+    let is_described = described.is_some();
+    let mut host = described.map_or_else(|| host(request), Ok)?;
+    let mut ttl_ms = api.beat(caller, &service, &mut host).await?;
+    if ttl_ms.is_none() && is_described {
+        ttl_ms = Some(Box::pin(api.register(caller, &service, host, Kind::Beats)).await?);
+    }
     // No light beats: a full one registers the instance at once after a restart.
     let response = json!({
         "code": if ttl_ms.is_some() { BEAT_ACCEPTED } else { BEAT_UNKNOWN },

@@ -1,8 +1,10 @@
 //! Changes of instances and services that need no connection. The instances with beats are here.
 //!
+//! - `lookup`: the instance of a request without a cluster;
 //! - `persistent`: the instances that the servers keep; `services`: the settings of services and clusters;
 //! - `updates`: Nacos's updates of instances; `overrides`: their meaning under legacy rules.
 
+mod lookup;
 mod overrides;
 mod persistent;
 pub(crate) mod services;
@@ -14,7 +16,7 @@ use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::host::{self, Host, Kind};
-use crate::{Api, Rules, invalid};
+use crate::{Api, invalid};
 
 impl Api {
     /// Nacos has one right to write, which a service's own programs and its operators both use.
@@ -55,7 +57,7 @@ impl Api {
     }
 
     /// Returns the instance's TTL in ms, or `None` if its client must register it again.
-    pub(crate) async fn beat(
+    async fn renew(
         &self,
         caller: &Caller,
         service: &ServiceKey,
@@ -102,8 +104,12 @@ impl Api {
                 && host::is_persistent(&one.metadata) == (kind == Kind::Persistent)
         });
         // Nacos finds the instance by its address alone, so scripts leave the cluster out.
-        let is_any_zone =
-            host.zone().is_empty() && !is_registered && self.rules() == Rules::Current;
+        let rules = self.rules();
+        let is_any_zone = !is_registered
+            && match host.zone() {
+                "" => rules.deregisters_in_any_cluster(),
+                zone => rules.ignores_wrong_cluster() && others.iter().all(|one| one.zone != zone),
+            };
         let first_zone = others.iter().map(|one| &*one.zone).min();
         let zone = first_zone.filter(|_| is_any_zone).unwrap_or(host.zone());
         for one in &others {

@@ -42,23 +42,11 @@ impl Api {
         named: &Instance,
     ) -> Result<Vec<Instance>, Error> {
         let own = convert::instance(self.server.instance(service, &named.id).await).ok();
-        let request = v1::ExplainRequest {
-            namespace: service.namespace().to_owned(),
-            service: service.name().to_owned(),
-            id: named.address.clone(),
-            all_matches: true,
-            ..Default::default()
-        };
-        let stories = match Box::pin(self.service.registry().explain(caller, request)).await {
+        let mut all = match self.explained_at(caller, service, &named.address).await {
             Err(_) if own.is_some() => Vec::new(),
-            response => response?.stories,
+            all => all?,
         };
-        let all = stories
-            .into_iter()
-            .filter_map(|story| convert::instance(story.instance).ok());
-        let all = Vec::from_iter(all.filter(|one| {
-            one.address == named.address && one.zone == named.zone && one.region().is_none()
-        }));
+        all.retain(|one| one.zone == named.zone);
         Ok(if all.is_empty() {
             Vec::from_iter(own)
         } else {
@@ -131,29 +119,36 @@ impl Api {
         Ok(())
     }
 
-    /// The overrides that updates have left under legacy rules, and that would outrank this one.
-    pub(super) fn outdated_overrides(
+    /// The overrides that updates have left in a service under legacy rules.
+    pub(super) fn legacy_overrides(&self, service: &ServiceKey) -> Vec<v1::Override> {
+        let mut all = catalog::overrides(&self.server.catalog());
+        all.retain(|one| {
+            one.signature
+                .as_ref()
+                .is_some_and(|signature| signature.by == NACOS_AUTHOR)
+                && one.target.as_ref().is_some_and(|target| {
+                    target.namespace == service.namespace() && target.service == service.name()
+                })
+        });
+        all
+    }
+
+    /// The overrides among `all` that would outrank this update of the instances.
+    pub(super) fn outdated_overrides<'a>(
         &self,
         caller: &Caller,
         service: &ServiceKey,
-        named: &Instance,
-        live: &[Instance],
+        mut all: Vec<v1::Override>,
+        instances: impl IntoIterator<Item = &'a Instance>,
         change: &Change,
     ) -> Result<Vec<v1::Override>, Error> {
-        let (mut all, targets) = (
-            catalog::overrides(&self.server.catalog()),
-            targets(service, live.iter().chain([named])),
-        );
+        let targets = targets(service, instances);
         all.retain(|one| {
             let is_changed = match one.effect {
                 Some(Effect::Weight(_)) => change.weight.is_some(),
                 _ => change.enabled.is_some(),
             };
             is_changed
-                && one
-                    .signature
-                    .as_ref()
-                    .is_some_and(|signature| signature.by == NACOS_AUTHOR)
                 && one
                     .target
                     .as_ref()

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use quorate_auth::ServiceRight::Operate;
 use quorate_mapping::nacos::update::{Change, Edit};
+use quorate_proto::convert;
 use quorate_proto::v1::{self, AddressUpdate};
 use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::Catalog;
@@ -15,7 +16,7 @@ use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use super::persistent::{definitions, redefine};
 use super::services::settings;
 use crate::host::{self, Host};
-use crate::{Api, Rules, failed, invalid};
+use crate::{Api, failed, invalid};
 
 pub(super) fn empty_update(service: &ServiceKey, address: &str, zone: &str) -> AddressUpdate {
     AddressUpdate {
@@ -50,17 +51,25 @@ impl Api {
                 .take()
                 .map(|given| (Edit::Replace, host::metadata(given))),
         };
+        Box::pin(self.infer_cluster(service, &mut host)).await?;
         let named = Instance {
             id: host.id()?,
             zone: host.zone().to_owned(),
             ..Instance::new(host.address()?)
         };
         named.validate()?;
-        if self.rules() == Rules::Legacy || self.server.cluster_version() < PROTOCOL_EXTENSIONS {
+        if !self.rules().updates_end_with_instance()
+            || self.server.cluster_version() < PROTOCOL_EXTENSIONS
+        {
             return Box::pin(self.update_by_overrides(caller, service, &named, change)).await;
         }
         self.right_to_write(caller, service)?;
-        let mut all = self.registered(service).await?;
+        let overrides = self.legacy_overrides(service);
+        // Only those overrides need the ids of the other instances at the address.
+        let mut all = match self.server.instance(service, &named.id).await {
+            Some(own) if overrides.is_empty() => vec![convert::instance(Some(own))?],
+            _ => self.registered(service).await?,
+        };
         let catalog = self.server.catalog();
         let exists = !all.is_empty()
             || self.may_have_existed(caller, service)
@@ -92,7 +101,13 @@ impl Api {
         } else {
             change.or_defaults()
         };
-        let outdated = self.outdated_overrides(caller, service, &named, &all, &change)?;
+        let outdated = self.outdated_overrides(
+            caller,
+            service,
+            overrides,
+            all.iter().chain([&named]),
+            &change,
+        )?;
         self.store_updates(caller, service, &all, &change).await?;
         for one in outdated {
             self.set_override(caller, one, false).await?;

@@ -39,7 +39,7 @@ pub fn entries(rules: Rules, document: &ConfigDocument, versions: &[ConfigVersio
     let was_current = |number| document.history.contains(&number);
     for one in versions {
         let entry = Entry::from(one);
-        if rules == Rules::Legacy {
+        if !rules.history_has_previous_content() {
             all.push(entry);
             continue;
         }

@@ -72,6 +72,10 @@ pub(super) struct Content {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     values: Option<BTreeMap<String, String>>,
+    /// The mistake in a content from Nacos's API. `version` and `values` are then those of the last valid version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 /// Reads a document as a program gets it, optionally waiting for a change.
@@ -155,6 +159,7 @@ pub(super) async fn read_config(
         (response.index, response.changed) = (format!("{:x}", update.index), true);
         (response.version, response.format) =
             (Some(update.version), Some(format_name(update.format())));
+        response.warning = update.warning;
         if values {
             let entries = v1::ConfigValues::decode(update.data)
                 .unwrap_or_default()

@@ -1,0 +1,85 @@
+//! Finds the instance of a request that does not name its cluster. Nacos finds it by its address alone.
+
+use quorate_proto::{convert, v1};
+use quorate_server_catalog::catalog;
+use quorate_server_service::Caller;
+use quorate_types::{Error, Instance, ServiceKey};
+
+use crate::Api;
+use crate::host::{self, Host};
+
+/// Python's client 1.0 registers in this cluster by default, and names no cluster in its later requests.
+const PYTHON_CLUSTER: &str = "None";
+
+impl Api {
+    /// Gives a request without a cluster that of Python's client, if such an ephemeral instance has its address.
+    pub(crate) async fn infer_cluster(
+        &self,
+        service: &ServiceKey,
+        host: &mut Host,
+    ) -> Result<(), Error> {
+        if !host.names_cluster() {
+            let id = host::id(&host.address()?, PYTHON_CLUSTER);
+            let found = self.server.instance(service, &id).await;
+            if found.is_some_and(|one| !host::is_persistent(&one.metadata)) {
+                host.cluster_name = Some(PYTHON_CLUSTER.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Renews the instance of a beat. Returns its TTL in ms, or `None` if its client must register it again.
+    pub(crate) async fn beat(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        host: &mut Host,
+    ) -> Result<Option<u32>, Error> {
+        Box::pin(self.infer_cluster(service, host)).await?;
+        let ttl_ms = self.renew(caller, service, host.id()?).await?;
+        if ttl_ms.is_some() || (host.names_cluster() && !self.rules().ignores_wrong_cluster()) {
+            return Ok(ttl_ms);
+        }
+        let address = host.address()?;
+        let mut others = Box::pin(self.registered(service)).await.unwrap_or_default();
+        others.retain(|one| one.address == address);
+        if others.is_empty() && !catalog::overrides(&self.server.catalog()).is_empty() {
+            others = Box::pin(self.explained_at(caller, service, &address))
+                .await
+                .unwrap_or_default();
+        }
+        for one in others {
+            if host::has_own_id(&one)
+                && !host::is_persistent(&one.metadata)
+                && let Some(ttl_ms) = self.renew(caller, service, one.id).await?
+            {
+                return Ok(Some(ttl_ms));
+            }
+        }
+        Ok(None)
+    }
+
+    /// This region's instances at an address, including those that an override hides. Asks all members.
+    pub(super) async fn explained_at(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        address: &str,
+    ) -> Result<Vec<Instance>, Error> {
+        let request = v1::ExplainRequest {
+            namespace: service.namespace().to_owned(),
+            service: service.name().to_owned(),
+            id: address.to_owned(),
+            all_matches: true,
+            ..Default::default()
+        };
+        let response = Box::pin(self.service.registry().explain(caller, request)).await?;
+        let all = response
+            .stories
+            .into_iter()
+            .filter_map(|story| convert::instance(story.instance).ok());
+        Ok(all
+            .filter(|one| one.address == address && one.region().is_none())
+            .collect())
+    }
+}
