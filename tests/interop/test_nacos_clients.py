@@ -1,11 +1,11 @@
-"""Nacos's own clients and Dubbo, on three members with users. The Python client is in tests/frontends."""
+"""Nacos's own clients and Dubbo, on three members with users. Python's newest is in tests/frontends."""
 
 import pytest
 from jvms import java, spawn
 from migration_support import EVERYTHING, PASSWORD, Nacos, cluster, secure
 from nacos_grpc import Connection
 from nacos_scenario import follow
-from servers import ROOT, TIMEOUT, TOOLS
+from servers import ROOT, TIMEOUT, TOOLS, until
 
 
 @pytest.mark.parametrize("name", ["nacos-java-1", "nacos-java-3"])
@@ -20,6 +20,27 @@ def test_go(servers):
 def test_node(servers):
     env = {"NODE_PATH": str(TOOLS / "nacos-node/node_modules")}
     follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env, keeps_last=True)
+
+
+@pytest.mark.parametrize("rules", ["legacy", "current", "exact"])
+def test_python_1_has_one_instance_with_its_default_arguments(servers, rules, monkeypatch, tmp_path):
+    def weights():
+        return [one["weight"] for one in client.list_naming_instance("web")["hosts"]]
+
+    monkeypatch.syspath_prepend(TOOLS / "nacos-python-1")
+    from nacos import NacosClient
+
+    members = cluster(servers, 3, "--protocol-rules", rules)
+    client, other = (NacosClient(member.nacos, logDir=str(tmp_path)) for member in members[:2])
+    instance = "web", "127.0.0.1", 1
+    client.add_naming_instance(*instance, weight=3)
+    until("it has spread", lambda: other.list_naming_instance("web")["hosts"])
+    assert [one.send_heartbeat(*instance)["code"] for one in (other, client)] == [10200] * 2
+    assert weights() == [3]
+    client.modify_naming_instance(*instance, weight=5)
+    until("it is updated", lambda: weights() == [5])
+    client.remove_naming_instance(*instance)
+    assert weights() == []
 
 
 def test_the_first_list_after_a_restart_of_all_members_has_the_instance(servers):

@@ -5,6 +5,7 @@ QUORATE_BINARY=RELEASED_SERVER python test_nacos_data.py nacos/NAME.tar.xz
 """
 
 import contextlib
+import json
 from pathlib import Path
 
 import observe
@@ -31,7 +32,8 @@ def check(address, api):
     assert (FIELDS | {"dataId": NAME, "content": "a: ${secret:x}"}).items() < found.items()
     readers = {}, {"Vipserver-Tag": "blue"}, {"X-Real-IP": "192.0.2.1"}
     assert [api.content("a.yaml", headers=headers) for headers in readers] == ["a: [", "a: tag", "a: beta"]
-    assert "not valid yaml" in fetch(f"http://{address}/v1/configs/a.yaml/content?values=true")[1]
+    read = json.loads(fetch(f"http://{address}/v1/configs/a.yaml/content?values=true")[1])
+    assert (read["values"], "not valid yaml" in read["warning"]) == ({"a": "1"}, True)
     empty = api.json("GET", "v2/console/namespace", namespaceId="empty")["data"]
     assert (empty["namespaceShowName"], empty["namespaceDesc"]) == ("Empty", "d")
 
