@@ -2,14 +2,15 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clap::Arg;
 use futures::future::{BoxFuture, Shared};
 use quorate_server_base::extensions::Extensions;
 use quorate_server_base::failure::Failure;
 use quorate_server_config::Config;
-use quorate_server_service::{Service, Trusted};
+use quorate_server_service::{Caller, Service, Trusted};
+use quorate_types::Error;
 use tonic::service::Routes;
 
 use crate::connection_limit::ConnectionLimit;
@@ -96,6 +97,20 @@ pub struct Host<'a> {
     pub port_routes: Vec<(&'static str, Routes)>,
     /// The addresses of sockets that a front end serves itself, by their name in the ready file and the banner.
     pub addresses: Vec<(&'static str, Vec<SocketAddr>)>,
+    /// Set when Consul's front end starts.
+    pub consul_names: Arc<OnceLock<Box<dyn ConsulNames>>>,
+}
+
+/// The names that Consul's front end defines, and DNS serves.
+pub trait ConsulNames: Send + Sync {
+    /// The origin of a datacenter's instances; `None` for `--consul-datacenter`.
+    ///
+    /// # Errors
+    /// The datacenter is unknown.
+    fn origin(&self, datacenter: &str) -> Result<Option<String>, Error>;
+
+    /// The IP address or host name of a node that the caller may see.
+    fn node_address(&self, caller: &Caller, node: &str) -> Result<Option<String>, Error>;
 }
 
 impl Host<'_> {

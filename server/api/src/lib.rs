@@ -30,7 +30,7 @@ mod tasks;
 pub mod websocket;
 
 pub use self::budget::{Budget, Scope};
-pub use self::front_end::{FrontEnd, Host, IsLocal, WriteMetrics};
+pub use self::front_end::{ConsulNames, FrontEnd, Host, IsLocal, WriteMetrics};
 pub use self::grpc::always;
 pub use self::http::{BrowserPolicy, Origins};
 pub use self::request_metrics::Methods;

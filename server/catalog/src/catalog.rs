@@ -16,7 +16,7 @@ use quorate_types::{Error, ErrorCode};
 
 pub use self::audit::{
     AUDIT_RECORDS, CONSUL_AUTHOR, NACOS_AUTHOR, SYNC_AUTHOR, audit, audited, check_signature,
-    numbered_audit,
+    numbered_audit, recorded, surplus_records,
 };
 pub(crate) use self::instances::INSTANCES;
 pub use self::instances::{

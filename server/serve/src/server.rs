@@ -299,6 +299,7 @@ impl Server {
             routes: monitored.into(),
             http: HttpApi::new(&browsers),
             port_routes: Vec::new(),
+            consul_names: Arc::default(),
             addresses: Vec::new(),
             edge_user: None,
             browsers,

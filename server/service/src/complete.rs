@@ -84,8 +84,9 @@ impl RegistryService {
         &self,
         caller: &Caller,
         service: &ServiceKey,
+        selector: &str,
     ) -> Result<Vec<(Instance, f64)>, Error> {
-        let mut instances = self.complete_instances(caller, service, "").await?;
+        let mut instances = self.complete_instances(caller, service, selector).await?;
         let (registry, _) = self.admit_user(caller)?;
         if let Some(policy) = registry.policy(service).filter(|_| !instances.is_empty()) {
             return Ok(routed(service, &policy.policy, instances));

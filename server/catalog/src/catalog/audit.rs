@@ -45,6 +45,18 @@ pub fn check_signature(signature: &v1::Signature) -> Result<(), Error> {
 /// `InvalidArgument` for a signature that can't be shown.
 pub fn audited(
     catalog: &Catalog,
+    amendment: Amendment,
+    action: String,
+    signature: &v1::Signature,
+) -> Result<Amendment, Error> {
+    let mut amendment = recorded(catalog, amendment, action, signature)?;
+    amendment.delete.extend(surplus_records(catalog, 1));
+    Ok(amendment)
+}
+
+/// As [`audited`], for one of many changes in a commit. That commit must delete the [`surplus_records`].
+pub fn recorded(
+    catalog: &Catalog,
     mut amendment: Amendment,
     action: String,
     signature: &v1::Signature,
@@ -57,7 +69,6 @@ pub fn audited(
     amendment
         .put
         .push(document(next_name(catalog, AUDIT), &record));
-    amendment.delete.extend(evicted(catalog));
     Ok(amendment)
 }
 
@@ -85,8 +96,8 @@ impl Kind {
     }
 }
 
-/// The records that make room for a new one.
-fn evicted(catalog: &Catalog) -> Vec<String> {
+/// The records that must go for the log to fit its limit with `added` more. Reads the whole log if there are any.
+pub fn surplus_records(catalog: &Catalog, added: usize) -> Vec<String> {
     let records = catalog.under(AUDIT).map(|(name, content)| {
         let record = v1::AuditRecord::decode(content).unwrap_or_default();
         Record {
@@ -96,7 +107,7 @@ fn evicted(catalog: &Catalog) -> Vec<String> {
             size: 1,
         }
     });
-    let total = catalog.usage(AUDIT).0 + 1;
+    let total = catalog.usage(AUDIT).0 + added;
     history::evicted(records, total, AUDIT_RECORDS, |holder| {
         holder.is_root(catalog.auth())
     })

@@ -61,6 +61,7 @@ impl FrontEnd for Dns {
         let responder = Responder::new(
             &self.settings,
             host.service.registry().clone(),
+            host.consul_names.clone(),
             caller,
             user,
             is_edge,

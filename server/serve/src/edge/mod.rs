@@ -298,6 +298,7 @@ fn serve(
         routes: monitored.clone().into(),
         http: HttpApi::new(&browsers),
         port_routes: Vec::new(),
+        consul_names: Arc::default(),
         addresses: Vec::new(),
         edge_user: node.user.clone(),
         browsers,

@@ -50,8 +50,10 @@ impl Combined {
 
     pub(crate) fn amendment(&self) -> Amendment {
         let mut amendment = catalog::unchanged(&self.before);
-        for name in self.names.iter().cloned() {
-            match self.after.get(&name).map(<[u8]>::to_vec) {
+        let surplus = BTreeSet::from_iter(catalog::surplus_records(&self.after, 0));
+        for name in self.names.union(&surplus).cloned() {
+            let kept = self.after.get(&name).filter(|_| !surplus.contains(&name));
+            match kept.map(<[u8]>::to_vec) {
                 Some(content) => amendment.put.push(Document { name, content }),
                 None => amendment.delete.push(name),
             }

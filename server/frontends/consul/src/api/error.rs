@@ -9,17 +9,49 @@ use quorate_types::{Error, ErrorCode};
 
 const MAX_MESSAGE: usize = 1_024;
 
-pub(super) struct Rejection(Error);
+pub(super) struct Rejection {
+    error: Error,
+    /// Consul's own words for the error, which its clients search the text for.
+    words: String,
+}
+
+impl Rejection {
+    /// The failure of a request that names a service's ID.
+    pub(super) fn of_service(error: Error, id: &str) -> Self {
+        Self::if_unknown(error, format!("Unknown service ID {id:?}"))
+    }
+
+    /// The failure of a request that names a check. Clients register again upon the words of Consul 1.11, or earlier ones.
+    pub(super) fn of_check(error: Error, id: &str) -> Self {
+        let words = format!("Unknown check ID {id:?}; CheckID {id:?} does not have associated TTL");
+        Self::if_unknown(error, words)
+    }
+
+    fn if_unknown(error: Error, words: String) -> Self {
+        match error.code() {
+            ErrorCode::NotFound => Self { error, words },
+            _ => error.into(),
+        }
+    }
+}
 
 impl From<Error> for Rejection {
     fn from(error: Error) -> Self {
-        Self(error)
+        let says = |cause: &str| error.message().contains(cause);
+        let words = String::from(match error.code() {
+            ErrorCode::PermissionDenied => "Permission denied",
+            ErrorCode::Unauthenticated => "Permission denied; ACL not found",
+            // Not after a timeout, because the request may have taken effect.
+            ErrorCode::Unavailable if says("no leader") || says("no quorum") => "No cluster leader",
+            _ => "",
+        });
+        Self { error, words }
     }
 }
 
 impl IntoResponse for Rejection {
     fn into_response(self) -> Response {
-        let code = self.0.code();
+        let code = self.error.code();
         let status = match code {
             ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition => StatusCode::BAD_REQUEST,
             // Consul has no 401.
@@ -30,11 +62,15 @@ impl IntoResponse for Rejection {
             ErrorCode::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        let message = printable(self.0.message(), MAX_MESSAGE);
+        let message = printable(self.error.message(), MAX_MESSAGE);
+        let words = match self.words.as_str() {
+            "" => String::new(),
+            words => format!(" ({})", printable(words, MAX_MESSAGE)),
+        };
         (
             status,
-            retry_after(&self.0),
-            format!("{}: {message}\n", code.name()),
+            retry_after(&self.error),
+            format!("{}: {message}{words}\n", code.name()),
         )
             .into_response()
     }

@@ -12,14 +12,22 @@ use quorate_types::ServiceKey;
 /// Beyond this [`cost`], the oldest entries of the largest [`holder`] go.
 const MAX_COST: usize = 250_000;
 
+/// The instances of a service that a name stands for.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Selection {
+    pub(super) service: ServiceKey,
+    pub(super) tag: Option<String>,
+    pub(super) origin: Option<String>,
+}
+
 /// `V` is a service's version.
 pub(super) struct Cache<V = ServiceVersion>(RwLock<Entries<V>>);
 
 struct Entries<V> {
     /// Each service's version, records and insertion number.
-    services: HashMap<ServiceKey, (V, Arc<Records>, u64)>,
+    services: HashMap<Selection, (V, Arc<Records>, u64)>,
     /// The cached services by holder and insertion number, so each holder's oldest comes first.
-    order: BTreeMap<(String, u64), ServiceKey>,
+    order: BTreeMap<(String, u64), Selection>,
     last_number: u64,
     costs: Tally<String>,
 }
@@ -36,23 +44,21 @@ impl<V> Default for Cache<V> {
 }
 
 impl<V: Copy + Eq> Cache<V> {
-    pub(super) fn get(&self, service: &ServiceKey, version: V) -> Option<Arc<Records>> {
+    pub(super) fn get(&self, key: &Selection, version: V) -> Option<Arc<Records>> {
         let entries = self.0.read();
-        let (known, records, _) = entries.services.get(service)?;
+        let (known, records, _) = entries.services.get(key)?;
         (*known == version).then(|| Arc::clone(records))
     }
 
-    pub(super) fn put(&self, service: &ServiceKey, version: V, records: &Arc<Records>) {
+    pub(super) fn put(&self, key: &Selection, version: V, records: &Arc<Records>) {
         let entries = &mut *self.0.write();
-        entries.remove(service);
+        entries.remove(key);
         entries.last_number += 1;
-        let (holder, number) = (holder(service, records).to_owned(), entries.last_number);
+        let (holder, number) = (holder(key, records).to_owned(), entries.last_number);
         entries
             .services
-            .insert(service.clone(), (version, Arc::clone(records), number));
-        entries
-            .order
-            .insert((holder.clone(), number), service.clone());
+            .insert(key.clone(), (version, Arc::clone(records), number));
+        entries.order.insert((holder.clone(), number), key.clone());
         entries.costs.add(holder, cost(records));
         while entries.costs.usage("", false).total > MAX_COST
             && let Some(largest) = displaced(entries.costs.iter(), MAX_COST, |_| false)
@@ -65,9 +71,9 @@ impl<V: Copy + Eq> Cache<V> {
 }
 
 impl<V> Entries<V> {
-    fn remove(&mut self, service: &ServiceKey) {
-        if let Some((_, records, number)) = self.services.remove(service) {
-            let holder = holder(service, &records);
+    fn remove(&mut self, key: &Selection) {
+        if let Some((_, records, number)) = self.services.remove(key) {
+            let holder = holder(key, &records);
             self.order.remove(&(holder.to_owned(), number));
             self.costs.remove(holder, cost(&records));
         }
@@ -75,11 +81,11 @@ impl<V> Entries<V> {
 }
 
 /// The namespace. Anybody can query names without records, so those have one holder of their own.
-fn holder<'a>(service: &'a ServiceKey, records: &Records) -> &'a str {
+fn holder<'a>(key: &'a Selection, records: &Records) -> &'a str {
     if records.is_empty() {
         ""
     } else {
-        service.namespace()
+        key.service.namespace()
     }
 }
 
@@ -91,6 +97,14 @@ fn cost(records: &Records) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn whole(namespace: &str, name: &str) -> Selection {
+        Selection {
+            service: ServiceKey::new(namespace, name).unwrap(),
+            tag: None,
+            origin: None,
+        }
+    }
 
     fn records(count: usize) -> Arc<Records> {
         let addresses =
@@ -106,7 +120,7 @@ mod tests {
         count: usize,
         records: &Arc<Records>,
     ) -> impl Fn(&Cache<u8>) -> Vec<usize> + use<> {
-        let keys = (0..count).map(|n| ServiceKey::new(namespace, &format!("s{n}")).unwrap());
+        let keys = (0..count).map(|n| whole(namespace, &format!("s{n}")));
         let keys = Vec::from_iter(keys);
         for key in &keys {
             cache.put(key, 0, records);
@@ -129,7 +143,7 @@ mod tests {
     #[test]
     fn names_without_records_do_not_count_against_their_namespace() {
         let (cache, none, large) = (Cache::default(), records(0), records(1_000));
-        let key = ServiceKey::new("shop", "web").unwrap();
+        let key = whole("shop", "web");
         cache.put(&key, 1, &large);
         let guesses = fill(&cache, "shop", MAX_COST / cost(&none), &none);
         assert!(cache.get(&key, 1).is_some());

@@ -1,20 +1,25 @@
 //! DNS: looks the service of a query up with the rights of `--dns-user`. `quorate_dns` has the names and the wire format.
 //!
+//! - `find`: the records that a name stands for;
 //! - `cache`: the encoded records of each service; `resolver`: the host names of instances; `counters`: the metrics.
 
 mod cache;
 pub(crate) mod counters;
+mod find;
 mod resolver;
 
-use std::sync::Arc;
+use std::fmt::Display;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use hickory_resolver::proto::rr::RecordType;
 use parking_lot::Mutex;
-use quorate_dns::{Host, Lookup, Query, Records, Rejection, Response, Route, Zone};
+use quorate_dns::{Host, Lookup, Query, Records, Rejection, Response, Route, Target, Zone};
+use quorate_mapping::consul::NODES;
+use quorate_server_api::ConsulNames;
 use quorate_server_service::{Caller, RegistryService, Spellings};
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
 
 use self::cache::Cache;
 use self::resolver::Resolver;
@@ -28,6 +33,7 @@ const MAX_HOSTS: usize = 4;
 pub(crate) struct Responder {
     zone: Zone,
     registry: RegistryService,
+    consul: Arc<OnceLock<Box<dyn ConsulNames>>>,
     caller: Caller,
     spellings: Spellings,
     cache: Cache,
@@ -41,6 +47,7 @@ impl Responder {
     pub(crate) fn new(
         settings: &DnsArguments,
         registry: RegistryService,
+        consul: Arc<OnceLock<Box<dyn ConsulNames>>>,
         caller: Caller,
         user: Option<&str>,
         is_edge: bool,
@@ -49,6 +56,7 @@ impl Responder {
             zone: settings.zone(),
             spellings: Spellings::new(registry.clone(), caller.clone()),
             registry,
+            consul,
             caller,
             cache: Cache::default(),
             resolver: Resolver::new(settings.resolver()),
@@ -68,9 +76,10 @@ impl Responder {
         let response = self.respond_about(query, &lookup).await;
         response.unwrap_or_else(|error| {
             query.reject(match error.code() {
-                ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => {
-                    self.denial(&lookup.service)
-                }
+                ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => match &lookup.target {
+                    Target::Service(name) => self.denial(&name.service),
+                    _ => self.denial(NODES),
+                },
                 ErrorCode::ResourceExhausted => Rejection::Overloaded,
                 _ => Rejection::Incomplete,
             })
@@ -78,18 +87,17 @@ impl Responder {
     }
 
     async fn respond_about(&self, query: &Query, lookup: &Lookup) -> Result<Response, Error> {
-        let found = self.find(lookup).await;
-        // A resolver that minimizes its queries (RFC 9156) asks for `v2.service` on its way to `ledger.v2.service`.
-        for suffix in lookup.suffixes.iter().flatten() {
-            if is_absent(&found) && self.spellings.is_parent(suffix).await? {
-                return Ok(self.zone.no_data(query));
-            }
-        }
-        let mut records = found?;
+        let Some(mut records) = self.find(lookup).await? else {
+            return Ok(self.zone.no_data(query));
+        };
         if let Some(kind) = query.address_type() {
             let hosts = self.hosts(&records);
             if !hosts.is_empty() {
-                match Box::pin(self.resolve(hosts, kind, lookup.service.namespace())).await {
+                let namespace = match &lookup.target {
+                    Target::Service(name) => name.service.namespace(),
+                    _ => DEFAULT_NAMESPACE,
+                };
+                match Box::pin(self.resolve(hosts, kind, namespace)).await {
                     Ok(addresses) => records = addresses.unwrap_or(records),
                     Err(rejection) => return Ok(query.reject(rejection)),
                 }
@@ -118,8 +126,11 @@ impl Responder {
             let found = match hosts.pop() {
                 None => break,
                 Some(Host::Address(address)) => Ok(Arc::new(Records::of_addresses([address]))),
-                Some(Host::Service(lookup)) => {
-                    self.find(&lookup).await.map_err(|_| Rejection::Unresolved)
+                Some(Host::Lookup(lookup)) => {
+                    let found = self.find(&lookup).await;
+                    found
+                        .map(Option::unwrap_or_default)
+                        .map_err(|_| Rejection::Unresolved)
                 }
                 Some(Host::Foreign(name)) => self
                     .resolver
@@ -137,7 +148,7 @@ impl Responder {
     }
 
     /// Logs the denial at most once in `WARNING_INTERVAL`, because most DNS clients do not show its reason.
-    fn denial(&self, service: &ServiceKey) -> Rejection {
+    fn denial(&self, service: impl Display) -> Rejection {
         let is_due = {
             let mut last = self.last_warning.lock();
             let is_due = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
@@ -167,55 +178,5 @@ impl Responder {
             tracing::warn!(%service, %user, "refused a DNS query: the user of --dns-user does not exist, or lacks the discover right");
         }
         Rejection::Denied
-    }
-
-    async fn find(&self, lookup: &Lookup) -> Result<Arc<Records>, Error> {
-        if let Some(preferred) = &lookup.preferred {
-            let found = self.in_any_case(preferred).await;
-            if !is_absent(&found) {
-                return found;
-            }
-        }
-        self.in_any_case(&lookup.service).await
-    }
-
-    /// The query's letter case never matters, because resolvers randomize it. A name in lower case takes precedence.
-    async fn in_any_case(&self, lower_case: &ServiceKey) -> Result<Arc<Records>, Error> {
-        // Anybody can query any name, so only those that exist are mirrored.
-        if self.registry.needs_mirror(&self.caller, lower_case) {
-            match self.spellings.find(lower_case).await {
-                Ok(Some(service)) => return self.records(&service).await,
-                Ok(None) => return Ok(Arc::new(Records::new(&self.zone.domain, []))),
-                // Another slot may be the one that is missing from the list.
-                Err(_) => {}
-            }
-        }
-        let found = self.records(lower_case).await;
-        if is_absent(&found)
-            && let Some(service) = self.spellings.find(lower_case).await?
-        {
-            return self.records(&service).await;
-        }
-        found
-    }
-
-    async fn records(&self, service: &ServiceKey) -> Result<Arc<Records>, Error> {
-        let version = self.registry.version(&self.caller, service).await?;
-        if let Some(records) = self.cache.get(service, version) {
-            return Ok(records);
-        }
-        let shares = self.registry.traffic_shares(&self.caller, service).await?;
-        let shares = shares.iter().map(|(one, share)| (&*one.address, *share));
-        let records = Arc::new(Records::new(&self.zone.domain, shares));
-        self.cache.put(service, version, &records);
-        Ok(records)
-    }
-}
-
-/// Whether a service has no records, or none that the user may see.
-fn is_absent(found: &Result<Arc<Records>, Error>) -> bool {
-    match found {
-        Ok(records) => records.is_empty(),
-        Err(error) => error.code() == ErrorCode::PermissionDenied,
     }
 }

@@ -25,7 +25,7 @@ mod records;
 mod response;
 mod zone;
 
-pub use name::{Domain, Lookup};
+pub use name::{Domain, Lookup, ServiceName, Target};
 pub use query::{MAX_QUERY, Query, Transport};
 pub use records::Records;
 pub use response::{Code, Rejection, Response};

@@ -20,20 +20,42 @@ pub(crate) enum Subject {
     Apex,
     /// A name without records that can have names below it. NXDOMAIN would deny those too (RFC 8020).
     Interior,
-    Service(Lookup),
+    Lookup(Lookup),
     Address(IpAddr),
     Nothing,
 }
 
-/// The service that a name stands for. The keys are in lower case, and match in any letter case.
+/// A name whose meaning depends on the server's state. Its parts are in lower case.
 #[derive(Debug)]
 pub struct Lookup {
+    /// The name exists only if Consul's API knows this datacenter.
+    pub datacenter: Option<String>,
+    /// The meaning of the labels before the datacenter.
+    pub target: Target,
+}
+
+/// The subject of a [`Lookup`].
+#[derive(Debug)]
+pub enum Target {
+    /// A service, or its instances with a tag.
+    Service(Box<ServiceName>),
+    /// One of Consul's nodes.
+    Node(String),
+    /// A name without records that has names below it.
+    Interior,
+}
+
+/// The service that a name stands for. The keys are in lower case, and match in any letter case.
+#[derive(Debug)]
+pub struct ServiceName {
     /// The service.
     pub service: ServiceKey,
     /// A service that takes precedence if it has records: `SERVICE.PORT` if the name has a port.
     pub preferred: Option<ServiceKey>,
     /// The name has names below it if a service's name ends with one of these.
     pub suffixes: [Option<ServiceKey>; 2],
+    /// Consul's reading of the name, as a service and a tag. It applies if `service` does not exist.
+    pub tagged: Option<(ServiceKey, String)>,
 }
 
 impl Default for Domain {
@@ -80,24 +102,56 @@ impl Domain {
         }
         Some(match labels {
             [] => Subject::Apex,
-            [b"addr" | b"svc" | b"ns"] => Subject::Interior,
+            [b"addr" | b"svc" | b"dc"] => Subject::Interior,
             [hex, b"addr"] => address(hex).map_or(Subject::Nothing, Subject::Address),
-            [name @ .., b"service"] => service(name, &[]),
-            [name @ .., namespace, b"svc"] => service(name, &[namespace]),
-            [rest @ .., _, b"ns"] => match rest.iter().rposition(|label| *label == b"service") {
-                Some(at) => service(&labels[..at], &labels[at + 1..labels.len() - 1]),
-                None => Subject::Interior,
-            },
-            _ => Subject::Nothing,
+            [name @ .., namespace, b"svc"] => lookup(service(name, &[namespace], false), None),
+            [.., b"service" | b"ns" | b"node"] => lookup(target(labels), None),
+            [rest @ .., datacenter, b"dc"] if !is_kind(datacenter) => {
+                lookup(target(rest), Some(*datacenter))
+            }
+            [rest @ .., datacenter] => lookup(target(rest), Some(*datacenter)),
         })
     }
 }
 
-fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
-    let text = |labels: &[&[u8]]| String::from_utf8(labels.join(&b'.')).ok();
+/// Tells `service.dc`, whose datacenter is named `dc`, from `eu.dc`.
+fn is_kind(label: &[u8]) -> bool {
+    matches!(label, b"service" | b"node")
+}
+
+fn lookup(target: Option<Target>, datacenter: Option<&[u8]>) -> Subject {
+    match (target, datacenter) {
+        (None, _) => Subject::Nothing,
+        (Some(Target::Interior), None) => Subject::Interior,
+        (Some(target), _) => Subject::Lookup(Lookup {
+            datacenter: datacenter.map(|label| String::from_utf8_lossy(label).into_owned()),
+            target,
+        }),
+    }
+}
+
+/// The meaning of a name in one of Consul's forms, without its datacenter.
+fn target(labels: &[&[u8]]) -> Option<Target> {
+    match labels {
+        [] | [b"ns" | b"node"] => Some(Target::Interior),
+        [name @ .., b"service"] => service(name, &[], true),
+        [name @ .., b"node"] => text(name).map(Target::Node),
+        [rest @ .., _, b"ns"] => match rest.iter().rposition(|label| *label == b"service") {
+            Some(at) => service(&labels[..at], &labels[at + 1..labels.len() - 1], true),
+            None => Some(Target::Interior),
+        },
+        _ => None,
+    }
+}
+
+fn text(labels: &[&[u8]]) -> Option<String> {
+    String::from_utf8(labels.join(&b'.')).ok()
+}
+
+fn service(name: &[&[u8]], namespace: &[&[u8]], may_have_tag: bool) -> Option<Target> {
     let key = |labels: &[&[u8]]| ServiceKey::new(&text(namespace)?, &text(labels)?).ok();
     let (service, preferred, suffixes) = match name {
-        [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
+        [] | [b"_tcp" | b"_udp", ..] => return Some(Target::Interior),
         // `_http._tcp.web`.
         [[b'_', port @ ..], b"_tcp" | b"_udp", rest @ ..] if !rest.is_empty() => {
             (key(rest), key(&[rest, &[port][..]].concat()), [None, None])
@@ -115,13 +169,20 @@ fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
             (service.clone(), None, [service, None])
         }
     };
-    service.map_or(Subject::Nothing, |service| {
-        Subject::Service(Lookup {
-            service,
-            preferred,
-            suffixes,
-        })
-    })
+    let tagged = match name {
+        _ if !may_have_tag => None,
+        [] | [_] | [_, b"_tcp" | b"_udp", ..] | [.., b"_tcp" | b"_udp"] => None,
+        // `_web._primary`.
+        [[b'_', first @ ..], [b'_', tag @ ..]] => key(&[first]).zip(text(&[tag])),
+        // `v1.2.web`: a tag may have dots.
+        [tag @ .., last] => key(&[*last]).zip(text(tag)),
+    };
+    Some(Target::Service(Box::new(ServiceName {
+        service: service?,
+        preferred,
+        suffixes,
+        tagged,
+    })))
 }
 
 fn address(hex: &[u8]) -> Option<IpAddr> {

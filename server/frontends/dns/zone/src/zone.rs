@@ -29,7 +29,7 @@ pub struct Zone {
 pub enum Route {
     /// The response needs no service.
     Respond(Response),
-    /// Look this service up, and call [`Zone::answer`].
+    /// Look this name up, and call [`Zone::answer`].
     Lookup(Lookup),
 }
 
@@ -38,8 +38,8 @@ pub enum Route {
 pub enum Host {
     /// A name outside the zone, with a final dot.
     Foreign(String),
-    /// The name of a service of the zone.
-    Service(Lookup),
+    /// The name of a service or a node of the zone.
+    Lookup(Lookup),
     /// The zone's name of an address.
     Address(IpAddr),
 }
@@ -64,7 +64,7 @@ impl Zone {
         let mut writer = Writer::new(query);
         Route::Respond(match self.domain.subject(&labels) {
             None => writer.reject(Rejection::Foreign),
-            Some(Subject::Service(lookup)) => return Route::Lookup(lookup),
+            Some(Subject::Lookup(lookup)) => return Route::Lookup(lookup),
             Some(Subject::Nothing) => {
                 self.with_soa(writer, question, Section::Authority, Code::NxDomain)
             }
@@ -94,7 +94,7 @@ impl Zone {
                 None => Some(Host::Foreign(
                     String::from_utf8(labels.join(&b'.')).ok()? + ".",
                 )),
-                Some(Subject::Service(lookup)) => Some(Host::Service(lookup)),
+                Some(Subject::Lookup(lookup)) => Some(Host::Lookup(lookup)),
                 Some(Subject::Address(address)) => Some(Host::Address(address)),
                 Some(_) => None,
             }

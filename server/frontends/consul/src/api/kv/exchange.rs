@@ -1,6 +1,9 @@
 //! The parameters, bodies, headers and errors that the handlers share.
 
-use axum::body::{Body, Bytes};
+use std::future::poll_fn;
+use std::pin::Pin;
+
+use axum::body::{Body, Bytes, HttpBody as _};
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, StatusCode};
@@ -13,6 +16,11 @@ use super::wire::Invalid;
 use crate::api::blocking::{encode, wait};
 use crate::api::error::{Rejection, invalid};
 use crate::api::request::Query;
+
+/// The length up to which a body that is too large is still read, and discarded.
+const MAX_DISCARDED: usize = 1 << 30;
+/// Terraform and OpenTofu split their state upon `too large`. Vault matches `is too large` and `Value exceeds`.
+pub(super) const TOO_LARGE: &str = "(Value exceeds the limit: the request is too large)";
 
 pub(super) type Reply = Result<Response, Failure>;
 
@@ -32,7 +40,7 @@ impl From<Invalid> for Failure {
     fn from(error: Invalid) -> Self {
         match error {
             Invalid::Request(why) => invalid(why).into(),
-            Invalid::TooLarge(why) => too_large(&why),
+            Invalid::TooLarge(why) => over_limit(&why),
             Invalid::Ttl(why) => Self::Exact(StatusCode::INTERNAL_SERVER_ERROR, why),
         }
     }
@@ -42,9 +50,9 @@ impl From<ServiceError> for Failure {
     fn from(error: ServiceError) -> Self {
         let converted = to_error(&error);
         match error.kind() {
-            Kind::TooLarge => {
-                too_large("the request exceeds the server's --max-request-size; split it")
-            }
+            Kind::TooLarge => over_limit(&format!(
+                "the request exceeds the server's --max-request-size; split it {TOO_LARGE}"
+            )),
             // etcd reports missing credentials as an invalid argument.
             Kind::Rejected(reason) if reason.error_code() == ErrorCode::Unauthenticated => {
                 let why = "the credentials are missing or no longer valid; set the Consul token to USER:PASSWORD";
@@ -64,20 +72,31 @@ impl IntoResponse for Failure {
     }
 }
 
-fn too_large(why: &str) -> Failure {
+fn over_limit(why: &str) -> Failure {
     Failure::Exact(
         StatusCode::PAYLOAD_TOO_LARGE,
         format!("invalid_argument: {why}\n"),
     )
 }
 
-pub(super) async fn read_body(body: Body, limit: usize) -> Result<Bytes, Failure> {
-    let read = axum::body::to_bytes(body, limit).await;
-    read.map_err(|_| {
-        too_large(&format!(
-            "the body is incomplete or exceeds {limit} bytes; send less"
-        ))
-    })
+/// Reads past the limit before it fails. A client that is still sending would get a broken connection instead of the error.
+pub(super) async fn read_body(mut body: Body, limit: usize) -> Result<Bytes, Failure> {
+    let (mut kept, mut length) = (Vec::new(), 0);
+    while length <= limit.max(MAX_DISCARDED)
+        && let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
+    {
+        let frame = frame.map_err(|_| over_limit("the body is incomplete; send it again"))?;
+        let data = frame.into_data().unwrap_or_default();
+        length += data.len();
+        if length <= limit {
+            kept.extend_from_slice(&data);
+        }
+    }
+    if length > limit {
+        let why = format!("the body exceeds {limit} bytes; send less {TOO_LARGE}");
+        return Err(over_limit(&why));
+    }
+    Ok(kept.into())
 }
 
 /// Whether a parameter is there, with any value: `recurse=false` recurses in Consul.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Entry, Invalid, MAX_VALUE, from_value, no_session, parse, session_id, uuid};
+use crate::api::kv::exchange::TOO_LARGE;
 
 const MAX_OPERATIONS: usize = 64;
 const VERBS: [(&str, Verb); 13] = [
@@ -84,7 +85,7 @@ impl Transaction {
         };
         if items.len() > MAX_OPERATIONS {
             return Err(Invalid::TooLarge(format!(
-                "a transaction has at most {MAX_OPERATIONS} operations; split it"
+                "a transaction has at most {MAX_OPERATIONS} operations; split it (Transaction contains too many operations)"
             )));
         }
         let (mut keys, mut others, mut operations) = (Vec::new(), Vec::new(), Vec::new());
@@ -115,7 +116,7 @@ impl Transaction {
             let value = value.map_err(|_| reject("has a Value that is not base64"))?;
             if value.len() > MAX_VALUE {
                 return Err(Invalid::TooLarge(format!(
-                    "the value of operation {position} exceeds {MAX_VALUE} bytes; store less"
+                    "the value of operation {position} exceeds {MAX_VALUE} bytes; store less {TOO_LARGE}"
                 )));
             }
             operations.push(ConsulOperation {
