@@ -67,8 +67,8 @@ def await_shares(client, service, expected):
     until(f"the shares are {expected}", fit)
 
 
-def resolved(server, service):
-    query = dns.message.make_query(f"{service}.service.quorate", "A")
+def resolved(server, service, zone="quorate"):
+    query = dns.message.make_query(f"{service}.service.{zone}", "A")
     response = dns.query.udp(query, server.dns[0], TIMEOUT, int(server.dns[1]))
     return {record.to_text() for records in response.answer for record in records}
 
@@ -112,6 +112,15 @@ def test_consuls_dc_names_a_region(regions, service):
     assert service in consul.get("catalog/services?dc=eu")
     for path in "kv/key?dc=eu", f"health/service/{service}?dc=mars":
         assert "datacenter" in consul.http(path)[1]
+
+
+def test_a_datacenter_in_a_dns_name_is_a_region(regions, service):
+    us, eu, _ = regions
+    policy(us, service, "regions: {then: [ap]}")
+    for name, address in ("EU", NEAR), ("ap", FAR), ("us", LOCAL), ("dc1", LOCAL):
+        assert resolved(us, service, f"{name}.quorate") == {address.split(":")[0]}
+    deregister(eu, service, NEAR)
+    until("the copy is gone", lambda: not resolved(us, service, "eu.quorate"))
 
 
 def test_an_sdk_turns_to_standby_instances_before_the_server_knows(regions, service):
