@@ -157,8 +157,13 @@ impl Server {
             registry.clone(),
         ));
         // Before any client is answered.
-        slot_placement::hand_over(&member.catalog(), &registry);
-        keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
+        let known = member.catalog();
+        slot_placement::hand_over(None, &known, &registry);
+        keepers.spawn(slot_placement::follow(
+            member.clone(),
+            registry.clone(),
+            known,
+        ));
         keepers.spawn(policy_delivery::follow(
             member.store().catalog(),
             registry.clone(),
