@@ -8,6 +8,8 @@ INTEROP ?=
 # What every pytest target needs, and its command.
 INTEROP_NEEDS := debug $(VENV)/created $(addprefix $(ETCD_DIR)/,etcd etcdctl etcdutl)
 INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP)
+# A test builds its network inside these namespaces, and so needs no privileges.
+IN_OWN_NETWORK := unshare --user --map-root-user --net
 
 # $(call conda,DIRECTORY,PACKAGES) installs packages of conda-forge.
 define conda
@@ -204,7 +206,7 @@ $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
 	mkdir -p $(@D)/recipes && cp $< $(@D)/recipes
 	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
 
-include $(addprefix tests/interop/,consul.mk consul_keys.mk dns.mk envoy.mk kubernetes_sync.mk nacos_eureka.mk bridge.mk regions.mk sso.mk xds.mk xds_streams.mk)
+include $(addprefix tests/interop/,consul.mk consul_keys.mk consul_programs.mk dns.mk envoy.mk kubernetes_sync.mk nacos_eureka.mk bridge.mk regions.mk sso.mk xds.mk xds_streams.mk)
 
 .PHONY: interop
 interop: $(INTEROP_PARTS)

@@ -5,37 +5,18 @@ All packets pass through the chaos test's router, which delays and drops them: n
 
 import itertools
 import json
-import subprocess
 import sys
 from pathlib import Path
 
 from regions_support import link
-from servers import QUORATE, ROOT, Servers
+from routed_hosts import start_hosts
+from servers import QUORATE
 from xds_clients import ENVOY, block
 
 REGIONS = ("us", "eu", "ap")
 #: Between regions, in each direction: the share of lost packets, and the seconds that the others take.
 LOSS, DELAY = 0.01, 0.02
-#: The test's own address, which reaches every host directly.
-OBSERVER = "10.0.0.100"
 PROGRAMS = Path(__file__).with_name("regions")
-
-
-class Host(Servers):
-    """The processes of one network namespace."""
-
-    def __init__(self, directory, ip, namespace):
-        directory.mkdir()
-        super().__init__(directory)
-        self.ip, self.launcher = ip, ["nsenter", f"--net={namespace}"]
-        self.ports, self.numbers = itertools.count(2379), itertools.count(1)
-
-    def address(self):
-        return f"{self.ip}:{next(self.ports)}"
-
-    def spawn(self, name, *command, env=None):
-        env = {"no_proxy": "*", "no_grpc_proxy": "10.0.0.0/24"} | (env or {})
-        return super().spawn(f"{name}-{next(self.numbers)}", *self.launcher, *command, env=env)
 
 
 class Region:
@@ -84,14 +65,7 @@ class Network:
     """The regions, by name, and the paths between them."""
 
     def __init__(self, servers):
-        has_routes = len(Path("/proc/net/route").read_text().splitlines()) > 1
-        assert not has_routes, "this test needs an empty network namespace; run 'make interop-regions'"
-        ips = [f"10.0.0.{number + 1}" for number in range(2 * len(REGIONS))]
-        command = [sys.executable, ROOT / "tests/tests/chaos/router.py", "0", OBSERVER, *ips]
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        self.router = servers.enter_context(subprocess.Popen(command, text=True, **pipes))
-        namespaces = zip(ips, self.router.stdout.readline().split(), strict=True)
-        hosts = (servers.enter_context(Host(servers.directory / ip, ip, path)) for ip, path in namespaces)
+        self.router, hosts = start_hosts(servers, 2 * len(REGIONS))
         self.regions = {name: Region(name, next(hosts), next(hosts)) for name in REGIONS}
         self.heal()
 

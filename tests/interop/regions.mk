@@ -1,8 +1,5 @@
 # Linked regions on a network with delay and loss.
 
-# The test builds its network inside these namespaces, and so needs no privileges.
-IN_OWN_NETWORK := unshare --user --map-root-user --net
-
 .PHONY: interop-regions
 INTEROP_PARTS += interop-regions
 # Send calls through two SDKs, grpcio's xDS client and Envoy while providers, links and clusters fail.
