@@ -1,10 +1,15 @@
 """The words that Consul's clients search an error for."""
 
+import contextlib
+import http.client
+import time
+from collections.abc import Iterator
+
 import listed
 import pytest
 from consul_support import Agent, agents
 from edge_support import FLAGS, edge
-from servers import Servers, until
+from servers import TIMEOUT, Servers, until
 
 
 @pytest.fixture(scope="module")
@@ -19,13 +24,23 @@ def agent(module_servers: Servers, member: Agent, request: pytest.FixtureRequest
     return Agent(edge(module_servers, member.server, "--listen-consul", "127.0.0.1:0").ready()["consul"][0])
 
 
-# The larger body exceeds the sockets' buffers, and the client sends all of it before it reads.
-@pytest.mark.parametrize("size", [700_000, 20_000_000])
+@pytest.mark.parametrize("size", [700_000, 3_000_000])
 def test_a_large_value_gets_the_words_of_terraform_and_vault(agent: Agent, size: int) -> None:
     value = "A" * size
     assert "is too large" in agent.write("txn", [{"KV": {"Verb": "set", "Key": "state", "Value": value}}], 413)
     assert "Value exceeds" in agent.write("kv/state", value, 413)
     assert agent.write("kv/chunk", value[: 512 * 1024]) is True
+
+
+def test_a_client_on_a_slow_link_gets_the_error_and_no_broken_connection(agent: Agent) -> None:
+    def body() -> Iterator[bytes]:
+        for _ in range(20):
+            yield b" " * (1 << 20)
+            time.sleep(0.1)
+
+    with contextlib.closing(http.client.HTTPConnection(agent.address, timeout=TIMEOUT)) as connection:
+        connection.request("PUT", "/v1/txn", body())
+        assert b"too large" in connection.getresponse().read()
 
 
 def test_too_many_operations_are_no_large_value(agent: Agent) -> None:

@@ -21,6 +21,6 @@ def test_an_id_follows_its_node_and_the_audit_log_keeps_its_newest_records(serve
     agent.write("txn", [node("get", "", 63)], 409)
     agent.write("txn", [node("delete", "n63", 1023), node("set", "last", 1023)])
 
-    log = agent.server.http("/v1/audit?limit=1000")[1]
-    assert json.loads(log)["total"] == 1000
+    assert json.loads(agent.server.http("/v1/audit")[1])["total"] == 1000
+    log = agent.server.quorate("audit").stdout
     assert "_node:last" in log and "10.0.0.2" in log

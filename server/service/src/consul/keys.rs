@@ -5,7 +5,7 @@ use quorate_proto::log::consul_write::Change;
 use quorate_proto::log::{ConsulOutcome, ConsulTxn};
 use quorate_proto::mvccpb::KeyValue;
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::{ServiceError, denied, refused};
+use quorate_server_base::service_error::{Kind, ServiceError, denied, no_leader, refused};
 use quorate_server_base::version;
 use quorate_server_node::auth::Identity;
 use quorate_server_node::member::Member;
@@ -36,7 +36,8 @@ impl Service {
         };
         let mut wait = Wait::new(member, caller, options);
         loop {
-            wait.before_read().await?;
+            let explain = explain_timeout(member);
+            wait.before_read().await.map_err(explain)?;
             let found = self.read_visible(member, &identity, key, scope).await?;
             self.auth().recheck(&identity, is_allowed).map_err(denied)?;
             if found.is_trackable {
@@ -102,15 +103,17 @@ impl Service {
         // The use of a session is checked on apply.
         let is_allowed = |rights: &Rights<'_>| may_run(rights, &txn, &|_| true);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
+        let explain = explain_timeout(member);
         if !is_read_only(&txn) {
             caller.require_writable()?;
             txn.max_response_bytes = self.max_response_bytes() as u64;
             return member
                 .write_consul(identity.actor(), Change::Txn(txn))
-                .await;
+                .await
+                .map_err(explain);
         }
         if !is_stale {
-            member.read_barrier().await?;
+            member.read_barrier().await.map_err(explain)?;
         }
         let (store, request) = (member.store().clone(), txn.clone());
         let outcome = away(move || store.read_consul_txn(&request).map_err(refused)).await;
@@ -134,5 +137,14 @@ async fn track(member: &Member, prefix: &str, is_stale: bool) {
         member.spawn_chore(tracking);
     } else {
         tracking.await;
+    }
+}
+
+/// Names the cause of a timeout if the member has no leader now, and still has none then.
+fn explain_timeout(member: &Member) -> impl FnOnce(ServiceError) -> ServiceError + '_ {
+    let had_leader = member.has_leader();
+    move |error: ServiceError| match error.kind() {
+        Kind::TimedOut if !had_leader && !member.has_leader() => no_leader(),
+        _ => error,
     }
 }
