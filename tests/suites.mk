@@ -20,7 +20,7 @@ SLOW_frontends := catalog_sharing consul_pending kubernetes_mock quotas registry
 SLOW_etcd := backups_in_s3 catch_up certificates log_archive mirror near_quota repair restore_before_start space
 SLOW_governance := alert_lifetime policy_rollback sick_members
 SLOW_documents := pushes schemas
-SLOW_edge := agent handover recovery systemd_manual
+SLOW_edge := agent consul_agents handover recovery systemd_manual
 SHORTENED := $(sort $(foreach suite,rust $(MORE_SUITES),$(if $(SLOW_$(suite)),$(suite))))
 $(SHORTENED:%=step-test-%): private export PYTEST_ADDOPTS += $(patsubst %,--ignore-glob=*/test_%.py,$(SLOW_$(@:step-test-%=%)))
 step-test-tools: private export SKIP_TESTS := $(SLOW_tools)

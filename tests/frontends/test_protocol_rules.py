@@ -47,6 +47,14 @@ def test_a_cluster_and_its_copies_keep_their_rules_until_the_flag_changes_them(s
     assert rules(restart(standby, QUORATE_PROTOCOL_RULES="legacy")) == "legacy"
 
 
+def test_a_standby_and_its_backup_take_over_the_exact_rules(servers):
+    [member] = cluster(servers, 1, "--protocol-rules=exact")
+    standby = standby_of(servers, member)
+    for one in member, standby, restored_from(servers, standby):
+        response = fetch(f"http://{one.nacos}/nacos/v1/cs/configs?dataId=absent&group=g")
+        assert response == (404, "config data not exist\n")
+
+
 def test_doctor_adds_up_the_unserved_calls_of_all_members(servers):
     members, consul = cluster(servers, 2), servers.address()
     restart(members[1], QUORATE_LISTEN_CONSUL=consul, QUORATE_PROTOCOL_RULES="legacy")

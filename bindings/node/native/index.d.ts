@@ -49,7 +49,7 @@ export declare class Attempts {
   another(skipped: Array<string>): number | null
   /** The instance for the next attempt, if the rules and the retry budget allow one. */
   retry(instance: string, verdict: Verdict, isIdempotent: boolean, hasExpired: boolean): number | null
-  /** What is left of the policy's `timeout`. */
+  /** The time left of the policy's `timeout`. */
   remainingMs(): number | null
 }
 
@@ -266,9 +266,9 @@ export declare class Lease {
   get ttlMs(): number
 }
 
-/** A longest hold and health checks, for one call. */
+/** A maximum hold time and health checks, for one call. */
 export declare class Limits {
-  /** Without health checks. */
+  /** Creates limits without health checks. */
   constructor(maxHoldMs?: number | undefined | null)
   /** The health checks to run. */
   checks(intervalMs: number): Stream
@@ -358,7 +358,7 @@ export declare class Service {
   findHost(cancel?: Cancel | undefined | null): Promise<string>
 }
 
-/** `Core.serve` registers it. */
+/** A web server's registration and drain state. `Core.serve` registers the server. */
 export declare class Serving {
   /** A worker shares its port with other processes. */
   constructor(isWorker: boolean)
@@ -471,9 +471,9 @@ export interface ConfigRejection {
 
 /** How current the values are. */
 export interface ConfigState {
-  /** Their source. */
+  /** The source of the values. */
   state: 'live' | 'stale' | 'snapshot'
-  /** Milliseconds since they were last confirmed as current. */
+  /** Milliseconds since the values were last confirmed as current. */
   ageMs: number
   /** Why the servers cannot be watched now. */
   error: ConfigFailure | null
@@ -774,7 +774,7 @@ export interface PickNames {
 
 /** The policy of a service that is in force in a client. */
 export interface Policy {
-  /** Rises with every change. */
+  /** The policy's revision, which rises with every change. */
   revision: number
   /** The document, merged with the namespace's defaults, as JSON text. */
   json: string
@@ -808,11 +808,11 @@ export interface PutResult {
 
 /** An item of a work queue. */
 export interface QueueItem {
-  /** Its content. */
+  /** The item's value. */
   value: Buffer
   /** The name that it was put with. */
   name: string | null
-  /** Its priority; 0 in a FIFO queue. */
+  /** The item's priority; 0 in a FIFO queue. */
   priority: number
   /** How many times it has been claimed. */
   deliveries: number
@@ -826,11 +826,11 @@ export interface QueueSettings {
   ttlMs?: number
   /** An item is set aside after so many deliveries. */
   maxDeliveries?: number
-  /** It opens at this size. */
+  /** The queue opens when it has this many items. */
   opensAtSize?: number
-  /** It opens when an item has this name. */
+  /** The queue opens when it has an item of this name. */
   opensOnItem?: string
-  /** It opens when a controller releases it. */
+  /** The queue opens when a controller releases it. */
   opensOnRelease?: boolean
 }
 
@@ -886,14 +886,11 @@ export interface RangeResult {
   revision: number
 }
 
-/**
- * What a provider has established about a request. Each field costs a call into the engine, so usual values are
- * left out.
- */
+/** An incoming request's caller and headers. Each field costs a call into the engine, so usual values are left out. */
 export interface Received {
   /** The caller, if it is not the claimed one. Empty if it is unnamed. */
   caller?: string
-  /** Whether a certificate names it. */
+  /** Whether a verified certificate names the caller. */
   verified?: boolean
   /** The headers for the admission. */
   headers?: Record<string, string>
@@ -945,7 +942,7 @@ export declare function removeLogger(): void
 /** Whether other processes can listen on this socket's port, through `SO_REUSEPORT`. */
 export declare function reusesPort(descriptor: number): boolean
 
-/** What a policy decided for a pick. */
+/** The route, timeouts and retries that a policy has chosen for a pick. */
 export interface Routing {
   /** The route that matched. */
   route: string | null
@@ -1078,7 +1075,7 @@ export interface TxnResult {
 
 /** How an attempt ended. */
 export interface Verdict {
-  /** To be reported. */
+  /** The outcome to report. */
   outcome: Outcome
   /** Milliseconds for which an overloaded instance wants no calls. */
   retryAfterMs?: number
