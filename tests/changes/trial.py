@@ -128,7 +128,9 @@ class Site:
 
     async def release(self, trial: Trial, fleet: list[Program]) -> Result:
         kind = trial.kind
-        assert await becomes_usual(trial), "the service fails before the release"
+        # The last step can tell usual failures from new ones only by the calls before the release.
+        for _ in range(5 if kind.old else 1):
+            assert await becomes_usual(trial), "the service fails before the release"
         first = len(trial.calls)
         if trial.way == "rollout":
             start, show = f"rollout start {trial}", f"rollout status {trial}"

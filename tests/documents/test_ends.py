@@ -19,6 +19,8 @@ ENDS = [
     ("1 / 0", True),
     ("with client, instance: sys.exit('no database')", True),
     ("with live: 1 / 0", True),
+    # A shutdown that takes long enough for the server to hear of the deregistration.
+    ("import time; instance.deregister(); time.sleep(1); 1 / 0", True),
     ("with client: sys.exit()", False),
     ("with client: sys.exit(143)", False),
     ("raise KeyboardInterrupt", False),

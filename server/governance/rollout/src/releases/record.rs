@@ -74,6 +74,18 @@ impl Record {
         &self.listener
     }
 
+    /// Completes a later description. The id stays, and so do the last instances after their deregistration: they decide
+    /// the listener's side in a release, which must not change while its program shuts down.
+    pub fn carry_over(&self, later: &mut ConfigListener) {
+        later.id.clone_from(&self.listener.id);
+        if later.instances.is_empty() {
+            later.instances.clone_from(&self.listener.instances);
+            for instance in later.instances.iter_mut().flat_map(|one| &mut one.instance) {
+                instance.set_status(InstanceStatus::Draining);
+            }
+        }
+    }
+
     /// A description `is_earlier` if the listener wrote it before it got what it was sent last.
     pub fn describe(&mut self, listener: ConfigListener, is_earlier: bool, now: u64) {
         let statuses = listener.instances.iter().flat_map(|one| &one.instance);

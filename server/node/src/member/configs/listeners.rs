@@ -231,9 +231,7 @@ impl Listening {
             return Ok(());
         };
         if let Some(entry) = &self.entry {
-            listener
-                .id
-                .clone_from(&entry.state.lock().record.listener().id);
+            entry.state.lock().record.carry_over(&mut listener);
         }
         let (name, size) = (
             (holder, listener.id.clone()),
