@@ -26,6 +26,10 @@ $(NACOS_PYTHON): tests/interop/nacos/python.txt | $(VENV)/created
 	$(VENV_PYTHON) -m pip --python $(@D)/bin/python install -q --no-compile -r $<
 	touch $@
 
+$(INTEROP_DIR)/nacos-python-1/installed: | $(VENV)/created
+	$(VENV_PYTHON) -m pip install -q --no-compile --target $(@D) nacos-sdk-python==1.0.0
+	touch $@
+
 $(INTEROP_DIR)/nacos-node/installed:
 	mkdir -p $(@D)
 	cd $(@D) && echo '{}' >package.json && $(NPM_INSTALL) nacos-config@2.6.3 nacos-naming@2.6.3
@@ -40,7 +44,7 @@ NACOS_EUREKA := interop-nacos interop-nacos-differential interop-eureka interop-
 INTEROP_PARTS += $(NACOS_EUREKA)
 # Run Nacos's Java, Go and Node.js clients and Dubbo through the loss of a member.
 interop-nacos: debug python $(call jars,nacos-java-1 nacos-java-3 nacos-dubbo) \
-		$(addprefix $(INTEROP_DIR)/,nacos-go/client nacos-node/installed)
+		$(addprefix $(INTEROP_DIR)/,nacos-go/client nacos-node/installed nacos-python-1/installed)
 	$(INTEROP_PYTEST) tests/interop/test_nacos_clients.py tests/interop/test_nacos_expiry.py
 
 # Compare the Nacos API on random requests with the running Nacos that QUORATE_TEST_NACOS=HOST:PORT names.
