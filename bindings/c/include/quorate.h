@@ -579,7 +579,7 @@ enum quorate_fallback_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
   /**
-   * It did not.
+   * The pick needed no fallback.
    */
   QUORATE_FALLBACK_NONE = 0,
   /**
@@ -591,11 +591,11 @@ enum quorate_fallback_t
    */
   QUORATE_FALLBACK_EMPTY_LANE = 2,
   /**
-   * Its target is empty, so it went to another target of the route.
+   * The call's target is empty, so the call went to another target of the route.
    */
   QUORATE_FALLBACK_EMPTY_SUBSET = 3,
   /**
-   * All targets are empty, so it went to the route's `else`.
+   * All targets are empty, so the call went to the route's `else`.
    */
   QUORATE_FALLBACK_ELSE = 4,
 };
@@ -885,7 +885,7 @@ typedef struct quorate_text_t {
    */
   const char *text;
   /**
-   * Its length in bytes.
+   * The text's length in bytes.
    */
   size_t size;
 } quorate_text_t;
@@ -976,7 +976,7 @@ typedef struct quorate_call_t {
    */
   size_t header_count;
   /**
-   * Not 0 if `caller` comes from a verified client certificate, and not from a header.
+   * Whether `caller` comes from a verified client certificate (nonzero) or from a header (0).
    */
   int64_t verified;
 } quorate_call_t;
@@ -994,7 +994,7 @@ typedef struct quorate_verdict_t {
    */
   int32_t status;
   /**
-   * As for quorate_pick_report().
+   * The back-off that an overloaded instance has requested; below 0 if none. See quorate_pick_report().
    */
   int64_t retry_after_ms;
   /**
@@ -1478,7 +1478,7 @@ typedef struct quorate_config_snapshot_t {
    */
   const struct quorate_config_value_t *const *values;
   /**
-   * How many there are.
+   * The number of values.
    */
   size_t value_count;
 } quorate_config_snapshot_t;
@@ -1510,11 +1510,11 @@ typedef struct quorate_config_options_t {
    */
   void *user_data;
   /**
-   * Not 0 to reject values that are not JSON. They are returned as text all the same.
+   * Rejects values that are not JSON, if nonzero. Values are still returned as text.
    */
   int32_t json;
   /**
-   * Not 0 to read the configuration document NAME or NAMESPACE/NAME instead of a prefix.
+   * Reads the configuration document NAME or NAMESPACE/NAME instead of a prefix, if nonzero.
    */
   int64_t document;
 } quorate_config_options_t;
@@ -1542,16 +1542,16 @@ typedef struct quorate_rejection_t {
  */
 typedef struct quorate_config_status_t {
   /**
-   * QUORATE_STATE_LIVE if they are the cluster's current values; QUORATE_STATE_STALE without
-   * contact or after a rejection; QUORATE_STATE_SNAPSHOT if they come from the disk.
+   * QUORATE_STATE_LIVE if the values are the cluster's current values; QUORATE_STATE_STALE without contact or after
+   * a rejection; QUORATE_STATE_SNAPSHOT if they come from the disk.
    */
   quorate_state_t state;
   /**
-   * The time since they were last confirmed to be current.
+   * The time since the values were last confirmed to be current.
    */
   int64_t age_ms;
   /**
-   * Why the servers cannot be followed now, or NULL.
+   * Why the servers cannot be watched now, or NULL.
    */
   const struct quorate_error_t *error;
   /**
@@ -2177,7 +2177,7 @@ typedef struct quorate_pick_options_t {
  */
 typedef struct quorate_policy_t {
   /**
-   * Its revision, as `quorate policy apply` prints it.
+   * The policy's revision, as `quorate policy apply` prints it.
    */
   uint64_t revision;
   /**
@@ -2187,15 +2187,15 @@ typedef struct quorate_policy_t {
 } quorate_policy_t;
 
 /**
- * What a provider has established about a request. More fields may follow in a newer library.
+ * An incoming request's caller and the headers to propagate. More fields may follow in a newer library.
  */
 typedef struct quorate_received_t {
   /**
-   * For quorate_admit(), and for the application. Empty if the caller is unnamed.
+   * The caller's name, for quorate_admit() and for the application. Empty if the caller is unnamed.
    */
   const char *caller;
   /**
-   * Whether a certificate names it.
+   * Whether a verified certificate names the caller.
    */
   bool verified;
   /**
@@ -2203,7 +2203,7 @@ typedef struct quorate_received_t {
    */
   const struct quorate_label_t *propagated;
   /**
-   * How many there are.
+   * The number of propagated headers.
    */
   size_t propagated_count;
 } quorate_received_t;
@@ -2221,7 +2221,7 @@ typedef struct quorate_response_t {
    */
   const struct quorate_label_t *headers;
   /**
-   * How many there are.
+   * The number of headers.
    */
   size_t header_count;
   /**
@@ -2317,16 +2317,16 @@ typedef struct quorate_work_queue_options_t {
    */
   const char *opens_on_item;
   /**
-   * Not 0 for the condition that quorate_work_queue_release() has been called.
+   * A condition, if nonzero: quorate_work_queue_release() has been called.
    */
   int32_t opens_on_release;
   /**
-   * Not 0 for a priority queue. A new queue is FIFO otherwise.
+   * Makes it a priority queue, if nonzero. A new queue is FIFO otherwise.
    */
   int32_t priority;
   /**
-   * The longest hold: a claim is lost this long after it was granted, and passes on when it is
-   * unlocked or freed, or a TTL later. Default: 0, no limit.
+   * The maximum hold time: a claim is lost this long after it was granted, and passes on when it is unlocked or
+   * freed, or a TTL later. Default: 0, no limit.
    */
   int64_t max_hold_ms;
   /**
@@ -2378,7 +2378,7 @@ typedef struct quorate_work_item_t {
    */
   uint32_t deliveries;
   /**
-   * Its priority; 0 in a FIFO queue.
+   * The item's priority; 0 in a FIFO queue.
    */
   uint16_t priority;
 } quorate_work_item_t;
@@ -2418,7 +2418,7 @@ typedef struct quorate_work_item_list_t {
    */
   const struct quorate_work_item_t *const *items;
   /**
-   * How many there are.
+   * The number of items.
    */
   size_t item_count;
 } quorate_work_item_list_t;
@@ -2502,7 +2502,7 @@ quorate_code_t quorate_attempts_retry(const struct quorate_attempts_t *attempts,
                                       struct quorate_error_t **error);
 
 /**
- * What is left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
+ * The time left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
  */
 int64_t quorate_attempts_remaining_ms(const struct quorate_attempts_t *attempts);
 
@@ -2512,8 +2512,8 @@ int64_t quorate_attempts_remaining_ms(const struct quorate_attempts_t *attempts)
 void quorate_attempts_free(struct quorate_attempts_t **attempts);
 
 /**
- * As quorate_ticket_report(), with the response's status and the attempt's `traceparent` header,
- * which may be NULL.
+ * Reports an attempt like quorate_ticket_report(), and adds the response's status and the attempt's `traceparent`
+ * header, which may be NULL.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
  */
@@ -2826,9 +2826,9 @@ quorate_code_t quorate_config_open(const struct quorate_client_t *client,
                                    struct quorate_error_t **error);
 
 /**
- * As quorate_config_open(), for a program that validates without a callback. Does not wait, and has no
- * values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as
- * long as it is open. `timeout_ms` limits the time until the first candidate is accepted.
+ * Opens a configuration like quorate_config_open(), for a program that validates without a callback. Does not wait,
+ * and has no values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as long as
+ * it is open. `timeout_ms` limits the time until the first candidate is accepted.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, also if `options` has a validator; QUORATE_CLOSED.
  */
@@ -3175,8 +3175,7 @@ const char *quorate_code_name(int32_t code);
 void quorate_event_free(struct quorate_event_t **event);
 
 /**
- * As quorate_put(), but only while the lock is held, which the server checks in the same
- * transaction.
+ * Writes a key like quorate_put(), but only while the lock is held, which the server checks in the same transaction.
  *
  * Errors: QUORATE_LOCK_LOST, with nothing written, if it was lost or released; otherwise as
  * quorate_put().
@@ -3193,8 +3192,8 @@ quorate_code_t quorate_lock_put(const struct quorate_lock_t *lock,
                                 struct quorate_error_t **error);
 
 /**
- * As quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about the
- * transaction's own conditions.
+ * Commits a transaction like quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about
+ * the transaction's own conditions.
  *
  * Errors: as quorate_lock_put().
  */
@@ -3206,7 +3205,7 @@ quorate_code_t quorate_lock_txn(const struct quorate_lock_t *lock,
                                 struct quorate_error_t **error);
 
 /**
- * As quorate_lock_put(), for leadership.
+ * Writes a key only while the leadership is held; see quorate_lock_put().
  */
 quorate_code_t quorate_leadership_put(const struct quorate_leadership_t *leadership,
                                       const void *key,
@@ -3220,7 +3219,7 @@ quorate_code_t quorate_leadership_put(const struct quorate_leadership_t *leaders
                                       struct quorate_error_t **error);
 
 /**
- * As quorate_lock_txn(), for leadership.
+ * Commits a transaction only while the leadership is held; see quorate_lock_txn().
  */
 quorate_code_t quorate_leadership_txn(const struct quorate_leadership_t *leadership,
                                       const struct quorate_txn_t *txn,
@@ -3230,9 +3229,9 @@ quorate_code_t quorate_leadership_txn(const struct quorate_leadership_t *leaders
                                       struct quorate_error_t **error);
 
 /**
- * As quorate_register(), but the instance is listed only while this program leads. Its metadata has
- * the fencing token under `quorate.leader.token`. It is deregistered for good when leadership is
- * resigned, freed or lost; that is no eviction, so use quorate_leadership_notify() to learn of it.
+ * Registers an instance like quorate_register(), but it is listed only while this program leads. Its metadata has the
+ * fencing token under `quorate.leader.token`. It is deregistered for good when leadership is resigned, freed or lost;
+ * that is no eviction, so use quorate_leadership_notify() to learn of it.
  *
  * Errors: QUORATE_LOCK_LOST if this is not the leader any more; otherwise as quorate_register().
  */
@@ -3734,9 +3733,11 @@ int32_t quorate_http_outcome(int32_t status,
                              int64_t *retry_after_ms);
 
 /**
- * As quorate_http_outcome(), for a gRPC status code and the trailer `grpc-retry-pushback-ms`.
+ * The quorate_outcome_t for a gRPC status code and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome().
  */
-int32_t quorate_grpc_outcome(int32_t code, const char *pushback, int64_t *retry_after_ms);
+int32_t quorate_grpc_outcome(int32_t code,
+                             const char *pushback,
+                             int64_t *retry_after_ms);
 
 /**
  * Declares that the lock's work will have ended when its client is closed or the process has run its
@@ -3928,10 +3929,9 @@ quorate_code_t quorate_admit(const struct quorate_client_t *client,
                              struct quorate_error_t **error);
 
 /**
- * As quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to `denied`
- * or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the
- * caller does not take the instance for overloaded, and free it with quorate_text_free(). `refused`
- * may be NULL.
+ * Admits or rejects a call like quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to
+ * `denied` or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller
+ * does not take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
  */
 quorate_code_t quorate_admit_or_refuse(const struct quorate_client_t *client,
                                        const char *service,
@@ -4301,8 +4301,8 @@ bool quorate_pick_should_retry(const struct quorate_pick_t *pick,
                                bool idempotent);
 
 /**
- * As quorate_pick_should_retry(), with the program's own number of `retries`, which applies unless the
- * policy gives a number of attempts.
+ * Decides whether to retry like quorate_pick_should_retry(), with the program's own number of `retries`, which applies
+ * unless the policy gives a number of attempts.
  */
 bool quorate_pick_should_retry_or(const struct quorate_pick_t *pick,
                                   int32_t outcome,
@@ -4319,7 +4319,7 @@ int64_t quorate_pick_attempt_timeout_ms(const struct quorate_pick_t *pick,
                                         int64_t elapsed_ms);
 
 /**
- * As quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
+ * Picks an instance like quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
  * are above 0 and belong to this service handle.
  *
  * `ticket` is for quorate_ticket_report(). With more than 65536 unreported tickets the oldest counts
@@ -4348,7 +4348,7 @@ quorate_code_t quorate_ticket_describe(const struct quorate_service_t *service,
                                        struct quorate_error_t **error);
 
 /**
- * As quorate_pick_report(), for a ticket. Does nothing if the ticket is not open.
+ * Reports a ticket's outcome like quorate_pick_report(). Does nothing if the ticket is not open.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
  */
