@@ -496,7 +496,7 @@ LOCK_PYTHON = uv pip compile -q --universal --python-version 3.10 --fork-strateg
 .PHONY: lock-tools
 lock-tools:
 	$(call need,uv --version,install uv)
-	$(LOCK_PYTHON) tests/requirements.txt tests/requirements-more.txt packages/requirements.txt -o tests/constraints.txt
+	$(LOCK_PYTHON) tests/requirements.txt tests/requirements-more.txt packages/requirements.txt docs/api/requirements.txt -o tests/constraints.txt
 	echo $(NACOS_SDK) | $(LOCK_PYTHON) - -o tests/interop/nacos/python.txt
 
 $(NODE_MODULES): $(NODE)/package.json $(NODE)/package-lock.json
@@ -560,6 +560,7 @@ target/etcd-%/e2e.test: | target/etcd-%/fixtures
 		-ldflags "-X go.etcd.io/etcd/api/v3/version.Version=$(basename $*).0" go.etcd.io/etcd/tests/v3/e2e
 
 include packages/packages.mk
+include docs/api/api.mk
 include examples/shop.mk
 include tests/bench/calls/calls.mk
 include tests/bench/embedding/embedding.mk

@@ -58,7 +58,7 @@ ON_REQUEST := churn alerts holders governance registry-scale packages musl pytho
 	$(addprefix upgrade-,$(wordlist 2,99,$(RELEASES))) \
 	$(addprefix interop-,etcd etcd-e2e bridge nacos-differential consul-api coredns sso)
 ALL_PARTS := $(SHORTENED:%=suite-%) suite-x509 $(RELEASED_PARTS) properties conformance console languages spring debug-packages deployments \
-	toolchains python-servers python-free-threaded valgrind simulation governance balancing registry-scale alerts edge churn \
+	api-docs toolchains python-servers python-free-threaded valgrind simulation governance balancing registry-scale alerts edge churn \
 	chaos-plain chaos-secured installation holders changes $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages musl
 
 VERIFY = MAKE=$(MAKE_COMMAND) $(PYTHON) tests/verify.py $(if $(filter-out 0 no false,$(RESUME)),--resume)

@@ -1,0 +1,32 @@
+# The API references of the Python, Node.js and C SDKs, generated from their sources.
+
+API := target/api
+API_TOOLS := target/api-tools
+DOXYGEN_VERSION := 1.18.0
+DOXYGEN := $(API_TOOLS)/doxygen-$(DOXYGEN_VERSION)/bin/doxygen
+
+.PHONY: api-docs
+# pdoc imports the SDK, and the libraries that its adapters wrap.
+api-docs: python $(NODE_MODULES) $(API_TOOLS)/pdoc/installed $(API_TOOLS)/typedoc/installed $(DOXYGEN) ## Generate the API references for Python, Node.js and C into target/api (needs micromamba)
+	rm -rf $(API)
+	PYTHONPATH=$(API_TOOLS)/pdoc $(VENV_PYTHON) docs/api/python_pages.py $(API)/python
+	$(API_TOOLS)/typedoc/node_modules/.bin/typedoc --options docs/api/typedoc.mjs --out $(API)/node
+	$(DOXYGEN) docs/api/Doxyfile
+	@printf 'Open %s\n' $(API)/*/index.html
+
+part-api-docs: api-docs node
+	$(PYTEST) tests/api_docs
+
+$(API_TOOLS)/pdoc/installed: docs/api/requirements.txt tests/constraints.txt | $(VENV)/test-tools
+	rm -rf $(@D)
+	$(VENV_PYTHON) $(PIP_INSTALL) --target $(@D) -r $<
+	@touch $@
+
+$(API_TOOLS)/typedoc/installed: docs/api/package.json docs/api/package-lock.json
+	$(call need,npm --version,install Node.js 20 or newer with npm)
+	mkdir -p $(@D) && cp $^ $(@D)
+	cd $(@D) && $(NPM_INSTALL)
+	@touch $@
+
+$(DOXYGEN):
+	$(call conda,$(@D)/..,doxygen=$(DOXYGEN_VERSION))
