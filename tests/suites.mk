@@ -10,7 +10,7 @@ MORE_SUITES := frontends etcd python node governance edge installation holders r
 # SLOW_SUITE lists what CI leaves out: parts of the names of Rust tests, or pytest's files test_NAME.py.
 # `make verify` runs these suites whole, as it does the console's and the conformance tests.
 SLOW_rust := under_fire promises_are_kept reach_the_right_verdict traffic_below_a_fleet_limit overload_is_not_made_worse \
-	queues_stay_short a_member_that_missed_more unread_services_are_bounded \
+	queues_stay_short a_member_that_missed_more unread_services_are_bounded a_user_that_fills_the_catalog \
 	$(patsubst %,cluster::%::,backup_endpoints disaster groups histories members operators recovery) \
 	$(patsubst %,security::secure::%::,certificates renewal)
 SLOW_tools := wrapper_for_cpp
