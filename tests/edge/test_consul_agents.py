@@ -1,6 +1,7 @@
 """An edge node as a Consul node: its name, and `serfHealth` for its registrations and locks."""
 
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from consul_support import Agent, agents
@@ -87,3 +88,25 @@ def test_a_lock_outlasts_a_move_an_election_and_a_restart_but_not_its_edge_node(
     dying.server.kill()
     until("its locks are free", lambda: not held(moving) & {"dying", "named"}, max_pause=1)
     assert held(moving) == {"moving", "restarting", "unchecked"}
+
+
+def test_the_query_that_watches_a_lock_outlasts_the_end_of_a_member(servers):
+    members = servers.cluster("serve", 3, *FLAGS)
+    near = host(servers, members[0])
+    lock(near, "key")
+
+    def watch():
+        index = 0
+        while "Session" in (entry := near.get(f"kv/key?consistent&index={index}&wait=1s")[0]):
+            index = entry["ModifyIndex"]
+
+    with ThreadPoolExecutor() as pool:
+        watchers = [pool.submit(watch) for _ in range(4)]
+        for end in ["stop", "kill", "stop", "stop"]:
+            old = upstream(near.server, members)
+            getattr(old, end)()
+            until("it has moved", lambda old=old: upstream(near.server, members) is not old)
+            old.start().wait()
+        near.write(f"session/destroy/{near.get('kv/key')[0]['Session']}", None)
+        for watcher in watchers:
+            watcher.result()

@@ -33,8 +33,8 @@
  *   unless it is 0. Structs that you receive may grow at their end; do not copy or allocate them.
  * - Fork. In a child process everything made before the fork answers QUORATE_FORKED and may be
  *   freed, which does nothing to the parent's; open a new client there.
- * - Exit. exit(), and return from main, closes the clients that are still open, within about one
- *   second: instances go at once, and locks are lost. Locks stay renewed until the program's exit
+ * - Exit. exit(), and return from main, closes the clients that are still open, within about two
+ *   seconds: instances go at once, and locks are lost. Locks stay renewed until the program's exit
  *   handlers and C++ destructors have run, and are then treated as if the exiting thread had called
  *   quorate_client_close(). After _exit(), abort() or a signal that is not handled, everything goes by
  *   its time to live. The library stays loaded after dlclose().

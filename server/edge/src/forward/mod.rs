@@ -1,10 +1,12 @@
-//! Passes a request on to the upstream's client port, with the client's own credentials. No request is sent twice.
+//! Passes a request on to the upstream's client port, with the client's own credentials. No write is sent twice.
 //!
 //! - `pool`: the connections; `body`: a response on its way back; `websocket`: upgraded connections;
 //! - `protocol`: errors in the form of a request's protocol; `read_only`: which requests cannot write;
+//! - `consul_reads`: the reads that are repeated at the next member;
 //! - `sharing`: upstream streams that clients share, for `watch` and `renewals`; `documents`: copies of those that they read.
 
 mod body;
+mod consul_reads;
 pub(crate) mod documents;
 mod pool;
 pub(crate) mod protocol;
@@ -21,7 +23,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use http::header::{CONNECTION, EXPECT, HOST, HeaderName, TE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Request, Response, Uri, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, Version};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
 use quorate_proto::succession::with_edge_identity;
@@ -46,6 +48,8 @@ use crate::node::{Directory, EdgeNode};
 
 /// How long requests in flight may go on after the start of a drain.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
+/// The time between the failure of a request and the end of the stream to a member that stops.
+const LOSS_NOTICED_WITHIN: Duration = Duration::from_secs(1);
 const CALLS: &str = "/quorate.v1.Calls/Exchange";
 const DESCRIBE: &str = "/quorate.v1.Edges/DescribeCluster";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -110,6 +114,11 @@ impl Forwarder {
                 return Ok(self.share(&member, Request::from_parts(head, body)));
             }
             let lease = self.pool.lease(Scope::connection(), &member.url);
+            // A member that stops closes its port before it ends the edge node's stream.
+            let (member, lease) = match lease.sender().await {
+                Ok(_) => (member, lease),
+                Err(error) => self.successor(&member).await.ok_or(error)?,
+            };
             self.sign(&mut head.headers, &member);
             let upgrade = head.extensions.remove::<OnUpgrade>();
             if let Some(upgrade) = upgrade.filter(|_| wants_websocket(&head.headers)) {
@@ -120,6 +129,10 @@ impl Forwarder {
             let mut body = self.request_body(&head, body);
             if self.port.is_none() && documents::is_read(&head) {
                 body = self.follow_document(&head, body).await;
+            }
+            if matches!(protocol, Protocol::Consul) && head.method == Method::GET {
+                let first = self.send(lease, head.clone(), body, is_paced).await;
+                return self.repeat_after_move(first, head, &member).await;
             }
             self.send(lease, head, body, is_paced).await
         };
@@ -148,6 +161,15 @@ impl Forwarder {
             return Err(nothing_done(server_stopped()));
         }
         self.link.await_connection().await.map_err(nothing_done)
+    }
+
+    /// The next upstream and a connection to it, if the edge node is leaving the one at which a request has failed.
+    async fn successor(&self, failed: &Connection) -> Option<(Arc<Connection>, Arc<Lease>)> {
+        let left = self.left(failed);
+        tokio::time::timeout(LOSS_NOTICED_WITHIN, left).await.ok()?;
+        let next = self.member().await.ok()?;
+        let lease = self.pool.lease(Scope::connection(), &next.url);
+        Some((next, lease))
     }
 
     /// Replaces whatever the client has put into our headers.
@@ -230,6 +252,24 @@ impl Forwarder {
             half_closed,
             is_paced,
         ))
+    }
+
+    /// Resolves when the stream to `member` has ended, or the edge node stops.
+    fn left(&self, member: &Connection) -> BoxFuture<'static, ()> {
+        let key = member.status.forwarding_key.clone();
+        let is_other = move |now: &Option<Arc<Connection>>| {
+            now.as_ref()
+                .is_none_or(|now| now.status.forwarding_key != key)
+        };
+        let (mut changes, stopping) = (self.link.current.subscribe(), self.stopping.clone());
+        async move {
+            drop(
+                stopping
+                    .run_until_cancelled(changes.wait_for(is_other))
+                    .await,
+            )
+        }
+        .boxed()
     }
 
     /// Resolves when the upstream is another member than now.
