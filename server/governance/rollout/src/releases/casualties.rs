@@ -12,12 +12,14 @@ pub(super) fn count(step: &Step<'_>, own: &[&Listener<'_>]) -> usize {
     let held_ms = step.observation.elapsed.held + START_MS;
     let is_deployment = is_redeployed(step, own.iter().copied());
     let is_casualty = |one: &Listener<'_>| match one.history.end() {
-        ConfigEnd::None => one.is_down(),
+        ConfigEnd::None => one.is_down() && !one.is_excused(),
+        // This listener never used the version, unlike one that was only down before it.
+        _ if one.has_rejected_before && one.state.rejection.is_some() => false,
         ConfigEnd::Stop if is_retired(step, one) => false,
         ConfigEnd::Stop | ConfigEnd::Crash => one.history.end_ago_ms <= held_ms && !is_deployment,
     };
     own.iter()
-        .filter(|one| one.has_version && !one.is_excused() && is_casualty(one))
+        .filter(|one| one.has_version && is_casualty(one))
         .count()
 }
 

@@ -80,3 +80,9 @@ fn short_lives_before_a_release_do_not_excuse_shorter_ones() {
 fn an_instance_that_never_comes_up_is_no_witness() {
     assert_ne!(world::run(&Scenario::new(20_211)).0.state(), Succeeded);
 }
+
+/// The release begins in an outage that has taken the instances down, and the version then ends their processes.
+#[test]
+fn the_end_of_a_listener_that_was_down_before_bounds_the_step() {
+    assert!(!world::run(&Scenario::new(42_029)).1);
+}
