@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use quorate_proto::etcdserverpb::request_op::Request;
+use quorate_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use quorate_tests::cluster::{Cluster, PATIENCE, eventually};
 use quorate_tests::server::Server;
 use rustix::process::Signal;
@@ -21,6 +24,24 @@ const WRITERS: usize = 6;
 struct Known {
     acknowledged: u64,
     sent: u64,
+}
+
+/// Stores a number unless the key has a higher one. A paused member can apply a write after its caller's timeout.
+fn raise(key: &str, number: u64) -> TxnRequest {
+    let value = format!("{number:020}");
+    let is_higher = Compare {
+        key: key.into(),
+        result: CompareResult::Greater.into(),
+        target: CompareTarget::Value.into(),
+        target_union: Some(TargetUnion::Value(value.clone().into())),
+        ..Compare::default()
+    };
+    let request = Some(Request::RequestPut(put(key, &value)));
+    TxnRequest {
+        compare: vec![is_higher],
+        success: Vec::new(),
+        failure: vec![RequestOp { request }],
+    }
 }
 
 /// Writes ever higher numbers to a key of its own, through whichever member answers, until it is told to stop.
@@ -41,7 +62,7 @@ fn writer(urls: Vec<String>, writer: usize, stop: Arc<AtomicBool>) -> JoinHandle
             let mut client = quorate_proto::etcdserverpb::kv_client::KvClient::new(channel);
             known.sent += 1;
             let key = format!("writer/{writer}");
-            match client.put(put(&key, &known.sent.to_string())).await {
+            match client.txn(raise(&key, known.sent)).await {
                 Ok(_) => known.acknowledged = known.sent,
                 // Nobody knows whether it was written: the next number goes through another member.
                 Err(_) => at += 1,
