@@ -564,6 +564,7 @@ include docs/api/api.mk
 include examples/shop.mk
 include tests/bench/calls/calls.mk
 include tests/bench/embedding/embedding.mk
+include tests/bench/page/page.mk
 include tests/deployments/deployments.mk
 include tests/toolchains/toolchains.mk
 include bindings/python/tests/verify.mk

@@ -1,5 +1,7 @@
 // Prints the nanoseconds of one pick with its report: 1,000 endpoints, one thread, no server.
-import { Client } from '../../bindings/node/dist/index.mjs';
+import { require } from './embedding/rounds.mjs';
+
+const { Client } = require('quorate');
 
 const ENDPOINTS = 1_000;
 const PICKS = 500_000;

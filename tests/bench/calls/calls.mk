@@ -2,10 +2,10 @@
 
 # More arguments for the runner, such as --scenarios one-hung --seed 2, or --help.
 CALLS ?=
+CALLS_PROXIES := $(addprefix $(INTEROP_DIR)/,haproxy/usr/sbin/haproxy nginx/sbin/nginx envoy/bin/envoy)
 
 .PHONY: bench-calls
-bench-calls: $(if $(filter file,$(origin QUORATE)),server) python node \
-		$(addprefix $(INTEROP_DIR)/,haproxy/usr/sbin/haproxy nginx/sbin/nginx envoy/bin/envoy)
+bench-calls: $(if $(filter file,$(origin QUORATE)),server) python node $(CALLS_PROXIES)
 	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
 	QUORATE_BINARY=$${QUORATE_BINARY:-$(abspath $(QUORATE))} PYTHONPATH=tests/harness$${PYTHONPATH:+:$$PYTHONPATH} \
 		$(DIRECT) $(VENV_PYTHON) tests/bench/calls/run.py $(CALLS)

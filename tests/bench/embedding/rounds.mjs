@@ -12,8 +12,9 @@ const ROUNDS = 11;
 /** The body of every response. */
 export const ITEM = { id: 7, name: 'kettle' };
 
-/** Loads the SDK, and the libraries that its tests use. */
-export const require = createRequire(new URL('../../../bindings/node/', import.meta.url));
+/** Loads the SDK, and the libraries that its tests use. QUORATE_NODE_PACKAGE names another build's directory. */
+const { QUORATE_NODE_PACKAGE: built } = process.env;
+export const require = createRequire(built ? `${built}/` : new URL('../../../bindings/node/', import.meta.url));
 
 /** Sends `count` requests with `get`, which returns the parsed body. */
 export async function load(get, count) {

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from servers import run, temporary_servers
 
-PROGRAMS = "calls.py", "calls.mjs", "served.py", "served.mjs", "views.py", "start.py"
+PROGRAMS = "calls.py", "calls.mjs", "served.py", "served.mjs", "views.py", "handover.py", "start.py"
 
 print("| | Quorate | beside | ratio |\n|---|---|---|---|")
 for program in sys.argv[1:] or PROGRAMS:

@@ -17,7 +17,7 @@ import (
 var (
 	quorate = flag.String("quorate", "", "the quorate binary")
 	etcd    = flag.String("etcd", "", "the etcd binary; without it, only Quorate is measured")
-	only    = flag.String("only", "alone,three,large", "the parts to run, of alone, three, large, sizes, aged and huge")
+	only    = flag.String("only", "alone,three,large", "the parts to run, of alone, three, handover, large, sizes, aged and huge")
 	server  = flag.String("server", "", "measure only this server: quorate or etcd")
 	turns   = flag.Int("turns", 3, "runs of each part; the table has their median")
 	length  = flag.Duration("duration", 2*time.Second, "the length of each run of `alone` and `three`")
@@ -41,7 +41,7 @@ type figure struct {
 }
 
 var parts = map[string]func(binary string) []figure{
-	"alone": alone, "three": three, "large": large, "sizes": sizes, "aged": aged, "huge": huge,
+	"alone": alone, "three": three, "handover": handover, "large": large, "sizes": sizes, "aged": aged, "huge": huge,
 }
 
 var sides = [2]string{"Quorate", "etcd"}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,8 +36,20 @@ func run(clients []*clientv3.Client, count int, more func(number int) bool, send
 
 func (c cluster) row(clients []*clientv3.Client, name string, count int, send request) []figure {
 	end, sent := time.Now().Add(*length), 0
-	wall, cpu := c.measure(func() { sent = run(clients, count, func(int) bool { return time.Now().Before(end) }, send) })
-	return []figure{{name + ": operations/s", float64(sent) / wall}, {name + ": CPU, µs", cpu * 1e6 / float64(sent)}}
+	latencies := make([][]time.Duration, count)
+	timed := func(client *clientv3.Client, caller, number int) {
+		begin := time.Now()
+		send(client, caller, number)
+		latencies[caller] = append(latencies[caller], time.Since(begin))
+	}
+	wall, cpu := c.measure(func() { sent = run(clients, count, func(int) bool { return time.Now().Before(end) }, timed) })
+	sorted := slices.Concat(latencies...)
+	slices.Sort(sorted)
+	return []figure{
+		{name + ": operations/s", float64(sent) / wall},
+		{name + ": CPU, µs", cpu * 1e6 / float64(sent)},
+		{name + ": p99, ms", sorted[sent*99/100].Seconds() * 1e3},
+	}
 }
 
 func put(client *clientv3.Client, _, number int) {
