@@ -264,7 +264,7 @@ target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml | bindings/jvm
 test-etcd: debug python $(VENV)/etcdctl
 	$(PYTEST) tests/etcd
 
-test-governance: debug python
+test-governance: debug python $(VENV)/etcdctl
 	$(PYTEST) tests/governance
 
 test-recipes: debug python $(VENV)/etcdctl
@@ -276,7 +276,7 @@ test-documents: debug python
 test-regions: debug python
 	$(PYTEST) tests/regions
 
-test-frontends: debug python target/interop/nacos-python/installed
+test-frontends: debug python target/interop/nacos-python/installed $(VENV)/etcdctl
 	$(PYTEST) tests/frontends
 
 test-edge: debug python $(VENV)/etcdctl
@@ -287,7 +287,7 @@ test-installation: debug python
 
 # More arguments for pytest. `make test-more` passes --quick.
 CONSOLE_TESTS ?=
-test-console: chromium debug python $(CONSOLE_MODULES)
+test-console: chromium debug python $(CONSOLE_MODULES) $(VENV)/etcdctl
 	$(PYTEST) tests/console $(CONSOLE_TESTS)
 
 include bindings/jvm/jvm.mk

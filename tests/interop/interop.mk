@@ -86,7 +86,7 @@ interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd
 .PHONY: interop-v2
 INTEROP_PARTS += interop-v2
 # Compare the v2 API with etcd 3.4 on random requests.
-interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd
+interop-v2: debug $(VENV)/created $(VENV)/etcdctl $(ETCD_34_DIR)/etcd
 	$(VENV_PYTHON) -m pytest -q $(INTEROP) tests/interop/test_v2_differential.py
 
 .PHONY: interop-kubernetes
