@@ -4,7 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import timers from 'node:timers/promises';
 import { Hook, rejectOpenClients } from './hook.js';
 import { listen, type Relay, startRelay } from './network.js';
-import { type Client, type Config, type Guard, type KeyValue, type Registration, sdk } from './sdk.js';
+import { type Client, type Config, type Guard, type KeyValue, type Registration, sdk, type WebServer } from './sdk.js';
 import { checked, type Server, type ServerOptions, startServer } from './server.js';
 
 // Taken before a test installs fake timers.
@@ -131,8 +131,11 @@ export class Sandbox implements AsyncDisposable {
     await this.#until('each configuration to reconnect', () => !configs.some(isInterrupted));
   }
 
-  /** Records the keys, stubs and registrations that `reset` keeps. */
+  /** Records the keys, stubs and registrations that `reset` keeps. Waits for web servers that are still registering. */
   async checkpoint(): Promise<void> {
+    const registering = new Set(this.#hook.created<WebServer>('registered'));
+    for (const each of registering) void each.registered.finally(() => registering.delete(each));
+    await this.#until('each web server to register', () => registering.size === 0 || this.#relay.isCut);
     const keys = await this.#keys();
     this.#kept = { keys, stubs: [...this.#stubs.values()], registrations: this.#hook.created('deregister') };
   }

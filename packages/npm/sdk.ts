@@ -28,6 +28,10 @@ export interface Registration {
   deregister(): Promise<void>;
 }
 
+export interface WebServer {
+  registered: Promise<unknown>;
+}
+
 export interface Guard extends NodeJS.EventEmitter {
   name?: string;
   key: Buffer;

@@ -3,7 +3,7 @@
 interface Hook {
   /** The options that replace those of a new client, or `undefined` to leave it alone. */
   redirect(servers: string[], namespace: string | undefined): object | undefined;
-  /** Receives each redirected client, and each held handle and configuration. */
+  /** Receives each redirected client, each held handle and configuration, and each web server that registers. */
   track(created: object): void;
 }
 

@@ -1,7 +1,10 @@
 // A user's suite in the sandbox, which test_npm.py runs. Nothing here waits after a call of the sandbox.
 import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
 import { after, afterEach, beforeEach, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'quorate';
+import { serve } from 'quorate/express';
 import { startSandbox, startServer } from 'quorate-server';
 
 const sandbox = await startSandbox();
@@ -61,6 +64,16 @@ for (const endsCut of [false, true, false]) {
     await assert.rejects(sandbox.takeAway('ledger'), /during a cut/);
   });
 }
+
+test('a checkpoint keeps a web server that has only begun to register', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  const serving = await serve(server, client, 'storefront', { check: () => delay(200, true) });
+  t.after(() => new Promise((closed) => server.close(closed)));
+  await sandbox.checkpoint();
+  const { address } = await serving.registered;
+  await sandbox.reset();
+  assert.deepEqual(await addresses('storefront'), [address]);
+});
 
 test('a stub replaces the last in each namespace', async () => {
   for (const port of [1, 2]) {

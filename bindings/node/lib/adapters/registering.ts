@@ -8,6 +8,7 @@ import { warn } from '../logs.js';
 import { native, run } from '../native.js';
 import { type Duration, known } from '../options.js';
 import { passes, REGISTER, type RegisterOptions, Registration } from '../registration.js';
+import { testing } from '../testing.js';
 
 /** How a server is registered: what `Client.register` takes, and where it is reached. */
 export interface ServeOptions extends Omit<RegisterOptions, 'signal'> {
@@ -49,6 +50,7 @@ export class Registering implements AsyncDisposable {
       await this.core.leave();
       return null;
     });
+    testing()?.track(this);
   }
 
   /** The registration; `null` if it was ended, or refused, before. */
