@@ -1,5 +1,5 @@
 #!/bin/sh
-# The `quorate` command of the npm package. It becomes the binary of this platform's package, so signals, the terminal
+# The `quorate` command of the npm package. It becomes the binary for this platform, so signals, the terminal
 # and the exit status need no forwarding. Node.js 20 has no exec, which is why this is a shell script.
 case $(uname -m) in
   x86_64) cpu=x64 ;;
@@ -14,10 +14,10 @@ else
   platform=linux-$cpu-musl
 fi
 launcher=$(readlink -f "$0")
-binary=${launcher%/*}/node_modules/@quorate/server-$platform/quorate
+binary=${launcher%/*}/$platform/quorate
 if [ ! -f "$binary" ]; then
-  echo "quorate: @quorate/server-$platform is missing. Install quorate-server with its optional dependencies;" \
-    "if it has no binary for $platform, build the server with cargo." >&2
+  echo "quorate: there is no binary for $platform in this package. Install one that was built for this platform," \
+    "or build the server with cargo." >&2
   exit 127
 fi
 exec "$binary" "$@"

@@ -121,7 +121,7 @@ def test_the_npm_packages_run_the_readme_example(user, node, artifact):
     user.run(
         "npm", "install", "--offline", "--libc=musl", artifact("quorate-[0-9]*.tgz"), artifact("quorate-server-*.tgz")
     )
-    server = "node_modules/quorate-server/node_modules/@quorate/server-linux-x64-musl/quorate"
+    server = "node_modules/quorate-server/linux-x64-musl/quorate"
     user.run_first_example(NODE_README, [node], [server])
 
 

@@ -32,11 +32,10 @@ def test_the_readme_example_runs_against_the_packaged_server(user):
 
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-server"])
-def test_a_package_has_no_script_and_bundles_all_its_dependencies(user, name):
+def test_a_package_has_no_script_and_no_dependency(user, name):
     package = user.directory / "node_modules" / name
     manifest = json.loads((package / "package.json").read_text())
-    assert not {"scripts", "dependencies"} & manifest.keys()
-    assert manifest["optionalDependencies"] == dict.fromkeys(manifest["bundleDependencies"], manifest["version"])
+    assert not {"scripts", "dependencies", "optionalDependencies"} & manifest.keys()
     assert user.run(QUORATE, "--version").split()[1] == manifest["version"]
     assert (package / "LICENSE").read_bytes() == (REPOSITORY / "LICENSE").read_bytes()
     assert "\ntokio " in (package / "THIRD-PARTY-NOTICES").read_text()
@@ -51,24 +50,19 @@ def test_the_launcher_passes_on_signals_and_the_exit_status(user):
 
 
 @pytest.mark.parametrize(
-    ("name", "command", "status", "message"),
+    ("binaries", "command", "status", "message"),
     [
-        (
-            "quorate",
-            ("node", "--eval", "require('quorate')"),
-            1,
-            r"@quorate/native-linux-\S+ is missing.*npm run build",
-        ),
-        ("quorate-server", (QUORATE,), 127, r"@quorate/server-linux-\S+ is missing.*cargo"),
+        ("quorate/native/*.node", ("node", "--eval", "require('quorate')"), 1, r"addon for linux-\S+ .*npm run build"),
+        ("quorate-server/linux-*", (QUORATE,), 127, r"no binary for linux-\S+ .*cargo"),
     ],
 )
-def test_a_missing_platform_package_is_named(user, name, command, status, message):
-    bundled = user.directory / "node_modules" / name / "node_modules"
-    hidden = bundled.rename(bundled.with_name("hidden"))
+def test_a_missing_binary_is_named(user, binaries, command, status, message):
+    hidden = {path: path.rename(f"{path}.hidden") for path in list(user.directory.glob(f"node_modules/{binaries}"))}
     try:
         assert re.search(message, user.run(*command, status=status))
     finally:
-        hidden.rename(bundled)
+        for path, moved in hidden.items():
+            moved.rename(path)
 
 
 def test_the_helper_ignores_the_variables_of_a_real_cluster(user):
@@ -143,7 +137,7 @@ def test_the_packages_have_types(user):
         await startServer({ flags: 1 });
     """)
     tools = REPOSITORY / "bindings/node/node_modules"
-    options = ("--noEmit", "--strict", "--module", "node20", "--types", "node", "--typeRoots", tools / "@types")
+    options = ("--noEmit", "--strict", "--module", "node20", "--typeRoots", tools / "@types")
     user.run(tools / ".bin/tsc", *options, "typed.mts")
 
 

@@ -1,4 +1,4 @@
-"""The ARM wheels and npm platform packages, run under qemu by Debian's ARM builds of Python and Node.js."""
+"""The ARM wheels and npm packages, run under qemu by Debian's ARM builds of Python and Node.js."""
 
 import os
 import shutil
@@ -57,5 +57,5 @@ def test_the_npm_packages_run_the_readme_example(user, qemu, root, artifact):
     user.create_npm_project()
     tarballs = artifact("quorate-[0-9]*.tgz"), artifact("quorate-server-[0-9]*.tgz")
     user.run("npm", "install", "--offline", "--cpu=arm64", *tarballs)
-    server = "node_modules/quorate-server/node_modules/@quorate/server-linux-arm64-gnu/quorate"
+    server = "node_modules/quorate-server/linux-arm64-gnu/quorate"
     user.run_first_example(NODE_README, [*qemu, root / "usr/bin/node"], [*qemu, server])

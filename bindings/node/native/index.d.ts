@@ -1,3 +1,4 @@
+/// <reference types="node" />
 /* The native addon, generated from bindings/node/src by `npm run build`. The package's own face is
    in lib/. */
 

@@ -1,5 +1,5 @@
 'use strict';
-// The platform as the addon's file and package are named for it.
+// The platform as the addon's file is named for it.
 
 exports.platformName = function platformName() {
   const { platform, arch } = process;
