@@ -1,4 +1,4 @@
-//! The registry's traffic with many data nodes and edges. `make registry-scale` runs it; `docs/benchmarks.md` has results.
+//! The registry's traffic with many data nodes and edges. `make registry-scale` runs it; `docs/internals/simulations.md` has results.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
