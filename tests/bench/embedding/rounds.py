@@ -17,7 +17,7 @@ _PER_SECOND = {"µs": 1e6, "ms": 1e3}
 def compare(row: str, ours: Callable[[], float], peer: Callable[[], float], unit: str = "µs", rounds: int = 15) -> None:
     """Prints the medians of two functions that return seconds. One more round warms up."""
     _, *pairs = ((ours(), peer()) for _ in range(rounds + 1))
-    medians = [round(statistics.median(side) * _PER_SECOND[unit], 1) for side in zip(*pairs, strict=True)]
+    medians = [round(statistics.median(side) * _PER_SECOND[unit], 2) for side in zip(*pairs, strict=True)]
     print(json.dumps({"row": row, "ours": medians[0], "peer": medians[1], "unit": unit}), flush=True)
 
 
