@@ -9,7 +9,7 @@ bench-page: page-packages $(PAGE_DIR)/charts/installed $(EMBEDDING_PEERS)/instal
 	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
 	rm -rf $(PAGE_DIR)/packages
 	$(VENV_PYTHON) -m pip install -q --no-index --find-links dist --target $(PAGE_DIR)/packages 'quorate-sdk[server]'
-	$(NPM_INSTALL) --offline --prefix $(PAGE_DIR)/packages dist/quorate-[0-9]*.tgz
+	$(NPM_INSTALL) --offline --prefix $(PAGE_DIR)/packages ./dist/quorate-[0-9]*.tgz
 	QUORATE_BINARY=$(PAGE_DIR)/packages/bin/quorate QUORATE_NODE_PACKAGE=$(PAGE_DIR)/packages/node_modules/quorate \
 		QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) NODE_PATH=$(CURDIR)/$(NODE)/node_modules:$(EMBEDDING_PEERS)/node_modules \
 		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
