@@ -20,7 +20,7 @@ await sandbox.stop();
 
 @pytest.mark.parametrize("package", ["yarn-1", "@yarnpkg/cli-dist"])
 def test_yarn(installed, tmp_path, package):
-    (tmp_path / "package.json").write_text("{}")
+    (tmp_path / "package.json").write_text('{"type": "module"}')
     (tmp_path / "program.mjs").write_text(PROGRAM)
     if package == "yarn-1":
         flags, settings = ["--offline"], {"YARN_CACHE_FOLDER": str(tmp_path / "cache")}
