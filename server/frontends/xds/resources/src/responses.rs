@@ -11,6 +11,7 @@ use quorate_proto::v1::TrafficCounts;
 use quorate_types::status;
 
 use crate::proto::core::Node;
+use crate::proto::core::node::UserAgentVersionType::UserAgentVersion;
 use crate::proto::endpoint::EndpointLoadMetricStats;
 use crate::proto::envoy::config::common::mutation_rules::v3::{
     self as rules, header_mutation::Action,
@@ -121,7 +122,10 @@ pub fn counts_metrics(node: &Node) -> bool {
         ("gRPC Go", [1, 64]),
         ("gRPC Java", [1, 57]),
     ];
-    let numbers = node.user_agent_version.split(|c: char| !c.is_ascii_digit());
+    let Some(UserAgentVersion(version)) = &node.user_agent_version_type else {
+        return false;
+    };
+    let numbers = version.split(|c: char| !c.is_ascii_digit());
     let version: Vec<u32> = numbers.filter_map(|it| it.parse().ok()).collect();
     (SINCE.iter())
         .any(|(name, since)| node.user_agent_name.starts_with(name) && version[..] >= since[..])

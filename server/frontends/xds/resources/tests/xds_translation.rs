@@ -10,6 +10,7 @@ use quorate_policy::{Call, Document, Effective, Policy};
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
 use quorate_xds::attribution::{MAX_ROUTE_CLUSTERS, hides_refusals, route_and_subset};
 use quorate_xds::name::{ClusterName, Group, service_of};
+use quorate_xds::proto::core::node::UserAgentVersionType::UserAgentVersion;
 use quorate_xds::proto::core::{Node, address, socket_address};
 use quorate_xds::proto::endpoint::{
     EndpointLoadMetricStats, LbEndpoint, lb_endpoint::HostIdentifier,
@@ -589,7 +590,7 @@ fn the_rejections_that_grpc_reports_are_no_errors() {
     ] {
         let node = quorate_xds::proto::core::Node {
             user_agent_name: name.to_owned(),
-            user_agent_version: version.to_owned(),
+            user_agent_version_type: Some(UserAgentVersion(version.to_owned())),
             ..Default::default()
         };
         assert_eq!(responses::counts_metrics(&node), counts, "{name} {version}");
