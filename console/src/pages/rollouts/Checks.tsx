@@ -1,10 +1,10 @@
 // What the judge has checked in a step, and what it could not.
 
-import { Badge, Card, capitalized, Table, Text } from '../../ui';
+import { Badge, Card, Table, Text } from '../../ui';
 import { isActive, type Rollout } from './state';
 
 const TONES = { passed: 'ok', pending: 'warn', failed: 'bad' } as const;
-const words = (name: string) => capitalized(name.replaceAll('_', ' '));
+const words = (name: string) => name.replaceAll('_', ' ').replace(/^./, (letter) => letter.toUpperCase());
 
 export function Checks({ rollout }: { rollout: Rollout }) {
   const { checks = [] } = rollout.evidence;
