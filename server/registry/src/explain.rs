@@ -34,8 +34,12 @@ impl Plane {
         &self,
         request: &v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        let mut responses = vec![self.explain_here(request)?];
-        for answer in self.gather(Question::Explain(request.clone())).await? {
+        let (here, lacking) = self.read_here(|| self.explain_here(request));
+        let mut responses = vec![here?];
+        for answer in self
+            .gather(Question::Explain(request.clone()), &lacking)
+            .await?
+        {
             if let Answer::Explain(theirs) = answer {
                 responses.push(theirs);
             }

@@ -17,11 +17,25 @@ pub(crate) const DEFAULT_PAGE: u32 = 1_000;
 const MAX_PAGE: u32 = 10_000;
 
 impl Plane {
+    /// Reads this node's data. Also returns the slots that the result may lack, including those that arrive or leave
+    /// meanwhile.
+    pub(crate) fn read_here<T>(&self, read: impl FnOnce() -> T) -> (T, BTreeSet<u16>) {
+        let incomplete = || (0..SLOTS).filter(|slot| !self.slots.lock_number(*slot).is_whole());
+        let mut lacking = BTreeSet::from_iter(incomplete());
+        let result = read();
+        lacking.extend(incomplete());
+        (result, lacking)
+    }
+
     /// Asks other nodes, so that with what this one knows every slot is answered for.
     ///
     /// # Errors
     /// `Unavailable` if one is not.
-    pub(crate) async fn gather(&self, question: Question) -> Result<Vec<Answer>, Error> {
+    pub(crate) async fn gather(
+        &self,
+        question: Question,
+        lacking: &BTreeSet<u16>,
+    ) -> Result<Vec<Answer>, Error> {
         // A node that fails is no source the next time.
         for _ in 0..3 {
             let routes = self.nodes.routes();
@@ -31,9 +45,10 @@ impl Plane {
             {
                 break;
             }
-            let lacking = (0..SLOTS).filter(|slot| !self.slots.lock_number(*slot).is_whole());
-            let sources: BTreeSet<u64> =
-                lacking.filter_map(|slot| routes.of(slot).source).collect();
+            let sources: BTreeSet<u64> = lacking
+                .iter()
+                .filter_map(|slot| routes.of(*slot).source)
+                .collect();
             let asked: Vec<_> = sources
                 .iter()
                 .map(|node| self.relay.ask(*node, question.clone()))
@@ -57,7 +72,8 @@ impl Plane {
         &self,
         request: &v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
-        let here = self.list_here(request)?;
+        let (here, lacking) = self.read_here(|| self.list_here(request));
+        let here = here?;
         let name = |summary: &v1::ServiceSummary| {
             summary.service.clone().map(|key| (key.namespace, key.name))
         };
@@ -67,13 +83,16 @@ impl Plane {
             .into_iter()
             .map(|one| (name(&one), one))
             .collect();
-        for answer in self.gather(Question::List(request.clone())).await? {
+        for answer in self
+            .gather(Question::List(request.clone()), &lacking)
+            .await?
+        {
             let Answer::List(page) = answer else { continue };
             more |= page.more;
             for theirs in page.services {
                 let key = convert::service_key(theirs.service.as_ref());
                 // A complete replica's own counts are those of the views that it serves.
-                let is_whole = key.is_ok_and(|key| self.slots.lock(&key).is_whole());
+                let is_whole = key.is_ok_and(|key| !lacking.contains(&key.slot().number()));
                 // A server of an earlier release counts overridden instances as up, and nothing as matching.
                 let rank = |one: &v1::ServiceSummary| {
                     (

@@ -31,9 +31,10 @@ impl Registry {
         may_ask: bool,
     ) -> Result<Vec<RegistryEffect>, Error> {
         let plane = &self.plane;
-        let mut responses = vec![plane.preview_here(&change)];
+        let (here, lacking) = plane.read_here(|| plane.preview_here(&change));
+        let mut responses = vec![here];
         if may_ask {
-            for answer in plane.gather(Question::Preview(change)).await? {
+            for answer in plane.gather(Question::Preview(change), &lacking).await? {
                 if let Answer::Previewed(theirs) = answer {
                     responses.push(theirs);
                 }

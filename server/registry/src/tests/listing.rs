@@ -4,6 +4,7 @@ use quorate_proto::v1;
 use quorate_types::ErrorCode;
 
 use super::clients::*;
+use super::cluster::{Cluster, Program};
 
 fn list(
     world: &World,
@@ -114,4 +115,28 @@ fn wrong_names_are_refused() {
         code("", Some(v1::ServiceKey::default())),
         ErrorCode::InvalidArgument
     );
+}
+
+#[test]
+fn a_slot_that_arrives_during_a_listing_has_its_instances_counted() {
+    let mut cluster = Cluster::placed(3, 0);
+    let mut provider = Program::new("provider");
+    provider.connect(&cluster, 0);
+    provider.register("web", instance("i", 60));
+    cluster.pass(500);
+    cluster.kill(2);
+    cluster.start(2, false);
+    let consumer = cluster.world(2).open("consumer");
+    consumer.ok(subscribe("web", None));
+    cluster.say(2, 0);
+    assert!(cluster.world(2).registry.is_listing_complete() && !cluster.is_whole(2));
+
+    let registry = cluster.world(2).registry.clone();
+    let request = v1::ListServicesRequest::default();
+    let mut listing = std::pin::pin!(registry.list_services(&request));
+    assert!(poll(listing.as_mut()).is_none());
+    cluster.pass(1_000);
+    assert!(cluster.is_whole(2));
+    let page = poll(listing).unwrap().unwrap();
+    assert_eq!(page.services[0].instances, 1);
 }
