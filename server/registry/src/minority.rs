@@ -73,6 +73,14 @@ impl Plane {
 }
 
 impl Registry {
+    /// Whether this member has suspended evictions, because it may be on the smaller side of a partition.
+    #[must_use]
+    pub fn may_be_partitioned(&self) -> bool {
+        self.plane
+            .keeps_unheard_since(self.plane.lease.now())
+            .is_some()
+    }
+
     /// Whether [`set_stopped`](Self::set_stopped) could end a warm-up or a suspension of evictions.
     #[must_use]
     pub fn needs_stopped(&self) -> bool {

@@ -50,6 +50,12 @@ impl Agents {
         }
     }
 
+    /// Whether running edge nodes may be out of reach: they leave a member without a leader, and a partitioned member
+    /// cannot call their upstreams. Only a silent host is a sign of a failure then.
+    fn may_miss_edges(&self) -> bool {
+        !self.member.has_leader() || self.member.registry().may_be_partitioned()
+    }
+
     pub(super) fn delegate(&self, probe: AgentProbe) -> Box<Delegated<'_>> {
         Box::new(Delegated {
             agents: self,
@@ -80,9 +86,8 @@ impl Delegated<'_> {
         self.lane = lane;
         let Some(outcome) = result.err().unwrap_or(Some(Outcome::Passed)) else {
             let (own, since) = (own.await, self.absent_since.take().unwrap_or(started));
-            // Edge nodes leave a member without a leader, so only a silent host is a sign of a failure then.
             let since = match own.as_ref()? {
-                Outcome::Failed(why) if !is_silence(why) && !self.agents.member.has_leader() => {
+                Outcome::Failed(why) if !is_silence(why) && self.agents.may_miss_edges() => {
                     Instant::now()
                 }
                 _ => since,
