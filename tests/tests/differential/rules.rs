@@ -29,6 +29,8 @@
 //!   behind it without missing anything. Neither is before an event's ([`super::watches`]).
 //! - The order of records that are equal in what they are sorted by, and which of them a limit
 //!   leaves out: etcd's sort is not stable ([`forgive`]).
+//! - Which error a transaction gets, if a put and a read of a revision may both be invalid. 3.7 reports the first in the
+//!   transaction; 3.5.1 checks all puts before any read ([`forgive`]).
 //! - Ids, terms, hashes, the order of leases and of a lease's keys ([`super::normal`]).
 
 use bytes::Bytes;
@@ -42,6 +44,14 @@ use quorate_proto::mvccpb::KeyValue;
 use tonic::Code;
 
 use crate::differential::step::{Answer, Step};
+
+/// The errors of puts and reads that depend on the store's state.
+const STATE_ERRORS: [&str; 4] = [
+    "key not found",
+    "lease not found",
+    "future revision",
+    "has been compacted",
+];
 
 /// The answer to what etcd 3.5.1 must not be asked.
 ///
@@ -65,6 +75,16 @@ pub(crate) fn forgive(step: &Step, answer: &mut Answer) {
     match (step, answer) {
         (Step::Range(request), Answer::Range(answer)) => ties(request, answer),
         (Step::Txn(request), Answer::Txn(answer)) => nested(request, answer),
+        (Step::Txn(request), Answer::Refused(code, why))
+            if STATE_ERRORS.iter().any(|error| why.ends_with(error))
+                && contains(request, |op| matches!(op, Request::RequestPut(_)))
+                && contains(
+                    request,
+                    |op| matches!(op, Request::RequestRange(read) if read.revision > 0),
+                ) =>
+        {
+            (*code, *why) = (Code::Unknown, "a put or a read is invalid".to_owned());
+        }
         // Unlike 3.5.1, etcd 3.7 keeps a hash from before the compaction of its revision.
         (Step::HashKv(request), Answer::HashKv(answer)) if request.revision > 0 => {
             answer.compact_revision = 0;
@@ -82,6 +102,15 @@ pub(crate) fn forgive_watch(response: &mut WatchResponse) {
     {
         header.revision = 0;
     }
+}
+
+/// Whether any operation of a transaction matches, in either branch and at any depth.
+fn contains(request: &TxnRequest, is_match: fn(&Request) -> bool) -> bool {
+    let all = request.success.iter().chain(&request.failure);
+    all.filter_map(|op| op.request.as_ref()).any(|op| match op {
+        Request::RequestTxn(inner) => contains(inner, is_match),
+        op => is_match(op),
+    })
 }
 
 /// Headers of answers within a transaction's carry the revision, and etcd forgets it in those
