@@ -370,15 +370,17 @@ impl Replicator {
             return None;
         }
         self.next_round = elapsed + cadence.round();
+        // Queued updates explain a mismatch, unless the other node has missed updates or awaits the slot's repair.
+        // A repair that has begun continues anyway; requesting it again could repeat it for ever.
+        let queued = line.facts.iter().filter(|_| line.in_step);
+        let mut in_flux = BTreeSet::from_iter(queued.map(|told| told.key.slot().number()));
+        for part in self.differing.iter().filter(|part| part.part == 0) {
+            in_flux.remove(&part.slot);
+        }
         // What changes from here on is told.
         (line.in_step, line.wants_comparing) = (true, false);
         line.facts.shrink_to(FACTS_AT_A_TIME);
         let mut mentions = std::mem::take(&mut line.mentions);
-        let in_flux: BTreeSet<_> = line
-            .facts
-            .iter()
-            .map(|told| told.key.slot().number())
-            .collect();
         drop(line);
         let (own, routes) = (plane.runs.me.digests(), plane.nodes.routes());
         let mut digests = v1::RegistryDigests {

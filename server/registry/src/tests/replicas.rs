@@ -202,3 +202,47 @@ fn what_a_node_registered_last_goes_in_time_even_if_it_kept_nothing_before() {
     cluster.pass(13_000);
     assert!(cluster.agreed("web").is_empty());
 }
+
+#[test]
+fn a_queued_update_does_not_exempt_its_slot_from_the_first_comparison_after_a_partition() {
+    let mut cluster = Cluster::placed(3, 0);
+    let mut program = Program::new("a");
+    program.connect(&cluster, 2);
+    program.register("web", instance("old", 60));
+    // Kinds of requests take turns. After this update, node 0 compares before it sends the next one.
+    cluster.world(0).register("shop", instance("i", 60));
+    cluster.talk();
+    cluster.isolated.insert(2);
+    cluster.pass(2_000);
+    program.connect(&cluster, 0);
+    program.deregister("web", "old");
+    program.register("web", instance("missed", 60));
+    cluster.isolated.clear();
+    cluster.world(0).clock.advance(250);
+    // Node 2 sends the old instance again, so node 0 queues the removal for it.
+    while cluster.say(2, 0) {}
+    cluster.talk();
+    assert_eq!(ids(cluster.agreed("web")), ["missed"]);
+}
+
+#[test]
+fn a_queued_update_does_not_cancel_the_repair_of_its_slot() {
+    let mut cluster = Cluster::placed(3, 0);
+    let mut program = Program::new("a");
+    program.connect(&cluster, 0);
+    let services = ["web", "shop"];
+    let mut register = |id| services.map(|service| program.register(service, instance(id, 60)));
+    cluster.isolated.insert(2);
+    register("missed");
+    cluster.talk();
+    cluster.isolated.clear();
+    cluster.world(0).clock.advance(250);
+    // A ping, a comparison, and the repair of one slot. The next comparison is due before the other's repair.
+    assert!((0..3).all(|_| cluster.say(0, 2)));
+    cluster.world(0).clock.advance(3_000);
+    register("new");
+    cluster.talk();
+    for service in services {
+        assert_eq!(ids(cluster.agreed(service)), ["missed", "new"]);
+    }
+}
