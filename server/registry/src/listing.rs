@@ -20,10 +20,9 @@ impl Plane {
     /// Reads this node's data. Also returns the slots that the result may lack, including those that arrive or leave
     /// meanwhile.
     pub(crate) fn read_here<T>(&self, read: impl FnOnce() -> T) -> (T, BTreeSet<u16>) {
-        let incomplete = || (0..SLOTS).filter(|slot| !self.slots.lock_number(*slot).is_whole());
-        let mut lacking = BTreeSet::from_iter(incomplete());
+        let mut lacking = BTreeSet::from_iter(self.slots.incomplete());
         let result = read();
-        lacking.extend(incomplete());
+        lacking.extend(self.slots.incomplete());
         (result, lacking)
     }
 

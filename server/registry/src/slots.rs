@@ -114,6 +114,12 @@ impl Slots {
         self.overview.lock().whole.to_vec()
     }
 
+    /// The slots that are not whole.
+    pub(crate) fn incomplete(&self) -> impl Iterator<Item = u16> {
+        let whole = self.overview.lock().whole;
+        (0..SLOTS).filter(move |slot| whole[usize::from(slot / 8)] & (1 << (slot % 8)) == 0)
+    }
+
     pub(crate) fn filling(&self) -> Vec<u16> {
         self.overview.lock().filling.iter().copied().collect()
     }
