@@ -144,7 +144,7 @@ impl Pair {
                 quorate,
             }))
         };
-        if etcd != quorate {
+        if etcd != quorate && !rules::is_error_order(&step, &etcd, &quorate) {
             return differ(shown(&etcd), shown(&quorate), self.done.len());
         }
         if !self.converge(answered_on_stream(&step)).await {

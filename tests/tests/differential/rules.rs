@@ -29,8 +29,8 @@
 //!   behind it without missing anything. Neither is before an event's ([`super::watches`]).
 //! - The order of records that are equal in what they are sorted by, and which of them a limit
 //!   leaves out: etcd's sort is not stable ([`forgive`]).
-//! - Which error a transaction gets, if a put and a read of a revision may both be invalid. 3.7 reports the first in the
-//!   transaction; 3.5.1 checks all puts before any read ([`forgive`]).
+//! - Which error a transaction gets, if a read and a later put are both invalid. 3.7 reports the first in the
+//!   transaction; 3.5.1 checks all puts before any read ([`is_error_order`]).
 //! - Ids, terms, hashes, the order of leases and of a lease's keys ([`super::normal`]).
 
 use bytes::Bytes;
@@ -44,14 +44,6 @@ use quorate_proto::mvccpb::KeyValue;
 use tonic::Code;
 
 use crate::differential::step::{Answer, Step};
-
-/// The errors of puts and reads that depend on the store's state.
-const STATE_ERRORS: [&str; 4] = [
-    "key not found",
-    "lease not found",
-    "future revision",
-    "has been compacted",
-];
 
 /// The answer to what etcd 3.5.1 must not be asked.
 ///
@@ -75,16 +67,6 @@ pub(crate) fn forgive(step: &Step, answer: &mut Answer) {
     match (step, answer) {
         (Step::Range(request), Answer::Range(answer)) => ties(request, answer),
         (Step::Txn(request), Answer::Txn(answer)) => nested(request, answer),
-        (Step::Txn(request), Answer::Refused(code, why))
-            if STATE_ERRORS.iter().any(|error| why.ends_with(error))
-                && contains(request, |op| matches!(op, Request::RequestPut(_)))
-                && contains(
-                    request,
-                    |op| matches!(op, Request::RequestRange(read) if read.revision > 0),
-                ) =>
-        {
-            (*code, *why) = (Code::Unknown, "a put or a read is invalid".to_owned());
-        }
         // Unlike 3.5.1, etcd 3.7 keeps a hash from before the compaction of its revision.
         (Step::HashKv(request), Answer::HashKv(answer)) if request.revision > 0 => {
             answer.compact_revision = 0;
@@ -104,13 +86,15 @@ pub(crate) fn forgive_watch(response: &mut WatchResponse) {
     }
 }
 
-/// Whether any operation of a transaction matches, in either branch and at any depth.
-fn contains(request: &TxnRequest, is_match: fn(&Request) -> bool) -> bool {
-    let all = request.success.iter().chain(&request.failure);
-    all.filter_map(|op| op.request.as_ref()).any(|op| match op {
-        Request::RequestTxn(inner) => contains(inner, is_match),
-        op => is_match(op),
-    })
+/// Whether etcd 3.5.1 has rejected a transaction for one of its puts, and Quorate for one of its reads.
+pub(crate) fn is_error_order(step: &Step, etcd: &Answer, quorate: &Answer) -> bool {
+    let is_one_of = |answer: &Answer, errors: [&str; 2]| match answer {
+        Answer::Refused(_, why) => errors.iter().any(|error| why.ends_with(error)),
+        _ => false,
+    };
+    matches!(step, Step::Txn(_))
+        && is_one_of(etcd, ["key not found", "lease not found"])
+        && is_one_of(quorate, ["future revision", "has been compacted"])
 }
 
 /// Headers of answers within a transaction's carry the revision, and etcd forgets it in those
