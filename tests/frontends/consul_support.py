@@ -8,6 +8,7 @@ import re
 import threading
 
 import consul
+from replicas import until_copied
 from servers import ROOT, TIMEOUT, fetch, until
 
 
@@ -83,7 +84,7 @@ class Host(Agent):
 
 
 def agents(servers, size, *flags):
-    """Starts a cluster, and waits until its members' views are complete."""
+    """Starts a cluster, and waits until each member has complete views, also without the others."""
     addresses = [servers.address() for _ in range(size)]
     members = [servers.member("serve", "--listen-consul", address, *flags) for address in addresses]
     initial = ",".join(f"{member.name}={member.peer_url}" for member in members)
@@ -93,6 +94,7 @@ def agents(servers, size, *flags):
     started = [Agent(address, member.wait()) for address, member in zip(addresses, members, strict=True)]
     for agent in started:
         until("the view is complete", lambda agent=agent: agent.http("catalog/services")[0] == 200)
+    until_copied(members)
     return started
 
 

@@ -13,6 +13,7 @@ import listed
 import pytest
 from host_names import HostNames
 from listed import deregister, register
+from replicas import until_copied
 from servers import QUORATE, TIMEOUT, run, until
 
 
@@ -294,6 +295,7 @@ def test_an_incomplete_view_is_a_failure_not_a_shorter_list(servers):
 
 def test_a_node_without_replicas_responds_without_a_quorum(servers):
     voter, doomed = servers.cluster("serve", 2)
+    until_copied([voter, doomed])
     node = listed.start(servers, "--join", voter.peer, "--roles", "session", "--max-services-per-namespace", 5)
     until("the node holds no slot", lambda: metric(node, "quorate_registry_slots_held") == 0)
     register(voter, "web", "10.0.0.1:80")

@@ -11,6 +11,7 @@ import grpc
 import pytest
 import quorate
 from ads_client import CDS, EDS, LDS, LRS, RDS, SDS, Ads, Stream, find, node
+from replicas import until_copied
 from servers import ROOT, until
 
 PASSWORD = "password"
@@ -423,7 +424,7 @@ def test_every_member_serves_xds_also_without_a_quorum(servers):
         until("the instance arrives", lambda stream=stream: stream.ports() == {"default/orders": [1]})
     listed = json.loads(members[0].quorate("xds", "status", "--output", "json").stdout)
     assert sorted((it["member"], it["node"]) for it in listed) == [(member.name, member.name) for member in members]
-    members[0].quorate("slots", "--wait")
+    until_copied(members)
     members[1].kill()
     members[2].kill()
     register(members[0], "orders", 2)
