@@ -3,10 +3,10 @@
 .PHONY: released-server released-sdk released-reference released-copy upgrade-test
 
 # The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
-RELEASES := a4b9d9ef b4f6019b b491792 6ea089f
+RELEASES := 504290f9 a4b9d9ef b4f6019b b491792 6ea089f
 RELEASE ?= $(firstword $(RELEASES))
 RELEASED := target/$(RELEASE)
-# SERVER_a4b9d9ef=PATH names a server of that release, which is then not compiled.
+# SERVER_504290f9=PATH names a server of that release, which is then not compiled.
 PREBUILT := $(abspath $(SERVER_$(RELEASE)))
 RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
 

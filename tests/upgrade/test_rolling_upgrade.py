@@ -1,7 +1,8 @@
 """Replaces the members of a released cluster one at a time, under load from the released SDK, and then enables auth.
 
 `make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED.
-Release 6ea089f has cluster version 1, without users. Release b491792 has version 4, b4f6019b 5, and a4b9d9ef 6.
+Release 6ea089f has cluster version 1, without users.
+Release b491792 has version 4, b4f6019b 5, a4b9d9ef 6, and 504290f9 7.
 """
 
 import contextlib
