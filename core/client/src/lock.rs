@@ -96,8 +96,8 @@ impl LockRequest {
     ///
     /// # Errors
     /// [`ErrorCode::Timeout`](crate::ErrorCode) after [`LockRequest::timeout`], having left the wait
-    /// queue; `Unavailable` or `Timeout` if it reaches no server within the request
-    /// timeout; `InvalidArgument` for an invalid name or limit, or a shared semaphore;
+    /// queue; `Unavailable` or `Timeout` if it reaches no server within that timeout, or without one within
+    /// the request timeout; `InvalidArgument` for an invalid name or limit, or a shared semaphore;
     /// `Conflict` if the semaphore is in use with another limit; `Closed`.
     pub async fn acquire(self) -> Result<LockGuard, Error> {
         let holding = self.wanted.acquire(&self.client.inner).await?;

@@ -2,12 +2,14 @@
 //!
 //! Each waiter has a lease of its own, so that its loss affects nothing else. If it is lost while
 //! waiting, which takes an outage longer than its time to live, the waiter starts again with a new one.
-//! Once a server has granted its first lease, a waiter retries through any outage. A waiter that
+//! A waiter that has a timeout, or has reached a server, retries through any outage. A waiter that
 //! stops drops its lease, and with it its keys.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use antidote::Mutex;
+use futures::TryFutureExt;
 use quorate_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use quorate_types::{Error, ErrorCode};
 
@@ -83,14 +85,15 @@ impl Wait {
         let mut lease = None;
         let failure = format!("{} \"{}\": {failure}", self.kind, self.name);
         let supervision = self.limits.start()?;
-        let attempts = Box::pin(self.attempts(inner, &supervision, &mut lease, attempt));
+        let contact = Contact::new(self.timeout, false);
+        let attempts = Box::pin(self.attempts(inner, &supervision, &contact, &mut lease, attempt));
         let result = tokio::select! {
             biased;
             () = supervision.stopped() => {
                 let message = format!("{} \"{}\" was cancelled", self.kind, self.name);
                 Err(Error::new(ErrorCode::Cancelled, message))
             }
-            result = within(inner, self.timeout, &failure, attempts) => result,
+            result = contact.within(inner, &failure, attempts) => result,
         };
         withdraw(lease).await;
         result.map(|(lease, outcome)| (Grant { lease, supervision }, outcome))
@@ -101,6 +104,7 @@ impl Wait {
         &self,
         inner: &Arc<Inner>,
         supervision: &Supervision,
+        contact: &Contact,
         slot: &mut Option<Lease>,
         mut attempt: impl FnMut(i64) -> F,
     ) -> Result<(Lease, T), Error>
@@ -108,13 +112,11 @@ impl Wait {
         F: Future<Output = Result<Option<T>, Error>>,
     {
         let mut backoff = Backoff::default();
-        let mut retries = false;
         let operation = Operation::on(self.kind, self.name.as_bytes());
         loop {
             supervision.healthy(inner, operation, self.waits()).await?;
-            let granted = retry_if(retries, true, inner, || grant(inner, self.ttl));
+            let granted = contact.call(inner, || grant(inner, self.ttl));
             let lease = slot.insert(granted.await?);
-            retries = self.waits();
             let outcome = tokio::select! {
                 biased;
                 () = lease.lost() => None,
@@ -137,6 +139,53 @@ impl Wait {
             );
             pause(inner, &mut backoff).await;
         }
+    }
+}
+
+/// Whether a wait has reached a server. Before that, only a wait with a timeout retries, so that a wrong address fails.
+pub(crate) struct Contact {
+    timeout: Option<Duration>,
+    /// Until a server has responded: the latest failure, if any.
+    unreached: Mutex<Option<Option<Error>>>,
+}
+
+impl Contact {
+    pub(crate) fn new(timeout: Option<Duration>, is_reached: bool) -> Self {
+        let unreached = Mutex::new((!is_reached).then_some(None));
+        Self { timeout, unreached }
+    }
+
+    /// Makes an idempotent call that may be the wait's first.
+    pub(crate) async fn call<T, F>(&self, inner: &Inner, call: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let is_reached = self.unreached.lock().is_none();
+        let retries = self
+            .timeout
+            .map_or(is_reached, |timeout| !timeout.is_zero());
+        let recorded = || {
+            call().inspect_err(|error| {
+                if let Some(latest) = &mut *self.unreached.lock() {
+                    *latest = Some(error.clone());
+                }
+            })
+        };
+        let result = retry_if(retries, is_reached, inner, recorded).await;
+        *self.unreached.lock() = None;
+        result
+    }
+
+    /// As [`within`]. If no server has responded in that time, the error is the latest failure: `Timeout` would pass for
+    /// a lock that is taken.
+    pub(crate) async fn within<T>(
+        &self,
+        inner: &Inner,
+        failure: &str,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let result = within(inner, self.timeout, failure, work).await;
+        result.map_err(|error| self.unreached.lock().take().flatten().unwrap_or(error))
     }
 }
 

@@ -49,7 +49,7 @@ impl Client {
 }
 
 impl DoubleBarrier {
-    /// How long a participant that dies is still counted. Default: 10 s; rounded up to whole seconds.
+    /// How long a participant that dies can delay the others. Default: 10 s; rounded up to whole seconds.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.wait.ttl = ttl;
         self
@@ -66,8 +66,8 @@ impl DoubleBarrier {
     ///
     /// # Errors
     /// [`ErrorCode::Timeout`] after [`DoubleBarrier::timeout`]; `Conflict` if the oldest participant has another count;
-    /// `InvalidArgument` for an invalid name or count; `Unavailable` or `Timeout` if it reaches no server within the
-    /// request timeout.
+    /// `InvalidArgument` for an invalid name or count; `Unavailable` or `Timeout` if it reaches no server within that
+    /// timeout, or without one within the request timeout.
     pub async fn enter(&self) -> Result<Participant, Error> {
         let (inner, name, count) = (&self.client.inner, &self.wait.name, self.count);
         check_name(name)?;
@@ -81,7 +81,8 @@ impl DoubleBarrier {
         let failure = &format!("no round of {count} participants has started with this one");
         let mut id = None;
         let attempt = |lease| {
-            let entry = Entry::new(name, count, *id.get_or_insert(lease), lease);
+            let mut entry = Entry::new(name, count, *id.get_or_insert(lease), lease);
+            entry.awaits_confirmations = mode != Mode::Try;
             async move {
                 let departure = Departure::new(inner, name, lease);
                 match run(inner, entry, mode).await? {

@@ -31,7 +31,7 @@ use crate::engine::protocol::first;
 use crate::holding::{HoldLimits, Holding};
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lock::LockGuard;
-use crate::waiting::{Wait, patient_txn, within};
+use crate::waiting::{Contact, Wait, patient_txn};
 
 const KIND: &str = "barrier";
 
@@ -118,12 +118,13 @@ impl Barrier {
     ///
     /// # Errors
     /// [`ErrorCode::Timeout`] after `timeout`; `Conflict` if the key has a value, and so is not a barrier; `Unavailable`
-    /// or `Timeout` if it reaches no server within the request timeout.
+    /// or `Timeout` if it reaches no server within `timeout`, or without one within the request timeout.
     pub async fn wait(&self, timeout: Option<Duration>) -> Result<(), Error> {
         let (inner, name) = (&self.client.inner, self.key()?);
         let failure = format!("{KIND} {name:?}: not removed");
-        let removal = waiters::wait(inner, name, Mode::Wait.within(timeout));
-        let removed = within(inner, timeout, &failure, removal).await?;
+        let contact = Contact::new(timeout, false);
+        let removal = waiters::wait(inner, name, &contact, Mode::Continue.within(timeout));
+        let removed = contact.within(inner, &failure, removal).await?;
         removed.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
     }
 

@@ -19,7 +19,7 @@ use crate::engine::barrier::Removal;
 use crate::engine::protocol::{Protocol, Step, first};
 use crate::error::Operation;
 use crate::kv::TxnResult;
-use crate::waiting::{event, patient_txn};
+use crate::waiting::{Contact, event, patient_txn};
 
 /// How long a barrier's next read waits for the previous one, while more waiters join it.
 const MAX_READ_DELAY: Duration = Duration::from_millis(100);
@@ -36,10 +36,15 @@ pub(crate) struct Waiters {
 }
 
 /// Waits for the removal of the barrier that is set now. Returns `None` if it would have to wait in [`Mode::Try`].
-pub(super) async fn wait(inner: &Arc<Inner>, name: &str, mode: Mode) -> Result<Option<()>, Error> {
-    let result = read(inner, name.to_owned()).await?;
+pub(super) async fn wait(
+    inner: &Arc<Inner>,
+    name: &str,
+    contact: &Contact,
+    mode: Mode,
+) -> Result<Option<()>, Error> {
+    let result = contact.call(inner, || read(inner, name.to_owned())).await?;
     let mut removal = Removal::new(name);
-    let (Step::Watch { key, revision }, Some(barrier)) =
+    let (Step::Watch { key, revision, .. }, Some(barrier)) =
         (removal.next(&result)?, first(&result, 0))
     else {
         return Ok(Some(()));

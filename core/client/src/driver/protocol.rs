@@ -14,8 +14,6 @@ use crate::waiting::{event, patient_txn};
 pub(crate) enum Mode {
     /// Waits neither for other clients nor for an outage to end.
     Try,
-    /// Waits for other clients and through outages, once the first request has reached a server.
-    Wait,
     /// Waits for other clients and through outages from the start: the caller has reached a server
     /// already.
     Continue,
@@ -37,16 +35,18 @@ pub(crate) async fn run<P: Protocol>(
     mut protocol: P,
     mode: Mode,
 ) -> Result<Option<P::Outcome>, Error> {
-    let mut retries = mode == Mode::Continue;
     let mut txn = protocol.read();
     loop {
-        let result = patient_txn(inner, &txn.into_wire()?, retries).await?;
-        retries = mode != Mode::Try;
+        let result = patient_txn(inner, &txn.into_wire()?, mode == Mode::Continue).await?;
         txn = match protocol.next(&result)? {
             Step::Send(txn) => txn,
             Step::Watch { .. } if mode == Mode::Try => return Ok(None),
-            Step::Watch { key, revision } => {
-                event(inner, key, Vec::new(), revision, |_| true).await?;
+            Step::Watch {
+                key,
+                range_end,
+                revision,
+            } => {
+                event(inner, key, range_end, revision, |_| true).await?;
                 protocol.read()
             }
             Step::End(outcome) => return Ok(Some(outcome)),

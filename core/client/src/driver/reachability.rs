@@ -56,6 +56,7 @@ struct Status {
     state: ConnectionState,
     /// The first failure since the latest response.
     failing_since: Option<Instant>,
+    was_reached: bool,
 }
 
 #[derive(Debug, Default)]
@@ -64,6 +65,11 @@ pub(crate) struct Reachability(watch::Sender<Status>);
 impl Reachability {
     pub(crate) fn state(&self) -> ConnectionState {
         self.0.borrow().state
+    }
+
+    /// Whether a server has ever responded.
+    pub(crate) fn was_reached(&self) -> bool {
+        self.0.borrow().was_reached
     }
 
     /// The time for which all requests have failed.
@@ -76,6 +82,7 @@ impl Reachability {
         let connected = Status {
             state: ConnectionState::Connected,
             failing_since: None,
+            was_reached: true,
         };
         if *self.0.borrow() != connected {
             self.0.send_replace(connected);

@@ -2,10 +2,15 @@
 //!
 //! | Key | Value |
 //! |---|---|
-//! | `N/waiters/p<first lease id in hex>`, leased | `{"count": <count>}` |
+//! | `N/waiters/p<first lease id in hex>`, leased | `{"count": <count>, "confirms": 1}` |
+//! | `N/ready/__quorate`, leased | empty; asks the waiters to confirm |
 //! | `N/ready` | `{"last": <create revision of the round's youngest member>}` |
 //!
-//! Any participant that sees `count` waiters starts a round, by writing `ready`. The round's members are the waiters
+//! The key of a dead waiter stays for its TTL, so a restarted one has two. The `count`-th waiter and any later one
+//! therefore ask the others to *confirm*, by writing their keys again. Once the oldest `count` have done so after its own
+//! arrival, it starts a round by writing `ready`. Waiters without `confirms`, of older SDKs or etcd, are taken on trust.
+//!
+//! The round's members are the waiters
 //! that were created at `last` or before, so the round only shrinks, and participants of later rounds can wait under
 //! the same prefix. Any participant that finds no member left deletes `ready`, so no step depends on one process.
 
@@ -14,6 +19,7 @@ use quorate_types::{Error, ErrorCode};
 use super::protocol::{Protocol, Step, field, first, object, ranges, unchanged};
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, Order, PutOptions, RangeOptions, SortBy, Txn, TxnResult,
+    prefix_end,
 };
 
 /// The members whose keys are compared when a round starts. A transaction has at most 128 comparisons.
@@ -23,6 +29,8 @@ const MAX_COMPARED: usize = 100;
 struct Keys {
     waiters: String,
     ready: String,
+    /// The request for confirmations. It follows `ready`, so that one watch covers both.
+    request: String,
 }
 
 impl Keys {
@@ -30,6 +38,7 @@ impl Keys {
         Self {
             waiters: format!("{name}/waiters/"),
             ready: format!("{name}/ready"),
+            request: format!("{name}/ready/__quorate"),
         }
     }
 
@@ -85,6 +94,8 @@ pub(crate) struct Entry {
     key: String,
     lease: i64,
     count: u32,
+    /// If not, this participant starts a round as soon as it sees `count` keys.
+    pub(crate) awaits_confirmations: bool,
     sent: Sent,
 }
 
@@ -100,12 +111,17 @@ impl Entry {
             keys,
             lease,
             count,
+            awaits_confirmations: true,
             sent: Sent::Read,
         }
     }
 
     fn put(&self) -> Op {
-        let (key, value) = (self.key.as_str(), object("count", self.count.into()));
+        let value = serde_json::json!({ "count": self.count, "confirms": 1 });
+        self.put_leased(&self.key, value.to_string())
+    }
+
+    fn put_leased(&self, key: &str, value: String) -> Op {
         Op::put_with(key, value, PutOptions::new().lease(self.lease))
     }
 
@@ -116,6 +132,8 @@ impl Entry {
         let reads = [
             Op::get(self.keys.ready.as_str()),
             Op::range(self.keys.by_age(Order::Ascending, oldest)),
+            Op::range(self.keys.by_age(Order::Descending, 1).keys_only()),
+            Op::get(self.keys.request.as_str()),
         ];
         Txn::new()
             .when([Compare::missing(key)])
@@ -149,20 +167,45 @@ impl Entry {
         let [_, _, waiters] = ranges(result);
         let (oldest, total) = (&waiters.kvs, waiters.count);
         let eviction = self.check_counts(oldest)?;
-        Ok(if let Some(last) = round {
+        if let Some(last) = round {
             self.sent = Sent::Earlier(Exit::new(&self.name, Some(last)));
-            Step::Send(self.read())
-        } else if let Some(eviction) = eviction {
-            self.sent = Sent::Write;
-            Step::Send(eviction)
-        } else if total < u64::from(self.count) {
-            Step::watch(self.keys.ready.as_str(), result)
+            return Ok(Step::Send(self.read()));
+        }
+        let requested = first(result, 4).map_or(0, |request| request.mod_revision);
+        let is_youngest =
+            first(result, 3).is_some_and(|youngest| youngest.create_revision == token);
+        let is_unconfirmed =
+            |waiter: &KeyValue| waiter.mod_revision < token && field(waiter, "confirms").is_some();
+        let (count, ready) = (u64::from(self.count), self.keys.ready.as_str());
+        let await_request =
+            Step::watch_range(ready, prefix_end(self.keys.request.as_bytes()), result);
+        let write = if let Some(eviction) = eviction {
+            eviction
+        } else if let Some(own) = own.filter(|own| own.mod_revision < requested) {
+            Txn::new().when([unchanged(own)]).then([self.put()])
+        } else if total < count || (total == count && !is_youngest) {
+            return Ok(await_request);
         } else if oldest.len() < self.count as usize {
-            Step::Send(self.join(self.count))
+            return Ok(Step::Send(self.join(self.count)));
+        } else if oldest.iter().any(|waiter| waiter.create_revision > token) {
+            return Ok(await_request);
+        } else if !self.awaits_confirmations || !oldest.iter().any(is_unconfirmed) {
+            self.start(oldest)
+        } else if requested < token {
+            let request = self.put_leased(&self.keys.request, String::new());
+            let is_waiting = Compare::create_revision(self.key.as_str(), Comparison::Equal, token);
+            Txn::new()
+                .when([Compare::missing(ready), is_waiting])
+                .then([self.put(), request])
         } else {
-            self.sent = Sent::Write;
-            Step::Send(self.start(oldest))
-        })
+            return Ok(Step::watch_range(
+                ready,
+                prefix_end(self.keys.waiters.as_bytes()),
+                result,
+            ));
+        };
+        self.sent = Sent::Write;
+        Ok(Step::Send(write))
     }
 
     /// The oldest waiter that states a count decides; those of etcd's recipe state none. A younger one with another count
@@ -202,6 +245,7 @@ impl Entry {
                 Compare::create_revision(kv.key.to_vec(), Comparison::Equal, kv.create_revision)
             }))
             .then([Op::put(self.keys.ready.as_str(), object("last", last))])
+            .then([Op::delete(self.keys.request.as_str())])
     }
 }
 
@@ -221,7 +265,15 @@ impl Protocol for Entry {
             Sent::Write => Ok(Step::Send(self.join(1))),
             Sent::Earlier(exit) => Ok(match exit.next(result)? {
                 Step::Send(txn) => Step::Send(txn),
-                Step::Watch { key, revision } => Step::Watch { key, revision },
+                Step::Watch {
+                    key,
+                    range_end,
+                    revision,
+                } => Step::Watch {
+                    key,
+                    range_end,
+                    revision,
+                },
                 Step::End(()) => Step::Send(self.join(1)),
             }),
         }

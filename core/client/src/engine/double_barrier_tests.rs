@@ -104,6 +104,45 @@ fn entry(count: u32, lease: i64) -> Simulated<Entry> {
     Simulated::new(Entry::new("b", count, lease, lease))
 }
 
+/// Advances all participants until none can, and returns those in a round.
+fn members<const N: usize>(
+    store: &mut ModelStore,
+    mut entries: [&mut Simulated<Entry>; N],
+) -> [Option<Member>; N] {
+    let mut settle = || entries.each_mut().map(|entry| entry.settle(store).unwrap());
+    std::iter::repeat_with(&mut settle).nth(3).unwrap()
+}
+
+#[test]
+fn a_restarted_participant_counts_once_wherever_its_dead_key_is() {
+    for dead in 1..=2 {
+        let mut store = ModelStore::default();
+        let [mut one, mut two, mut restarted, mut last] = [1, 2, 3, 4].map(|lease| entry(3, lease));
+        assert_eq!(members(&mut store, [&mut one, &mut two]), [None, None]);
+        let living = if dead == 1 { &mut two } else { &mut one };
+        assert_eq!(members(&mut store, [living, &mut restarted]), [None, None]);
+        assert_eq!(
+            members(&mut store, [living, &mut restarted, &mut last]),
+            [None, None, None]
+        );
+        store.revoke(dead);
+        let round = members(&mut store, [living, &mut restarted, &mut last]);
+        assert!(round.iter().all(Option::is_some));
+    }
+}
+
+#[test]
+fn a_waiter_of_an_older_release_needs_no_confirmation() {
+    let mut store = ModelStore::default();
+    let old = Op::put_with(
+        "b/waiters/p1",
+        object("count", 2),
+        PutOptions::new().lease(1),
+    );
+    store.txn(Txn::new().then([old]));
+    assert!(entry(2, 2).settle(&mut store).unwrap().is_some());
+}
+
 #[test]
 fn another_count_is_a_conflict_and_neither_completes_a_round_nor_fails_the_others() {
     let mut store = ModelStore::default();
@@ -115,9 +154,8 @@ fn another_count_is_a_conflict_and_neither_completes_a_round_nor_fails_the_other
     let mut second = entry(3, 3);
     assert_eq!(second.settle(&mut store), Ok(None));
     assert_eq!(first.settle(&mut store), Ok(None));
-    for participant in [&mut entry(3, 4), &mut first, &mut second] {
-        assert!(participant.settle(&mut store).unwrap().is_some());
-    }
+    let round = members(&mut store, [&mut entry(3, 4), &mut first, &mut second]);
+    assert!(round.iter().all(Option::is_some));
     assert!(!store.keys.contains_key(&b"b/waiters/p2"[..]));
 }
 
@@ -126,10 +164,11 @@ fn a_participant_whose_old_lease_survives_an_outage_counts_once_and_keeps_its_ro
     let mut store = ModelStore::default();
     let with_lease = |lease| Simulated::new(Entry::new("b", 2, 1, lease));
     assert_eq!(with_lease(1).settle(&mut store), Ok(None));
-    assert_eq!(with_lease(2).settle(&mut store), Ok(None));
+    let mut second = with_lease(2);
+    assert_eq!(second.settle(&mut store), Ok(None));
     store.revoke(1);
 
-    let other = entry(2, 9).settle(&mut store).unwrap().unwrap();
+    let [other, _] = members(&mut store, [&mut entry(2, 9), &mut second]).map(Option::unwrap);
     let member = with_lease(3).settle(&mut store).unwrap().unwrap();
     assert_eq!(member.last, other.last);
     store.revoke(2);
@@ -142,7 +181,9 @@ fn a_round_may_have_more_members_than_a_transaction_has_comparisons() {
     for lease in 1..130 {
         store.txn(Entry::new("b", 130, lease, lease).read());
     }
-    assert!(entry(130, 130).settle(&mut store).unwrap().is_some());
+    let mut last = Entry::new("b", 130, 130, 130);
+    last.awaits_confirmations = false;
+    assert!(Simulated::new(last).settle(&mut store).unwrap().is_some());
     let members: Vec<_> = store.keys.into_values().collect();
     let start = Entry::new("b", 130, 1, 1).start(&members);
     assert!(start.into_wire().unwrap().compare.len() <= 128);

@@ -1,4 +1,4 @@
-//! The form that barriers and run once share: a sequence of transactions and of waits for one key to change.
+//! The form that barriers and run once share: a sequence of transactions and of waits for a change.
 //!
 //! Every transaction is idempotent, so that it can be repeated when its response is lost. A wait may end without a
 //! change, as it does after a compaction, so a protocol always reads again after one.
@@ -15,9 +15,11 @@ use crate::kv::{Compare, Comparison, KeyValue, OpResult, RangeResult, Txn, TxnRe
 pub(crate) enum Step<T> {
     /// Send this, and pass the result to [`Protocol::next`].
     Send(Txn),
-    /// Wait for a put or deletion of `key` at `revision` or later, then go on with [`Protocol::read`].
+    /// Wait for a put or deletion at `revision` or later, then go on with [`Protocol::read`].
     Watch {
         key: Vec<u8>,
+        /// Empty for `key` alone.
+        range_end: Vec<u8>,
         revision: i64,
     },
     End(T),
@@ -36,8 +38,18 @@ pub(crate) trait Protocol {
 impl<T> Step<T> {
     /// Waits for the first change of `key` after the transaction.
     pub(crate) fn watch(key: impl Into<Vec<u8>>, after: &TxnResult) -> Self {
+        Self::watch_range(key, Vec::new(), after)
+    }
+
+    /// The same for the keys from `key` to before `range_end`.
+    pub(crate) fn watch_range(
+        key: impl Into<Vec<u8>>,
+        range_end: Vec<u8>,
+        after: &TxnResult,
+    ) -> Self {
         Self::Watch {
             key: key.into(),
+            range_end,
             revision: after.revision + 1,
         }
     }
@@ -111,8 +123,12 @@ impl<P: Protocol<Outcome: Clone>> Simulated<P> {
                     self.step = self.protocol.next(&result)?;
                 }
             }
-            Step::Watch { key, revision } => {
-                if is_disturbed || store.has_changed(key, *revision) {
+            Step::Watch {
+                key,
+                range_end,
+                revision,
+            } => {
+                if is_disturbed || !store.changed_in(key, range_end, *revision).is_empty() {
                     self.step = Step::Send(self.protocol.read());
                 }
             }

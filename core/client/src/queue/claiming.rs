@@ -13,7 +13,7 @@ use crate::engine::queue::item::Record;
 use crate::error::Operation;
 use crate::holding::Grant;
 use crate::lease::{Lease, grant};
-use crate::waiting::{WITHDRAWAL, deletion, event, pause, retry_if, withdraw, within};
+use crate::waiting::{Contact, WITHDRAWAL, deletion, event, pause, retry_if, withdraw};
 
 /// One call of [`Queue::claim`]. Dropping it removes its keys in the background.
 struct Claiming<'a> {
@@ -26,11 +26,13 @@ impl Queue {
     /// Claims the next item. Waits for one, and for the queue to open, up to `timeout`: `None` is no limit,
     /// and zero does not wait. Waiting consumers are served in their order of arrival.
     ///
-    /// Once it has reached a server, the call outlasts any outage. Dropping the future loses no item.
+    /// The call outlasts any outage if it has a timeout, or its client has reached a server before.
+    /// Dropping the future loses no item.
     ///
     /// # Errors
     /// [`ErrorCode::Timeout`] if no item was available in time; [`ErrorCode::Conflict`] for other settings
-    /// than the stored ones; `Unavailable` or `Timeout` if it reaches no server within the request timeout.
+    /// than the stored ones; `Unavailable` or `Timeout` if the client has never reached a server, after
+    /// `timeout` or else the request timeout.
     pub async fn claim(&self, timeout: Option<Duration>) -> Result<Claim, Error> {
         let mut claiming = Box::new(Claiming {
             queue: self,
@@ -38,8 +40,15 @@ impl Queue {
             attempt: None,
         });
         let failure = format!("queue \"{}\": no item was available", self.name);
-        let attempts = Box::pin(claiming.attempts());
-        let result = within(&self.client.inner, timeout, &failure, attempts).await;
+        let inner = &self.client.inner;
+        let was_reached = inner
+            .calls
+            .sites()
+            .all()
+            .any(|servers| servers.reachability().was_reached());
+        let contact = Contact::new(timeout, was_reached);
+        let attempts = Box::pin(claiming.attempts(&contact));
+        let result = contact.within(inner, &failure, attempts).await;
         claiming.await_undo().await;
         withdraw(claiming.attempt.take().map(|(lease, _)| lease)).await;
         result?.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
@@ -90,21 +99,19 @@ impl Queue {
 
 impl Claiming<'_> {
     /// Starts again with a new lease whenever one is lost.
-    async fn attempts(&mut self) -> Result<Option<Claim>, Error> {
+    async fn attempts(&mut self, contact: &Contact) -> Result<Option<Claim>, Error> {
         let (queue, waits) = (self.queue, self.waits);
         let inner = &queue.client.inner;
-        let settings = queue.cached_settings().await?;
+        let settings = contact.call(inner, || queue.cached_settings()).await?;
         let mut backoff = Backoff::default();
-        let mut retries = false;
         let supervision = queue.limits.start()?;
         let operation = Operation::on("claim", queue.name.as_bytes());
         loop {
             supervision.healthy(inner, operation, waits).await?;
             let lease = match queue.idle_leases.take() {
                 Some(lease) => lease,
-                None => retry_if(retries, true, inner, || grant(inner, queue.ttl)).await?,
+                None => contact.call(inner, || grant(inner, queue.ttl)).await?,
             };
-            retries = waits;
             let (keys, rng) = (queue.keys.clone(), inner.fork_rng());
             let consumer = Consumer::new(keys, settings.clone(), lease.id(), waits, rng);
             let (lease, consumer) = self.attempt.insert((lease, consumer));
