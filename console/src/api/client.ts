@@ -48,7 +48,7 @@ async function send(request: Request): Promise<Response> {
       message: 'the server did not respond',
       next_step: isRead
         ? 'check that the server is running and reachable'
-        : 'the change may have been made; check before you repeat it',
+        : 'the change may have been made, or may yet be; repeat it only if twice does no harm',
       retryable: true,
     });
   }

@@ -211,7 +211,7 @@ stable; messages and next steps are for people and can change, so match on the c
 the same names. [SDK operations](sdk-operations.md#error-codes) lists each code's class or constant in each language.
 
 Retryable means that the same call may succeed later. It does not mean that repeating the call is safe: a write that fails
-with `unavailable` or `timeout` may have taken effect. See [guarantees](../guarantees.md).
+with `unavailable` or `timeout` may have taken effect, or may yet. See [guarantees](../guarantees.md).
 
 | Number | Name | Meaning | Retryable | Next step |
 | --- | --- | --- | --- | --- |

@@ -157,7 +157,7 @@ pub(super) async fn once<T, F: Future<Output = Result<T, ServiceError>>>(
     // Longer than the server takes to notice that it has no quorum.
     let timeout = connection.request_timeout.saturating_mul(3);
     let response = tokio::time::timeout(timeout.saturating_add(extra), sent).await;
-    let unknown = "no response in time (timeout); the request may have taken effect, so check before repeating it";
+    let unknown = "no response in time (timeout); the request may have taken effect, or may yet, so repeat it only if twice does no harm";
     answer(response.map_err(|_| Failure::new(Exit::Unavailable, unknown))?)
 }
 
