@@ -37,6 +37,7 @@ func (o *Once) Run(ctx context.Context, scheduled time.Time, job func(context.Co
 	// The job's outcome is recorded even if ctx has ended. The request timeout bounds that.
 	uncancelled := context.WithoutCancel(ctx)
 	defer run.Release(uncancelled)
+	C.quorate_lock_set_scoped(run.handle.ptr)
 	ctx, cancel := run.Context(ctx)
 	defer cancel()
 	if err := job(ctx, run); err != nil {

@@ -2092,6 +2092,12 @@ typedef struct quorate_range_options_t {
 } quorate_range_options_t;
 
 /**
+ * The job of quorate_run_as_leader(). Returns QUORATE_OK, or the code of the call that has failed, or
+ * another code for a failure of its own. It must not keep or free `leadership`, throw or jump out.
+ */
+typedef int32_t (*quorate_leader_job_t)(struct quorate_leadership_t *leadership, void *user_data);
+
+/**
  * Bytes. A NUL follows, which does not count.
  */
 typedef struct quorate_bytes_t {
@@ -3380,6 +3386,27 @@ quorate_code_t quorate_compact(const struct quorate_client_t *client,
                                struct quorate_error_t **error);
 
 /**
+ * Calls `job` with `user_data` on this thread whenever this program becomes the leader, also after
+ * outages; others then see `value`. `options` may be NULL.
+ *
+ * The job must return once its leadership is lost. While a server has the lease, no other leader starts
+ * before that. The next campaign then begins, as it does if an outage has caused the job's failure.
+ * Otherwise this resigns, and returns the job's code. Firing `cancel` signals a loss to the job.
+ *
+ * Errors: the job's; QUORATE_CANCELLED, QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT,
+ * QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED.
+ */
+quorate_code_t quorate_run_as_leader(const struct quorate_client_t *client,
+                                     const char *election,
+                                     const void *value,
+                                     size_t value_size,
+                                     const struct quorate_hold_options_t *options,
+                                     struct quorate_cancel_t *cancel,
+                                     quorate_leader_job_t job,
+                                     void *user_data,
+                                     struct quorate_error_t **error);
+
+/**
  * Takes a lease and renews it. `ttl_ms` is rounded up to whole seconds; the server may raise it.
  * Free the lease with quorate_lease_free().
  *
@@ -3738,6 +3765,13 @@ int32_t quorate_http_outcome(int32_t status,
 int32_t quorate_grpc_outcome(int32_t code,
                              const char *pushback,
                              int64_t *retry_after_ms);
+
+/**
+ * Declares that the lock will be unlocked, completed or freed as soon as its work has ended. After a
+ * loss or a close it then stays renewed, so that no other holder starts beside that work. Does nothing
+ * with NULL.
+ */
+void quorate_lock_set_scoped(const struct quorate_lock_t *lock);
 
 /**
  * Declares that the lock's work will have ended when its client is closed or the process has run its

@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <map>
 #include <memory>
@@ -1598,6 +1599,44 @@ class Client {
     });
     return leadership;
   }
+  /* Calls `job` whenever this program leads: see quorate_run_as_leader(). An exception from it is
+   * rethrown, unless it ends only the turn. */
+  void run_as_leader(const std::string &election, std::string_view value,
+                     const std::function<void(const Leadership &)> &job, const Cancel *cancel = nullptr,
+                     const HoldOptions &hold = {}) const {
+    std::exception_ptr thrown;
+    quorate_code_t outcome = QUORATE_OK;
+    auto turn = [&](quorate_leadership_t *lent) {
+      Leadership leadership;
+      leadership.handle_.reset(lent);
+      outcome = QUORATE_OK;
+      try {
+        job(leadership);
+      } catch (const Error &error) {
+        thrown = std::current_exception();
+        outcome = error.code();
+      } catch (...) {
+        thrown = std::current_exception();
+        outcome = QUORATE_FAILED_PRECONDITION;
+      }
+      static_cast<void>(leadership.handle_.release());
+      return outcome;
+    };
+    quorate_leader_job_t call_turn = [](quorate_leadership_t *lent, void *data) -> std::int32_t {
+      return (*static_cast<decltype(turn) *>(data))(lent);
+    };
+    auto options = options_of(hold);
+    try {
+      detail::call([&](auto error) {
+        return quorate_run_as_leader(handle_.get(), detail::text(election), value.data(),
+                                     value.size(), &options, cancel ? cancel->get() : nullptr,
+                                     call_turn, &turn, error);
+      });
+    } catch (const Error &error) {
+      if (error.code() == outcome) std::rethrow_exception(thrown);
+      throw;
+    }
+  }
   std::optional<Leader> leader(const std::string &election, Wait wait = {}) const {
     detail::Owned<quorate_leader_t, quorate_leader_free> found;
     detail::call([&](auto error) {
@@ -1759,6 +1798,7 @@ class Client {
                 const HoldOptions &hold = {}) const {
     std::optional<Run> run = once(name, scheduled, wait, hold);
     if (!run) return false;
+    quorate_lock_set_scoped(run->handle_.get());
     job(*run);
     run->done();
     return true;

@@ -12,6 +12,7 @@ use quorate::{Error, ErrorCode};
 use quorate_bridge::{Inherited, wait};
 use tokio::io::Interest;
 use tokio::net::UnixStream as Watched;
+use tokio::task::JoinHandle;
 
 use crate::arguments::{invalid, place, timeout};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
@@ -79,28 +80,37 @@ impl Interrupt {
         self.fired.load(Ordering::SeqCst)
     }
 
+    /// Spawns a task that calls `action` when this is fired, for a thread that is busy with the program's code.
+    pub(crate) fn on_fire(
+        &self,
+        action: impl FnOnce() + Send + 'static,
+    ) -> Result<JoinHandle<()>, Error> {
+        let rung = self.rung.try_clone().map_err(cannot_wait)?;
+        Ok(runtime::handle()?.spawn(async move {
+            if let Ok(watched) = Watched::from_std(rung)
+                && watched.readable().await.is_ok()
+            {
+                action();
+            }
+        }))
+    }
+
     pub(crate) fn descriptor(&self) -> BorrowedFd<'_> {
         self.rung.as_fd()
     }
 
     /// Waits until it is fired. Inside the runtime.
     async fn fired(&self) -> Result<(), Error> {
-        let failed = |error: std::io::Error| {
-            Error::new(
-                ErrorCode::Internal,
-                format!("cannot wait for a cancel handle: {error}"),
-            )
-        };
         let watched = match self.watched.get() {
             Some(watched) => watched,
             None => {
                 let rung = self.rung.try_clone().and_then(Watched::from_std);
-                let rung = rung.map_err(failed)?;
+                let rung = rung.map_err(cannot_wait)?;
                 self.watched.get_or_init(|| rung)
             }
         };
         while !self.is_fired() {
-            watched.readable().await.map_err(failed)?;
+            watched.readable().await.map_err(cannot_wait)?;
             // If not, that was left over from before it was reset, and is to be forgotten.
             let _ = watched.try_io(Interest::READABLE, || match self.is_fired() {
                 true => Ok(()),
@@ -109,6 +119,13 @@ impl Interrupt {
         }
         Ok(())
     }
+}
+
+fn cannot_wait(error: std::io::Error) -> Error {
+    Error::new(
+        ErrorCode::Internal,
+        format!("cannot wait for a cancel handle: {error}"),
+    )
 }
 
 pub(crate) fn cancelled() -> Error {

@@ -5,8 +5,8 @@ use std::ptr;
 
 use bumpalo::Bump;
 use futures::FutureExt;
-use quorate::election::{Leader, Leadership};
-use quorate::{Error, ErrorCode};
+use quorate::election::{Election, Leader, Leadership};
+use quorate::{Error, ErrorCode, Worker};
 use quorate_bridge::Holding;
 
 use crate::arguments::{bytes, place, text, timeout};
@@ -36,6 +36,36 @@ pub(crate) struct State {
     token: i64,
 }
 
+/// The handle of a leadership.
+pub(crate) fn handle(leads: Leadership, acquirer: Option<Worker>) -> *mut quorate_leadership_t {
+    let lost = leads.lost();
+    give(State {
+        fence: TrackedFence::new(leads.fence(), acquirer),
+        name: c_text(leads.name()),
+        key: [leads.key(), b"\0"].concat(),
+        token: leads.token(),
+        holding: Holding::new(leads, lost),
+    })
+}
+
+/// The election that the arguments describe.
+///
+/// # Safety
+/// The crate's contract for callers.
+pub(crate) unsafe fn request(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    options: *const quorate_hold_options_t,
+) -> Result<Election, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let election = self::client(client)?.election(text(name, "election")?);
+        Ok(election
+            .ttl(lock::ttl(options)?)
+            .limits(lock::limits(options)?))
+    }
+}
+
 /// Waits to become the leader, in the order of arrival, as long as `timeout_ms` allows; others then
 /// see `value`. `options` may be NULL. Whoever stops waiting leaves the line. Free the leadership
 /// with quorate_leadership_free().
@@ -57,30 +87,15 @@ pub unsafe extern "C" fn quorate_campaign(
     unsafe {
         entry(error, || {
             let place = place(leadership, "leadership")?;
-            let client = self::client(client)?;
-            let name = text(election, "election")?;
+            let mut election = request(client, election, options)?;
             let value = bytes(value, value_size, "value")?.to_vec();
-            let mut election = client
-                .election(name)
-                .ttl(lock::ttl(options)?)
-                .limits(lock::limits(options)?);
             if let Some(timeout) = timeout(timeout_ms) {
                 election = election.timeout(timeout);
             }
             // The election keeps the time, as it also withdraws.
             let work = async move { election.campaign(value).await };
-            let name = c_text(name);
             let worker = acquirer(cancel);
-            complete(work, -1, cancel, |leads| {
-                let lost = leads.lost();
-                place.put(give(State {
-                    fence: TrackedFence::new(leads.fence(), worker),
-                    name,
-                    key: [leads.key(), b"\0"].concat(),
-                    token: leads.token(),
-                    holding: Holding::new(leads, lost),
-                }));
-            })
+            complete(work, -1, cancel, |leads| place.put(handle(leads, worker)))
         })
     }
 }

@@ -48,6 +48,7 @@ pub mod fence;
 mod handle;
 pub mod hold_check;
 pub mod kv;
+pub mod leading;
 pub mod lease;
 pub mod lock;
 pub mod log;

@@ -125,6 +125,7 @@ pub unsafe extern "C" fn quorate_run_once(
             let Some(run) = block(once.acquire(), -1, cancel)? else {
                 return Ok(());
             };
+            run.fence().set_scoped();
             let mut run = lock::handle(run.into_guard(), Kind::Run, acquirer(cancel));
             write_optional(ran, true);
             let result = if job(run, user_data) {

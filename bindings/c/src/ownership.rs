@@ -41,9 +41,22 @@ impl TrackedFence {
     fn abandon<T: Send + Sync + 'static>(&self, holding: &Holding<T>) {
         if let (Ok(fence), Ok(Some(()))) = (self.0.get(), holding.ask(|_| ())) {
             fence.set_collectable();
-            fence.abandon();
+            fence.interrupt();
         }
     }
+}
+
+/// Declares that the lock will be unlocked, completed or freed as soon as its work has ended. After a
+/// loss or a close it then stays renewed, so that no other holder starts beside that work. Does nothing
+/// with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_lock_set_scoped(lock: *const quorate_lock_t) {
+    plain((), || {
+        // SAFETY: the crate's contract for callers.
+        if let Ok(fence) = unsafe { borrow(lock) }.and_then(|state| state.fence.enter()) {
+            fence.set_scoped();
+        }
+    });
 }
 
 /// Declares that the lock's work will have ended when its client is closed or the process has run its

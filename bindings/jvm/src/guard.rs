@@ -78,6 +78,13 @@ impl RawGuard {
         }
     }
 
+    /// Keeps the guard renewed until it is released, also after a loss.
+    fn set_scoped(&self) {
+        if let Ok(fence) = self.fence() {
+            fence.set_scoped();
+        }
+    }
+
     /// Has the client's `shutdown` release the guard.
     fn release_at_close(&self) {
         if let Ok(fence) = self.fence() {

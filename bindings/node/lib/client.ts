@@ -224,8 +224,8 @@ export class Client implements AsyncDisposable {
   /** Ends everything this client does for the program: instances are deregistered, and iterators end.
    * Afterwards every call fails with `ClosedError`. Withdrawn, it goes on in the background.
    *
-   * Every guard signals its loss. Those that the calling function has acquired are released. Any other passes
-   * on when it is released, when the process ends, or after its TTL. */
+   * Every guard signals its loss. Those that the calling function has acquired are released, unless it may run
+   * twice. One with a function, as of `withLock`, passes on when that ends; any other at the latest after its TTL. */
   async close(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
     this.#keeper.closeFor(Client.prototype.close);

@@ -1,19 +1,23 @@
 /** Leader election. */
 
+import { inspect } from 'node:util';
 import type { Leader } from '../native/index.js';
-import { causes, isOutage, QuorateError } from './errors.js';
+import { CancelledError, causes, QuorateError } from './errors.js';
 import { Leadership } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, startLimits } from './limits.js';
-import { warn } from './logs.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, known } from './options.js';
-import { retry } from './retry.js';
 import { Stream } from './stream.js';
 import type { Bytes } from './txn.js';
 
-/** The longest pause between campaigns in an outage. Until the next one, the election may have no leader. */
-const MAX_PAUSE_MS = 2_000;
+/** The number of the SDK's error among the causes of an error. Any other abort counts as a cancellation. */
+function codeBehind(error: unknown): number | undefined {
+  const chain = causes(error).reverse();
+  const isAbort = chain.some((cause) => cause.name === 'AbortError');
+  return (chain.find((cause) => cause instanceof QuorateError) ?? (isAbort ? CancelledError.prototype : undefined))
+    ?.number;
+}
 
 /** The options of `Election.run`. */
 export interface LeadOptions extends Waiting {
@@ -51,34 +55,35 @@ export class Election {
 
   /**
    * Runs `work` while this program leads. On a loss it aborts `leadership.signal`, waits for `work` to end, and
-   * campaigns again, also through outages, and when one of them fails a request of `work`. When `work` otherwise
+   * campaigns again, also through outages, and when one of them is the cause of an error of `work`. When `work` otherwise
    * returns or throws while still leading, it resigns and settles likewise.
    * `signal` and closing the client stop `work` too, and then reject with `CancelledError` or `ClosedError`.
    */
   async run<T>(work: (leadership: Leadership) => T, options?: LeadOptions): Promise<Awaited<T>> {
     const { value = '', signal } = known(options, ['value', 'signal']);
     callable('work', work);
+    const turns = call(() => this.#core.turns(this.name, value, this.#ttlMs, startLimits(this.#limits)));
     for (;;) {
-      const leadership = await retry(() => this.campaign(value, { signal }), {
-        signal,
-        maxPauseMs: MAX_PAUSE_MS,
-      });
+      const turn = await run((cancel) => turns.next(cancel), signal);
+      const leadership = new Leadership(turn, this.#keeper);
       // This wait also keeps the process alive.
       leadership.waitLost({ signal }).catch((error) => leadership.interrupt(error));
-      const isOver = (): boolean => leadership.isLost || signal?.aborted === true;
-      try {
-        if (isOver()) continue;
-        const result = await work(leadership);
-        if (!isOver()) return result;
-      } catch (error) {
-        if (!isOver()) {
-          if (!causes(error).some(isOutage) || !leadership.hasMetOutage()) throw error;
-          warn(`the leader of "${this.name}" met an outage, and campaigns again: ${error}`);
+      const continues = (message?: string, number?: number): Promise<boolean> =>
+        run(() => turns.continues(turn, signal?.aborted === true, message, number), undefined);
+      const attempt = async (): Promise<[Awaited<T>] | undefined> => {
+        try {
+          const result = await work(leadership);
+          return (await continues()) ? undefined : [result];
+        } catch (error) {
+          const code = codeBehind(error);
+          if (!(await continues(code ? String(error) : inspect(error), code))) throw error;
           // Stops the branches of the work that have not failed.
-          leadership.interrupt(error);
-        } else if (!causes(error).some((cause) => cause instanceof QuorateError || cause.name === 'AbortError')) {
-          warn(`the leader of "${this.name}" failed while it was being stopped: ${error}`);
+          return void leadership.interrupt(error);
         }
+      };
+      try {
+        const outcome = leadership.isLost || signal?.aborted ? undefined : await leadership.scope(attempt);
+        if (outcome) return outcome[0];
       } finally {
         // A resignation that fails goes on in the background.
         await leadership.resign().catch(() => {});

@@ -1,6 +1,7 @@
 /** Guards: handles that have a fencing token and offer fenced writes. */
 
 import type { PutResult, TxnResult } from '../native/index.js';
+import { withChildren } from './children.js';
 import { causes, isOutage, LockLostError } from './errors.js';
 import { Held } from './held.js';
 import type { Keeper } from './keeper.js';
@@ -45,9 +46,18 @@ abstract class Fenced extends Held {
     this.#guard.releaseAtClose();
   }
 
-  /** @internal Whether a request of the client has failed for an outage since the grant. */
-  hasMetOutage(): boolean {
-    return this.#guard.hasMetOutage();
+  /** @internal The guard is released when its work has ended, and renewed until then, also after a loss. */
+  setScoped(): void {
+    this.#guard.setScoped();
+  }
+
+  /** @internal Calls `work` under a scoped guard. Child processes that `signal` aborts are part of the work. */
+  scope<T>(work: (guard: this) => T): Promise<Awaited<T>> {
+    this.setScoped();
+    return withChildren(
+      () => work(this),
+      () => this.abortReason,
+    );
   }
 
   protected override lostError(): LockLostError {
@@ -80,7 +90,7 @@ export class LockGuard extends Fenced implements AsyncDisposable {
     this.waitLost().catch(() => {});
     let result: Awaited<T>;
     try {
-      result = await work(this);
+      result = await this.scope(work);
     } catch (error) {
       // A failed unlock must not hide this error; the lease ends all the same.
       await this.unlock().catch(() => {});
@@ -178,7 +188,7 @@ export abstract class Finishable extends Fenced implements AsyncDisposable {
   async finishAfter<T>(work: (guard: this) => T): Promise<Awaited<T>> {
     let result: Awaited<T>;
     try {
-      result = await work(this);
+      result = await this.scope(work);
     } catch (error) {
       // A failed release must not hide this error; the lease ends all the same.
       await this.release().catch(() => {});

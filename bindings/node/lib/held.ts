@@ -107,6 +107,11 @@ export abstract class Held extends Kept<HeldEvents> {
     return this.#abort.signal;
   }
 
+  /** @internal The reason of `signal`, without creating that. */
+  protected get abortReason(): object {
+    return this.#abort?.signal.reason;
+  }
+
   /** Waits until it is lost; `false` when the time is up or it was given up. */
   async waitLost(options?: WaitingLost): Promise<boolean> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);

@@ -9,11 +9,17 @@ interface Handle {
   releaseAtClose(): void;
 }
 
+/** A function of the program that has acquired bare guards. */
+interface Owner {
+  /** The positions of its acquisitions; `undefined` once one has run twice, since two calls may be in progress. */
+  positions: Set<string> | undefined;
+}
+
 /**
- * Identifies the function that has called `method`. JavaScript has no identity for a task, so a guard's owner is the
- * function that acquired it: a signal listener or a timer that closes the client is another one.
+ * Identifies the function that has called `method`, and the position of the call. JavaScript has no identity for a
+ * task, so a guard's owner is the function that acquired it: a signal listener or a timer is another one.
  */
-function callerOf(method: Method): string | undefined {
+function callerOf(method: Method): { name: string; position: string } | undefined {
   const { prepareStackTrace, stackTraceLimit } = Error;
   const trace: { stack?: unknown } = {};
   // Under `--frozen-intrinsics` these fail without throwing, and the caller is unknown.
@@ -24,47 +30,51 @@ function callerOf(method: Method): string | undefined {
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
   if (!site?.getEnclosingLineNumber?.()) return undefined;
-  return [
+  const name = [
     site.getFileName(),
     site.getEnclosingLineNumber(),
     site.getEnclosingColumnNumber(),
     site.getFunctionName(),
-  ].join();
+  ];
+  return { name: name.join(), position: `${site.getLineNumber()}:${site.getColumnNumber()}` };
 }
 
 /** Keeps a client's handles although the program has no variable for them. */
 export class Keeper {
-  readonly #handles: Map<Handle, string | undefined>;
-  readonly #owner: string | undefined;
-
-  constructor(handles = new Map<Handle, string | undefined>(), owner?: string) {
-    this.#handles = handles;
-    this.#owner = owner;
-  }
+  constructor(
+    private readonly handles = new Map<Handle, Owner | undefined>(),
+    private readonly owners = new Map<string, Owner>(),
+    private readonly owner?: Owner,
+  ) {}
 
   /** The same keeper, for a guard that the caller of `method` owns. Call it before the first `await`. */
   forCallerOf(method: Method): Keeper {
-    return new Keeper(this.#handles, callerOf(method));
+    const caller = callerOf(method);
+    if (!caller) return this;
+    const owner = this.owners.get(caller.name) ?? { positions: new Set() };
+    this.owners.set(caller.name, owner);
+    owner.positions = owner.positions?.has(caller.position) ? undefined : owner.positions?.add(caller.position);
+    return new Keeper(this.handles, this.owners, owner);
   }
 
   keep(handle: Handle): void {
-    this.#handles.set(handle, this.#owner);
+    this.handles.set(handle, this.owner);
     testing()?.track(handle);
   }
 
   release(handle: Handle): void {
-    this.#handles.delete(handle);
+    this.handles.delete(handle);
   }
 
   /** The caller of `method` is about to close the client, which then releases that caller's guards. */
   closeFor(method: Method): void {
-    const closer = callerOf(method);
-    for (const [handle, owner] of this.#handles) {
-      if (owner !== undefined && owner === closer) handle.releaseAtClose();
+    const closer = this.owners.get(callerOf(method)?.name ?? '');
+    for (const [handle, owner] of this.handles) {
+      if (closer?.positions && owner === closer) handle.releaseAtClose();
     }
   }
 
   clear(): void {
-    this.#handles.clear();
+    this.handles.clear();
   }
 }

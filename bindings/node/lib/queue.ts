@@ -89,6 +89,7 @@ export class Queue {
         throw error;
       }
       try {
+        claim.setScoped();
         yield claim;
       } finally {
         // The item comes back even if this fails.

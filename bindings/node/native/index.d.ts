@@ -135,6 +135,8 @@ export declare class Core {
   tryLock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Waits to become the leader. */
   campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Leadership>
+  /** The turns of `election.run`. */
+  turns(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, limits?: Limits | undefined | null): Turns
   /** Who leads now. */
   leader(name: string, cancel?: Cancel | undefined | null): Promise<Leader | undefined | null>
   /** The leader there is, then every new leader and every new value. */
@@ -209,8 +211,8 @@ export declare class Guard {
   get token(): number
   /** Has the client's `close` release it. */
   releaseAtClose(): void
-  /** Whether a request of the client has failed for an outage since the grant. */
-  hasMetOutage(): boolean
+  /** Keeps it renewed until it is released, also after a loss. */
+  setScoped(): void
   /** Writes a key if this is still held. */
   put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
   /** Runs a transaction if this is still held. */
@@ -235,8 +237,8 @@ export declare class Leadership {
   get token(): number
   /** Has the client's `close` release it. */
   releaseAtClose(): void
-  /** Whether a request of the client has failed for an outage since the grant. */
-  hasMetOutage(): boolean
+  /** Keeps it renewed until it is released, also after a loss. */
+  setScoped(): void
   /** Writes a key if this is still held. */
   put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
   /** Runs a transaction if this is still held. */
@@ -375,6 +377,14 @@ export declare class Stream {
   next(background: boolean, cancel?: Cancel | undefined | null): Promise<unknown>
   /** Ends it; who waits for its next item is told that there is none. */
   close(): void
+}
+
+/** The turns of a leader. */
+export declare class Turns {
+  /** Waits for the next turn, through any outage. */
+  next(cancel?: Cancel | undefined | null): Promise<Leadership>
+  /** Whether only the turn has ended. A failure has a message, and may have the number of an error code. */
+  continues(turn: Leadership, isStopped: boolean, message?: string | undefined | null, number?: number | undefined | null): Promise<boolean>
 }
 
 /** An address without the padding or the URL's parts that `register` also accepts. */

@@ -41,5 +41,6 @@ mod serving;
 mod signals;
 mod socket;
 mod stream;
+mod turns;
 mod txn;
 mod values;

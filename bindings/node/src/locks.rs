@@ -28,7 +28,7 @@ macro_rules! fenced {
             name: String,
             key: Vec<u8>,
             token: i64,
-            fence: Fence,
+            pub(crate) fence: Fence,
             holding: Holding<$held>,
             deliveries: Rc<Deliveries>,
         }
@@ -81,10 +81,10 @@ macro_rules! fenced {
                 self.fence.release_at_close();
             }
 
-            /// Whether a request of the client has failed for an outage since the grant.
+            /// Keeps it renewed until it is released, also after a loss.
             #[napi]
-            pub fn has_met_outage(&self) -> bool {
-                self.fence.has_met_outage()
+            pub fn set_scoped(&self) {
+                self.fence.set_scoped();
             }
 
             /// Writes a key if this is still held.

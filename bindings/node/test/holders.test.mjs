@@ -1,5 +1,6 @@
 // A guard outlasts its work however the client is closed, and limits replace a holder that hangs.
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
 import { Client } from 'quorate';
@@ -105,5 +106,44 @@ test('run outlasts an outage that fails its write', async () => {
     await leadership.put('key', '').finally(() => member.start());
   });
   assert.equal(result, true);
+  await own.close();
+});
+
+test('two calls of one function do not own each other’s guards', async () => {
+  const [own, long] = [new Client(member.address), name()];
+  async function job(lock, work) {
+    await own.lock(lock, { ttlMs });
+    await work;
+    await own.close();
+  }
+  job(long, new Promise(() => {}));
+  await until(() => isHeld(long));
+  await job(name());
+  assert.ok(await isHeld(long));
+});
+
+test('withLock is renewed after a close, until the child that its signal has aborted exits', async () => {
+  const [own, lock] = [new Client(member.address), name()];
+  let child;
+  const work = async ({ signal }) => {
+    child = spawn('sh', ['-c', 'trap "" TERM; echo; cat'], { signal });
+    const failure = once(child, 'error');
+    await once(child.stdout, 'data');
+    await own.close();
+    throw (await failure)[0];
+  };
+  const ended = assert.rejects(own.withLock(lock, work, { ttlMs: 2_000 }), { code: 'lock_lost' });
+  await until(() => child?.killed);
+  await assert.rejects(client.lock(lock, { timeoutMs: 4_000 }), { code: 'timeout' }).finally(() => child.stdin.end());
+  await within(ended);
+  await untilFree(lock);
+});
+
+test('run leads again if an outage first costs its function a lock', async () => {
+  const own = new Client(member.address);
+  let turns = 0;
+  const loseLock = (guard) => Promise.all([guard.waitLost(), member.kill()]).then(() => member.start());
+  await own.election(name(), { ttlMs }).run(() => ++turns > 1 || own.withLock(name(), loseLock, { ttlMs: 2_000 }));
+  assert.equal(turns, 2);
   await own.close();
 });

@@ -25,13 +25,14 @@ use crate::call::{self, Labels};
 use crate::errors::{raise, raised};
 use crate::limits::Limits;
 use crate::locks::{Fence, Guard, Leadership, Lease};
-use crate::operation::{Operation, object};
+use crate::operation::{Operation, Shared, object};
 use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
 use crate::registration::Registration;
 use crate::security::Security;
 use crate::serving::Serving;
 use crate::stream::Stream;
+use crate::turns::Turns;
 use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
 
@@ -481,6 +482,12 @@ impl Core {
             async move { election.campaign(value.0).await },
             |py, leadership| object(py, Leadership::new(leadership)),
         ))
+    }
+
+    fn turns(&self, name: String, value: Bytes, ttl: Seconds, limits: &Limits) -> PyResult<Turns> {
+        let election = self.client()?.election(name).limits(limits.get());
+        let turns = election.ttl(duration(ttl)?).worker_loop(value.0);
+        Ok(Turns(Shared::new(turns.into())))
     }
 
     fn leader(&self, name: String) -> PyResult<Operation> {

@@ -40,6 +40,7 @@ mod security;
 mod serving;
 mod signals;
 mod stream;
+mod turns;
 mod txn;
 mod values;
 mod wakeup;
@@ -88,6 +89,8 @@ mod _quorate {
     use crate::signals::{intercept_signal, is_unhandled, restore_signal, take_signal};
     #[pymodule_export]
     use crate::stream::Stream;
+    #[pymodule_export]
+    use crate::turns::Turns;
     #[pymodule_export]
     use crate::txn::{Compare, Op};
 

@@ -28,12 +28,16 @@ impl Fence {
         self.0.get().map(lock::Fence::set_collectable)
     }
 
-    fn abandon(&self) -> PyResult<()> {
-        self.0.get().map(lock::Fence::abandon)
+    /// Returns the TTL in seconds.
+    fn set_scoped(&self) -> PyResult<f64> {
+        self.0
+            .get()
+            .inspect(|fence| fence.set_scoped())
+            .map(|fence| fence.ttl().as_secs_f64())
     }
 
-    fn has_met_outage(&self) -> PyResult<bool> {
-        self.0.get().map(lock::Fence::has_met_outage)
+    fn interrupt(&self) -> PyResult<()> {
+        self.0.get().map(lock::Fence::interrupt)
     }
 
     fn put(

@@ -1,6 +1,7 @@
 """A guard outlasts its work however the client is closed, and limits replace a holder that hangs."""
 
 import asyncio
+import contextvars
 import signal
 import threading
 import time
@@ -201,7 +202,8 @@ def test_run_outlasts_an_outage_that_fails_its_write(own_server, name, kind):
         try:
             leadership._fence.put(name, "", None, False).wait()
         finally:
-            own_server.start().wait()
+            # In an empty context, because a child process of the job would delay its next turn.
+            contextvars.Context().run(own_server.start).wait()
 
     turns = []
     result = kind(own_server.client, request_timeout=2).election(name, ttl=20).run(job)

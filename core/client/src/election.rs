@@ -25,6 +25,7 @@ use crate::holding::{DEFAULT_TTL, HoldLimits, Holding};
 use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
 use crate::waiting::{first_range, patient_range};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
+use crate::worker_loop::{Guard, WorkerLoop};
 use crate::{Client, Registered, Registration};
 
 /// How many leaders an observer that reads slowly is shown one by one; then only the newest.
@@ -93,7 +94,47 @@ impl Election {
     /// A health check and a longest hold, which end the leadership if the program hangs. Default: none.
     pub fn limits(mut self, limits: HoldLimits) -> Self {
         self.limits = limits;
+        // Other users of the limits must not be cancelled with this election.
+        self.limits.stopped = self.limits.stopped.child_token();
         self
+    }
+
+    /// Calls `work` whenever this program becomes the leader, also after outages; `value` is what others then see.
+    ///
+    /// `work` is not cancelled by a loss: it must return once [`Leadership::lost`] resolves. While a server has the
+    /// lease, no other leader starts before that. Its result is then discarded, and the next campaign begins. The same
+    /// follows if it fails in a turn that has met an outage. Otherwise this resigns, and returns the result.
+    ///
+    /// Dropping the future drops `work`, and resigns. [`Election::timeout`] does not apply.
+    ///
+    /// # Errors
+    /// That of `work`; [`ErrorCode::Cancelled`] after [`Election::cancel`]; `Closed`; `InvalidArgument`.
+    pub async fn run<T, E: From<Error> + fmt::Display>(
+        &self,
+        value: impl Into<Vec<u8>>,
+        work: impl AsyncFnMut(&Leadership) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.worker_loop(value.into()).run(work).await
+    }
+
+    /// For the bindings: the loop of [`Election::run`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn worker_loop(&self, value: Vec<u8>) -> WorkerLoop<Leadership> {
+        let election = Self {
+            timeout: None,
+            ..self.clone()
+        };
+        WorkerLoop::new(&self.client, 1, &self.limits, move || {
+            let (election, value) = (election.clone(), value.clone());
+            async move { election.campaign(value).await }
+        })
+    }
+
+    /// Ends every `run` and `campaign` of this election and its clones with [`ErrorCode::Cancelled`], also later ones.
+    /// Their leader sees a loss, and no other leader starts until it has ended or resigned.
+    pub fn cancel(&self) {
+        self.limits.stop();
     }
 
     /// Waits to become the leader, in the order of arrival; `value` is what others then see.
@@ -392,6 +433,16 @@ impl Leadership {
     pub async fn resign(self) -> Result<(), Error> {
         self.holding.fence().deregister_all().await;
         self.holding.release().await
+    }
+}
+
+impl Guard for Leadership {
+    fn fence(&self) -> Fence {
+        self.fence()
+    }
+
+    fn release(self) -> impl Future<Output = Result<(), Error>> + Send {
+        self.resign()
     }
 }
 

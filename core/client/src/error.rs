@@ -220,7 +220,7 @@ impl Failure {
 /// Follows the cause in the error of a write that may have reached a server.
 pub(crate) const UNKNOWN_OUTCOME: &str = "; the outcome is unknown: it may have taken effect";
 
-/// The error of a call, and how far its last attempt came.
+/// The error of a call, and how far its attempts came: `Unknown` if that is true of any.
 #[derive(Debug)]
 pub(crate) struct CallError {
     pub(crate) error: Error,

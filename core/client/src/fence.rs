@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
+use crate::engine::hold::Event;
 use crate::error::Operation;
 use crate::holding::Hold;
 use crate::kv::{Compare, Comparison, Op, OpResult, PutOptions, PutResult, Txn, TxnResult};
@@ -79,18 +80,10 @@ impl Fence {
         let response = client.inner.calls.send(operation, repeat, &request).await?;
         let mut result = TxnResult::from(response);
         if !result.succeeded {
-            hold.lose();
+            hold.apply(Event::Lost);
             return Err(hold.ended_error());
         }
         Ok((result.responses.pop(), result.revision))
-    }
-
-    /// For the bindings: whether a request of this client has failed for an outage since the grant.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_met_outage(&self) -> bool {
-        let client = self.hold.client.upgrade();
-        client.is_some_and(|client| client.calls.outages() > self.hold.earlier_outages)
     }
 
     /// The client, unless the hold has ended. A closed client is returned, to fail with its own error.

@@ -4,18 +4,19 @@ mod ending;
 mod limits;
 mod workers;
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock, Weak};
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use antidote::Mutex;
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_types::{Error, ErrorCode};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub use self::ending::Closing;
 pub(crate) use self::ending::Holds;
-use self::ending::{Ending, Work};
 pub use self::limits::HoldLimits;
 pub(crate) use self::limits::Supervision;
 pub use self::workers::Worker;
@@ -23,6 +24,7 @@ use self::workers::Workers;
 use crate::client::Inner;
 use crate::driver::call::closed;
 use crate::driver::leases::LeaseStatus;
+use crate::engine::hold::{Event, LOST, State};
 use crate::error::{Operation, is_denial};
 use crate::fence::Fence;
 use crate::lease::Lease;
@@ -42,10 +44,22 @@ pub(crate) struct Grant {
 /// A held key with its lease. Dropping it revokes the lease in the background.
 pub(crate) struct Holding {
     /// First, because it allows the revocation, and keeps that from being taken for a loss.
-    _work: Work,
+    work: Work,
     lease: Lease,
-    fence: Fence,
     inner: Arc<Inner>,
+}
+
+/// Reports the end of a hold's work when it is dropped.
+struct Work(Fence);
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let hold = &self.0.hold;
+        hold.apply(match hold.is_collectable.load(Relaxed) && hold.is_lost() {
+            true => Event::Abandoned(LOST),
+            false => Event::WorkEnded,
+        });
+    }
 }
 
 /// The state that a [`Holding`] shares with its fences and background tasks.
@@ -60,63 +74,81 @@ pub(crate) struct Hold {
     pub(crate) token: i64,
     pub(crate) lease_id: i64,
     lease: Arc<LeaseStatus>,
-    /// Cancelled with the lease's loss, or when the key is gone.
-    lost: CancellationToken,
-    /// Set if this client has caused the loss.
-    cause: OnceLock<&'static str>,
-    released: CancellationToken,
-    ending: Ending,
+    ttl: Duration,
+    state: watch::Sender<State>,
+    /// Cancelled when the hold's task has ended, after any revocation of its own.
+    settled: CancellationToken,
     workers: Mutex<Workers>,
-    is_released_at_close: AtomicBool,
+    is_scoped: AtomicBool,
     is_collectable: AtomicBool,
-    /// The client's count of requests that met an outage, at the grant.
+    /// The client's count of outages, at the grant.
     pub(crate) earlier_outages: u64,
 }
 
 impl Hold {
+    /// The only way in which the state changes.
+    pub(crate) fn apply(&self, event: Event) {
+        self.state.send_if_modified(|state| {
+            let next = state.after(event, self.is_scoped.load(Relaxed));
+            if next.has_ended() && !state.has_ended() {
+                self.lease.set_guarding(false);
+            }
+            std::mem::replace(state, next) != next
+        });
+    }
+
+    fn state(&self) -> State {
+        *self.state.borrow()
+    }
+
+    pub(crate) async fn until(&self, condition: impl Fn(State) -> bool) {
+        let _ = self
+            .state
+            .subscribe()
+            .wait_for(|&state| condition(state))
+            .await;
+    }
+
     /// Records that the calling thread or task works under the guard.
     pub(crate) fn observe_worker(&self) {
         self.workers.lock().observe();
     }
 
-    fn is_lost(&self) -> bool {
-        self.lease.is_lost() || self.lost.is_cancelled()
+    /// Reads the clock, since the hold's task may not have run after a pause.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.lease.is_lost() || self.state().loss().is_some()
     }
 
     /// Whether it is lost or released.
     pub(crate) fn has_ended(&self) -> bool {
-        self.released.is_cancelled() || self.is_lost()
+        self.lease.is_lost() || self.state() != State::Held
     }
 
     /// Resolves when it is lost or released.
     pub(crate) async fn ended(&self) {
-        let lost = self.lease.clone().lost(self.lost.clone());
-        self.released.run_until_cancelled(lost).await;
-    }
-
-    /// Records that a server no longer has the key.
-    pub(crate) fn lose(&self) {
-        if !self.released.is_cancelled() {
-            self.lost.cancel();
-        }
+        self.until(|state| state != State::Held).await;
     }
 
     pub(crate) fn lost_error(&self) -> Error {
-        let other = "its lease ended, its key was deleted or its permission was revoked";
-        self.error(&format!("lost: {}", self.cause.get().unwrap_or(&other)))
+        let cause = self.state().loss().unwrap_or(LOST);
+        Error::new(
+            ErrorCode::LockLost,
+            format!("{self} was already lost: {cause}"),
+        )
     }
 
     /// The error of a write that comes too late.
     pub(crate) fn ended_error(&self) -> Error {
-        if self.released.is_cancelled() && !self.lost.is_cancelled() {
-            return self.error("released");
+        if self.is_lost() {
+            return self.lost_error();
         }
-        self.lost_error()
+        Error::new(ErrorCode::LockLost, format!("{self} was already released"))
     }
+}
 
-    fn error(&self, state: &str) -> Error {
-        let message = format!("{} \"{}\" was already {state}", self.kind, self.name);
-        Error::new(ErrorCode::LockLost, message)
+impl fmt::Display for Hold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} \"{}\"", self.kind, self.name)
     }
 }
 
@@ -141,19 +173,18 @@ impl Holding {
             token,
             lease_id: lease.id(),
             lease: lease.status().clone(),
-            lost: lease.status().child_token(),
-            cause: OnceLock::new(),
-            released: CancellationToken::new(),
-            ending: Ending::default(),
+            ttl: lease.ttl(),
+            state: watch::Sender::new(State::Held),
+            settled: CancellationToken::new(),
             workers: Mutex::new(Workers::observed()),
-            is_released_at_close: AtomicBool::new(false),
+            is_scoped: AtomicBool::new(false),
             is_collectable: AtomicBool::new(false),
             earlier_outages: inner.calls.outages(),
         });
+        Holds::start(inner, &hold, supervision);
         let holding = Self {
-            _work: Work::begin(inner, &hold, supervision, lease.ttl()),
+            work: Work(Fence { hold }),
             lease,
-            fence: Fence { hold },
             inner: inner.clone(),
         };
         // A close that began before the work may have revoked the lease as a waiter's.
@@ -168,19 +199,19 @@ impl Holding {
     }
 
     pub(crate) fn fence(&self) -> &Fence {
-        &self.fence
+        &self.work.0
     }
 
     pub(crate) fn name(&self) -> &str {
-        &self.fence.hold.name
+        &self.fence().hold.name
     }
 
     pub(crate) fn key(&self) -> &[u8] {
-        &self.fence.hold.key
+        &self.fence().hold.key
     }
 
     pub(crate) fn token(&self) -> i64 {
-        self.fence.hold.token
+        self.fence().hold.token
     }
 
     pub(crate) fn lease(&self) -> i64 {
@@ -188,20 +219,24 @@ impl Holding {
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        self.fence.hold.observe_worker();
-        self.fence.hold.is_lost()
+        self.fence().hold.observe_worker();
+        self.fence().hold.is_lost()
     }
 
     pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        let hold = self.fence.hold.clone();
+        let hold = self.fence().hold.clone();
         async move {
             hold.observe_worker();
-            hold.lease.clone().lost(hold.lost.clone()).await;
+            tokio::select! {
+                biased;
+                () = hold.lease.clone().lost() => {}
+                () = hold.until(|state| state.loss().is_some()) => {}
+            }
         }
     }
 
     pub(crate) fn lost_error(&self) -> Error {
-        self.fence.hold.lost_error()
+        self.fence().hold.lost_error()
     }
 
     pub(crate) fn remaining(&self) -> Duration {
@@ -209,13 +244,13 @@ impl Holding {
     }
 
     /// From now on the key's deletion is no loss, and fenced writes fail.
-    pub(crate) fn stop_watching(&self) {
-        self.fence.hold.released.cancel();
+    pub(crate) fn end_work(&self) {
+        self.fence().hold.apply(Event::WorkEnded);
     }
 
-    /// Stops watching the key, and leaves its lease to the caller.
+    /// Ends the work, and leaves the lease to the caller.
     pub(crate) fn into_lease(self) -> Lease {
-        self.stop_watching();
+        self.end_work();
         self.lease
     }
 
@@ -226,16 +261,16 @@ impl Holding {
     /// [`ErrorCode::Timeout`] if no server answers: it then ends by its time to live at the latest.
     /// [`ErrorCode::Closed`] if its owner has released it by closing the client.
     pub(crate) async fn release(self) -> Result<(), Error> {
-        let hold = self.fence.hold.clone();
+        let hold = self.fence().hold.clone();
         let was_lost = hold.is_lost();
-        let was_released = hold.ending.work_ended.is_cancelled();
+        let was_released = hold.state().has_ended();
         let result = self.into_lease().revoke().await;
         if result
             .as_ref()
             .is_err_and(|error| error.code() == ErrorCode::Closed)
         {
             // The hold's task revokes the lease.
-            let _ = tokio::time::timeout(WITHDRAWAL, hold.ending.settled.cancelled()).await;
+            let _ = tokio::time::timeout(WITHDRAWAL, hold.settled.cancelled()).await;
         }
         match result {
             Ok(()) if !was_lost => Ok(()),
@@ -249,9 +284,9 @@ impl Holding {
     }
 }
 
-impl std::fmt::Debug for Holding {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.fence.fmt(f)
+impl fmt::Debug for Holding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.fence().fmt(f)
     }
 }
 
@@ -288,12 +323,11 @@ async fn watch_over(inner: &Arc<Inner>, hold: &Hold) {
     };
     tokio::select! {
         biased;
-        () = hold.released.cancelled() => {}
-        () = hold.lost.cancelled() => {}
+        () = hold.ended() => {}
         () = inner.closing.cancelled() => {}
         cause = gone => {
             tracing::warn!(key = %key.escape_ascii(), cause, "a held lock was lost");
-            hold.lost.cancel();
+            hold.apply(Event::Lost);
         }
     }
 }

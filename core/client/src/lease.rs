@@ -51,7 +51,7 @@ impl Lease {
     /// time, the cluster was restored or replaced, or the client was closed. It never resolves
     /// because of [`Lease::revoke`].
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.status.clone().lost(self.status.child_token())
+        self.status.clone().lost()
     }
 
     pub(crate) fn status(&self) -> &Arc<LeaseStatus> {

@@ -63,6 +63,9 @@ mod status;
 mod traffic;
 mod waiting;
 pub mod watch;
+// For the bindings. Not a stable API.
+#[doc(hidden)]
+pub mod worker_loop;
 
 /// Authenticated gRPC channels for the `quorate` command line. Not a stable API.
 #[doc(hidden)]

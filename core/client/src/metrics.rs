@@ -128,7 +128,7 @@ pub(crate) struct Counters {
     pub(crate) server_failures: AtomicU64,
     pub(crate) stream_reconnects: AtomicU64,
     pub(crate) leases_lost: AtomicU64,
-    /// Calls that failed with `Unavailable` or `Timeout`. Not a metric.
+    /// Calls that failed with `Unavailable` or `Timeout`, and leases that were lost for an outage. Not a metric.
     pub(crate) outages: AtomicU64,
 }
 

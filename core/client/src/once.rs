@@ -104,7 +104,7 @@ impl Once {
     /// # Errors
     /// [`ErrorCode::Timeout`] after [`Once::timeout`]; `OutOfRange` if the time is older than the [`KEPT_RUNS`] that are
     /// remembered; `InvalidArgument` for an invalid name, or a time outside the years 1970 to 9999; `Unavailable` or
-    /// `Timeout` if it reaches no server within the request timeout.
+    /// `Timeout` if it reaches no server within its timeout, or without one within the request timeout.
     pub async fn acquire(&self) -> Result<Option<Run>, Error> {
         let (inner, name) = (&self.client.inner, &self.wait.name);
         let occurrence = Occurrence::new(name, self.scheduled)?;
@@ -128,7 +128,7 @@ impl Once {
     }
 
     /// Runs `job` unless this time is done, and returns whether it did. The job is not cancelled if the run is lost:
-    /// it can await [`LockGuard::lost`].
+    /// it can await [`LockGuard::lost`]. While a server has the run's lease, no other replica starts before the job ends.
     ///
     /// # Errors
     /// The job's, after which another replica takes over; otherwise as [`Once::acquire`] and [`Run::done`].
@@ -139,6 +139,9 @@ impl Once {
         let Some(run) = self.acquire().await? else {
             return Ok(false);
         };
+        run.fence().set_scoped();
+        // A task can close the client beside this future, so it does not own the run.
+        run.fence().set_worker(None);
         if let Err(error) = job(&run.guard).await {
             // If this fails, the run ends with its lease. The job's error is the one to report.
             let _ = run.release().await;

@@ -87,12 +87,53 @@ static void limits(void) {
   quorate_hold_check_free(&check);
 }
 
+struct leader {
+  quorate_cancel_t *cancel;
+  int turns;
+};
+
+/* The first turn is lost, the second fails, the third succeeds, and the fourth is cancelled. */
+static int32_t lead(quorate_leadership_t *leadership, void *data) {
+  struct leader *leader = data;
+  size_t size = 0;
+  const char *key = quorate_leadership_key(leadership, &size);
+  bool lost = false;
+  switch (++leader->turns) {
+  case 1:
+    OK(quorate_delete(rival, key, size, false, SOON, NULL, NULL, &error));
+    return quorate_leadership_put(leadership, "k", 1, "", 0, NULL, SOON, NULL, NULL, NULL);
+  case 2:
+    return QUORATE_CONFLICT;
+  case 3:
+    return QUORATE_OK;
+  default:
+    quorate_cancel_fire(leader->cancel);
+    OK(quorate_leadership_wait_lost(leadership, SOON, NULL, &lost, &error));
+    CHECK(lost && is_held("leader"));
+    return QUORATE_OK;
+  }
+}
+
+static void leading(void) {
+  struct leader leader = {NULL, 0};
+  OK(quorate_cancel_open(&leader.cancel, &error));
+#define RUN(job)                                                                                   \
+  quorate_run_as_leader(rival, "leader", "me", 2, &hold, leader.cancel, job, &leader, &error)
+  FAILS(QUORATE_INVALID_ARGUMENT, RUN(NULL));
+  FAILS(QUORATE_CONFLICT, RUN(lead));
+  OK(RUN(lead));
+  FAILS(QUORATE_CANCELLED, RUN(lead));
+  CHECK(leader.turns == 4 && !is_held("leader"));
+  quorate_cancel_free(&leader.cancel);
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate_hold_options_init(&hold, sizeof hold);
   hold.ttl_ms = 600000;
   rival = open_client(argv[1]);
   closing(open_client(argv[1]));
+  leading();
   limits();
   close_client(&rival);
   return 0;

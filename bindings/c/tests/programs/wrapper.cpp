@@ -69,6 +69,18 @@ static void locks(const quorate::Client &client) {
   leadership.resign();
   CHECK(!client.leader("cpp-chief"));
 
+  int turns = 0;
+  try {
+    client.run_as_leader("cpp-chief", "anna", [&](const quorate::Leadership &leads) {
+      if (++turns > 1) throw std::logic_error("of the job");
+      client.erase(leads.key());
+      leads.put("cpp/late", "");
+    });
+    CHECK(false);
+  } catch (const std::logic_error &) {
+    CHECK(turns == 2 && !client.leader("cpp-chief"));
+  }
+
   auto lease = client.lease(5s);
   client.put("cpp/leased", "x", {lease.id(), false});
   CHECK(client.lease_time_to_live(lease.id())->keys.at(0) == "cpp/leased");

@@ -4,7 +4,7 @@ use napi::Env;
 use napi::bindgen_prelude::{BigInt, PromiseRaw};
 use napi_derive::napi;
 use quorate::Client;
-use quorate::lock::LockRequest;
+use quorate::lock::{DEFAULT_TTL, LockRequest};
 
 use super::Core;
 use crate::arguments::{Bytes, Text, count, lease_id, milliseconds};
@@ -13,6 +13,7 @@ use crate::errors::Result;
 use crate::limits::{self, Limits};
 use crate::locks::{Guard, Leadership, Lease};
 use crate::stream::Stream;
+use crate::turns::Turns;
 use crate::values::{Leader, LeaseInfo};
 
 /// Which lock to take, and how.
@@ -103,6 +104,20 @@ impl Core {
             cancel,
             |_| async move { election.campaign(value.0).await },
         )
+    }
+
+    /// The turns of `election.run`.
+    #[napi]
+    pub fn turns(
+        &self,
+        #[napi(ts_arg_type = "string")] name: Text,
+        #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
+        ttl_ms: Option<f64>,
+        limits: Option<&mut Limits>,
+    ) -> Result<Turns> {
+        let ttl = ttl_ms.map_or(Ok(DEFAULT_TTL), milliseconds)?;
+        let election = self.client.election(name.0).limits(limits::take(limits));
+        Ok(Turns(election.ttl(ttl).worker_loop(value.0).into()))
     }
 
     /// Who leads now.

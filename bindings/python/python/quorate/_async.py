@@ -56,7 +56,7 @@ class AsyncClient(BaseClient):
         iterators end. Afterwards every call raises ``ClosedError``.
 
         Every guard signals its loss. Those of the calling task are released, except in a signal
-        handler. Any other passes on when it is released, when the process ends, or after its TTL.
+        handler. Any other passes on when its block ends; without a block, at the latest after its TTL.
         """
         await _loop.run(_closing.close(self._core))
 

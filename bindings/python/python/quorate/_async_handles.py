@@ -11,13 +11,12 @@ from types import TracebackType
 from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
-from quorate._deferred import asyncio, futures
+from quorate._deferred import asyncio
 from quorate._errors import ForkedClientError, LockLostError, QuorateError, QuorateTimeoutError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
-from quorate._thread_calls import ThreadCalls, after
 from quorate._values import (
     Duration,
     HasId,
@@ -207,14 +206,6 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     #: Cancel the block's task on a loss of this.
     _guarded: Losable | None = None
     _watch: _LossWatch | None = None
-    _calls: ThreadCalls | None = None
-    #: The calls in threads that have outlived the block.
-    _late_calls: tuple[futures.Future[None], ...] = ()
-    #: Whether a block that succeeds completes its work, so that nobody repeats it.
-    _completes: ClassVar[bool] = False
-
-    def _release(self) -> _quorate.Operation[None]:
-        raise NotImplementedError
 
     def _lost_error(self) -> QuorateError:
         raise NotImplementedError
@@ -223,8 +214,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
         await _loop.run(self._release())
 
     async def __aenter__(self: Guard) -> Guard:
-        self._add_worker()
-        self._calls = ThreadCalls()
+        self._begin_block(is_async=True)
         if self._guarded is not None:
             self._watch = _LossWatch(self._guarded)
         return self
@@ -237,19 +227,11 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     ) -> None:
         watch, self._watch = self._watch, None
         is_lost = watch is not None and await watch.end(error)
-        has_failed = error is not None or not self._losable.is_active()
-        late = self._calls.close(has_failed) if self._calls else []
-        if late and (has_failed or not self._completes):
-            is_lost = is_lost or (error is None and self.is_lost)
-            self._late_calls = tuple(late)
-            self._workers.disown()
-            self._fence.abandon()
-            # A cancelled release takes effect in the background, and needs no event loop.
-            after(late, lambda: self._release().cancel())
-        elif is_lost:
-            _loop.start(self._release())
-        else:
-            await self._end_block(error)
+        if not self._releases_later(error):
+            if is_lost:
+                _loop.start(self._release())
+            else:
+                await self._end_block(error)
         if is_lost and (error is None or isinstance(error, asyncio.CancelledError)):
             raise self._lost_error() from None
 

@@ -3,7 +3,7 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-__all__ = ["asyncio", "futures", "ipaddress", "parse", "socket"]
+__all__ = ["asyncio", "futures", "ipaddress", "parse", "socket", "subprocess"]
 
 
 class _Module:
@@ -22,8 +22,9 @@ if TYPE_CHECKING:
     import asyncio
     import ipaddress
     import socket
+    import subprocess
     from concurrent import futures
     from urllib import parse
 else:
     asyncio, ipaddress, socket = _Module("asyncio"), _Module("ipaddress"), _Module("socket")
-    futures, parse = _Module("concurrent.futures"), _Module("urllib.parse")
+    futures, parse, subprocess = _Module("concurrent.futures"), _Module("urllib.parse"), _Module("subprocess")

@@ -2,38 +2,49 @@
 
 from __future__ import annotations
 
-import time
+import traceback
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import TypeVar
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncLeadership, AsyncStream, Entering, check_in_task
-from quorate._backoff import pauses
-from quorate._deferred import asyncio, futures
-from quorate._errors import CancelledError, LockLostError, QuorateError, QuorateTimeoutError, UnavailableError
-from quorate._handles import Fenced
+from quorate._errors import CancelledError, LockLostError, QuorateError
 from quorate._jobs import await_job, call_job
 from quorate._limits import HoldLimits, start_limits
-from quorate._logging import notices
 from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Leadership, Stream, check_on_thread
 from quorate._values import Duration, Leader
 
 T = TypeVar("T")
 
-#: Seconds after which a wait for the last turn's threads is reported.
-_THREAD_NOTICE = 10
 
-
-def _is_outage(error: BaseException | None, depth: int = 4) -> bool:
-    """Also looks at the causes of an error, and into a ``TaskGroup``'s."""
+def _code_behind(error: BaseException | None, depth: int = 4) -> int:
+    """The number of the SDK's error among the causes of an error, or of all in a ``TaskGroup``'s; otherwise 0."""
     if error is None or depth == 0:
-        return False
-    group = getattr(error, "exceptions", None)
-    if isinstance(group, tuple):
-        return all(_is_outage(member, depth - 1) for member in group)
-    return isinstance(error, UnavailableError | QuorateTimeoutError) or _is_outage(error.__cause__, depth - 1)
+        return 0
+    if isinstance(group := getattr(error, "exceptions", None), tuple):
+        return min((_code_behind(member, depth - 1) for member in group), default=0)
+    return error.number if isinstance(error, QuorateError) else _code_behind(error.__cause__, depth - 1)
+
+
+class _Turn:
+    """Surrounds a leadership's block. It swallows the loss, but not an error that ends ``run``."""
+
+    def __init__(self, turns: _quorate.Turns) -> None:
+        self._turns = turns
+        self.failure: Exception | None = None
+
+    def continues(self, fence: _quorate.Fence, error: Exception | None = None) -> _quorate.Operation[bool]:
+        self.failure, code = error, _code_behind(error)
+        text = repr(error) if code or error is None else "".join(traceback.format_exception(error))
+        return self._turns.continues(fence, None if error is None else (code, text.encode(errors="replace").decode()))
+
+    def __enter__(self) -> _Turn:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, _: object) -> bool:
+        return isinstance(error, LockLostError) and error is not self.failure
 
 
 class _BaseElection:
@@ -64,17 +75,6 @@ class _BaseElection:
         finally:
             self._running.discard(limits)
 
-    def _ends_only_the_turn(self, leadership: Fenced, error: Exception) -> bool:
-        """Whether a job's error comes from the loss of its leadership or from an outage."""
-        if leadership.is_lost:
-            if not isinstance(error, QuorateError):
-                notices.exception("the leader of %r failed after its loss", self.name)
-            return True
-        if _is_outage(error) and leadership._fence.has_met_outage():
-            notices.warning("the leader of %r met an outage, and campaigns again: %s", self.name, error)
-            return True
-        return False
-
 
 class Election(_BaseElection):
     """One leader at a time, known to all who ask."""
@@ -86,53 +86,30 @@ class Election(_BaseElection):
         ``keep``: lead without a variable, until ``resign()`` or the client is closed.
         """
         with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
-            return self._campaign(value, limits, timeout, keep)
-
-    def _campaign(
-        self, value: str | bytes, limits: _quorate.Limits, timeout: Duration | None = None, keep: bool = False
-    ) -> Leadership:
-        operation = self._core.campaign(self.name, value, self._ttl, timeout, limits)
-        return hand_over(Leadership(self._core, operation.wait()), self._core, call_site(), keep)
+            leadership = self._core.campaign(self.name, value, self._ttl, timeout, limits).wait()
+            return hand_over(Leadership(self._core, leadership), self._core, call_site(), keep)
 
     def run(self, job: Callable[[Leadership], T], *, value: str | bytes = "") -> T:
         """Calls ``job(leadership)`` whenever this program becomes the leader, also after outages.
 
         A thread cannot be interrupted, so ``job`` must return once ``leadership.lost`` is set, or let a fenced write's
-        error escape. The next campaign begins only then. If it returns while leading, or raises for another reason
+        error escape. No other leader starts before that. If it returns while leading, or raises for another reason
         than an outage, this resigns and does the same.
         Raises ``ClosedError`` once the client is closed, and ``CancelledError`` after ``cancel()``.
         """
         with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
+            turns = self._core.turns(self.name, value, self._ttl, limits)
             while True:
-                leadership, failure = self._campaign_through_outages(value, limits), None
-                try:
-                    with leadership:
-                        try:
-                            result: T = call_job(job, leadership)
-                        except Exception as error:
-                            if isinstance(error, LockLostError):
-                                # It may concern another lock. An empty fenced write tells.
-                                with suppress(QuorateError):
-                                    leadership.txn()
-                                    failure = error
-                            elif self._ends_only_the_turn(leadership, error):
-                                continue
-                            raise
-                        if not leadership.is_lost:
-                            return result
-                except LockLostError as error:
-                    if error is failure:
+                leadership = hand_over(Leadership(self._core, turns.next().wait()), self._core, call_site(), False)
+                with _Turn(turns) as turn, leadership:
+                    try:
+                        result: T = call_job(job, leadership)
+                    except Exception as error:
+                        if turn.continues(leadership._fence, error).wait():
+                            raise LockLostError("the turn has ended") from error
                         raise
-
-    def _campaign_through_outages(self, value: str | bytes, limits: _quorate.Limits) -> Leadership:
-        delays = pauses()
-        while True:
-            try:
-                return self._campaign(value, limits)
-            except QuorateError as error:
-                if not error.retryable:
-                    raise
-            time.sleep(next(delays))
+                    if not turn.continues(leadership._fence).wait():
+                        return result
 
     def leader(self) -> Leader | None:
         """Who leads now."""
@@ -145,9 +122,6 @@ class Election(_BaseElection):
 
 class AsyncElection(_BaseElection):
     """One leader at a time, known to all who ask."""
-
-    #: The calls in threads that have outlived the last turn.
-    _late_calls: tuple[futures.Future[None], ...] = ()
 
     def campaign(
         self, value: str | bytes, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False
@@ -163,60 +137,28 @@ class AsyncElection(_BaseElection):
 
         async def make() -> AsyncLeadership:
             with self._cancellable(start_limits(self._limits, check_in_task)) as limits:
-                return hand_over(await self._campaign(value, limits, timeout, cancel_on_loss), self._core, site, keep)
+                held = await _loop.run(self._core.campaign(self.name, value, self._ttl, timeout, limits))
+                return hand_over(AsyncLeadership(self._core, held, cancel_on_loss), self._core, site, keep)
 
         return Entering(make)
 
-    async def _campaign(
-        self, value: str | bytes, limits: _quorate.Limits, timeout: Duration | None = None, cancel_on_loss: bool = True
-    ) -> AsyncLeadership:
-        operation = self._core.campaign(self.name, value, self._ttl, timeout, limits)
-        return AsyncLeadership(self._core, await _loop.run(operation), cancel_on_loss)
-
     async def run(self, job: Callable[[AsyncLeadership], Awaitable[T]], *, value: str | bytes = "") -> T:
         """See ``Election.run``. A loss cancels ``job``. The next campaign begins once the job has ended, and so have
-        its calls of ``asyncio.to_thread``."""
+        the threads and child processes that it was awaiting."""
         with self._cancellable(start_limits(self._limits, check_in_task)) as limits:
+            turns = self._core.turns(self.name, value, self._ttl, limits)
             while True:
-                await self._await_late_calls()
-                leadership, failure = await self._campaign_through_outages(value, limits), None
-                try:
+                leadership = AsyncLeadership(self._core, await _loop.run(turns.next()), True)
+                with _Turn(turns) as turn:
                     async with leadership:
                         try:
                             result: T = await await_job(job, leadership)
                         except Exception as error:
-                            if isinstance(error, LockLostError):
-                                # It may concern another lock. An empty fenced write tells.
-                                with suppress(QuorateError):
-                                    await leadership.txn()
-                                    failure = error
-                            elif self._ends_only_the_turn(leadership, error):
-                                # Only a block that fails waits for all of its threads.
+                            if await _loop.run(turn.continues(leadership._fence, error)):
                                 raise LockLostError("the turn has ended") from error
                             raise
-                        if not leadership.is_lost:
+                        if not await _loop.run(turn.continues(leadership._fence)):
                             return result
-                except LockLostError as error:
-                    if error is failure:
-                        raise
-                finally:
-                    self._late_calls = leadership._late_calls
-
-    async def _await_late_calls(self) -> None:
-        calls = {asyncio.wrap_future(call) for call in self._late_calls}
-        if calls and (await asyncio.wait(calls, timeout=_THREAD_NOTICE))[1]:
-            notices.warning("election %r waits for a thread of its last turn; make it return on a loss", self.name)
-            await asyncio.wait(calls)
-
-    async def _campaign_through_outages(self, value: str | bytes, limits: _quorate.Limits) -> AsyncLeadership:
-        delays = pauses()
-        while True:
-            try:
-                return await self._campaign(value, limits)
-            except QuorateError as error:
-                if not error.retryable:
-                    raise
-            await asyncio.sleep(next(delays))
 
     async def leader(self) -> Leader | None:
         """Who leads now."""

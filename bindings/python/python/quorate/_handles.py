@@ -5,19 +5,22 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Mapping
-from typing import Protocol
+from contextlib import suppress
+from typing import ClassVar, Protocol
 
 from quorate import _quorate, _testing
 from quorate._closing import Workers
 from quorate._errors import (
     ClosedError,
     ForkedClientError,
+    LockLostError,
     QuorateError,
     QuorateTimeoutError,
     UnavailableError,
 )
 from quorate._logging import logger
 from quorate._ownership import CallSite, Handle
+from quorate._scope import Scope, after
 from quorate._values import Duration, InstanceStatus, RemovalReason
 
 
@@ -44,6 +47,10 @@ class Renewed(Handle):
 class Fenced(Renewed):
     """Held with a fencing token."""
 
+    _scope: Scope | None = None
+    #: Whether a block that succeeds completes its work, so that nobody repeats it.
+    _completes: ClassVar[bool] = False
+
     def __init__(self, held: _quorate.Guard | _quorate.Leadership) -> None:
         super().__init__(held)
         self._fence = held.fence()
@@ -62,6 +69,31 @@ class Fenced(Renewed):
         self._workers.belong_to(core)
         if keep:
             self._fence.set_collectable()
+
+    def _release(self) -> _quorate.Operation[None]:
+        raise NotImplementedError
+
+    def _begin_block(self, *, is_async: bool) -> None:
+        self._add_worker()
+        with suppress(ForkedClientError):
+            self._scope = Scope(self._fence.set_scoped(), self._losable.is_active, is_async=is_async)
+
+    def _releases_later(self, error: BaseException | None) -> bool:
+        """Whether work has outlived the block. It then sees a loss, and the guard is released after it."""
+        scope, self._scope = self._scope, None
+        if scope is None or not (is_busy := scope.close(error))():
+            return False
+        if error is None and self._completes and self._losable.is_active():
+            return False
+        with suppress(ForkedClientError):
+            was_lost = self.is_lost
+            self._fence.interrupt()
+            self._workers.disown()
+            # A cancelled release takes effect in the background, and needs no event loop.
+            after(is_busy, lambda: self._release().cancel())
+            if was_lost and error is None:
+                raise LockLostError(f"the guard with the key {self.key!r} was lost before its block ended")
+        return True
 
 
 class Leased(Renewed):

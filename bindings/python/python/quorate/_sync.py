@@ -47,7 +47,7 @@ class Client(BaseClient):
         iterators end. Afterwards every call raises ``ClosedError``.
 
         Every guard signals its loss. Those of the calling thread are released, except in a signal
-        handler. Any other passes on when it is released, when the process ends, or after its TTL.
+        handler. Any other passes on when its block ends; without a block, at the latest after its TTL.
         """
         _closing.close(self._core).wait()
 

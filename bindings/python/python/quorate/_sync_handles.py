@@ -95,6 +95,9 @@ class _Held:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        self._end_block(error)
+
+    def _end_block(self, error: BaseException | None) -> None:
         try:
             self._give_up()
         except QuorateError as failure:
@@ -112,8 +115,20 @@ class _Fenced(Fenced, _Renewed):
     """Offers fenced writes."""
 
     def __enter__(self: Guard) -> Guard:
-        self._add_worker()
+        self._begin_block(is_async=False)
         return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        if not self._releases_later(error):
+            self._end_block(error)
+
+    def _give_up(self) -> None:
+        self._release().wait()
 
     def put(
         self,
@@ -146,22 +161,18 @@ class Work(_Fenced):
 
     #: Limits the completion at the end of a block.
     _timeout: Duration | None = None
+    _completes = True
 
     def __init__(self, guard: _quorate.Guard) -> None:
         super().__init__(guard)
         self._guard = guard
 
-    def _give_up(self) -> None:
-        self._guard.unlock().wait()
+    def _release(self) -> _quorate.Operation[None]:
+        return self._guard.unlock()
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        if kind is not None:
-            return super().__exit__(kind, error, traceback)
+    def _end_block(self, error: BaseException | None) -> None:
+        if error is not None:
+            return super()._end_block(error)
         # Other failures are raised, because a completion does not continue in the background.
         with suppress(ForkedClientError):
             if not self._guard.is_released():
@@ -182,9 +193,10 @@ class LockGuard(_Fenced):
     def unlock(self) -> None:
         """Releases the lock; the next in line has it when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
-        self._guard.unlock().wait()
+        self._give_up()
 
-    _give_up = unlock
+    def _release(self) -> _quorate.Operation[None]:
+        return self._guard.unlock()
 
 
 class Lock:
@@ -222,7 +234,7 @@ class Lock:
     def __enter__(self) -> LockGuard:
         guard = self.acquire()
         self._acquisitions.enter_block(guard, threading.get_ident())
-        return guard
+        return guard.__enter__()
 
     def __exit__(
         self,
@@ -273,9 +285,10 @@ class Leadership(_Fenced):
     def resign(self) -> None:
         """Gives leadership up; the next in line leads when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
-        self._leadership.resign().wait()
+        self._give_up()
 
-    _give_up = resign
+    def _release(self) -> _quorate.Operation[None]:
+        return self._leadership.resign()
 
 
 class Lease(Leased, _Renewed):

@@ -84,6 +84,16 @@ impl Calls {
         }
     }
 
+    /// The same, also after the client is closed.
+    pub(crate) fn ungated(&self) -> Self {
+        self.with_gate(CancellationToken::new())
+    }
+
+    /// The same, with another request timeout.
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
     /// The same, always to this cluster.
     pub(crate) fn to(&self, servers: &Servers) -> Self {
         Self {
@@ -109,7 +119,7 @@ impl Calls {
         &self.counters
     }
 
-    /// How many calls have failed because no server completed them.
+    /// How many calls have failed, and leases were lost, because no server responded.
     pub(crate) fn outages(&self) -> u64 {
         self.counters.outages.load(Ordering::Relaxed)
     }
@@ -253,6 +263,7 @@ impl Calls {
         };
         let mut tries = 1u32;
         let mut previous: Option<Failure> = None;
+        let mut may_have_applied = false;
         // A server without a leader explains the failure better than the dead ones that are tried after it.
         let mut leaderless: Option<ServerId> = None;
         // So does one that rejects the client.
@@ -327,6 +338,7 @@ impl Calls {
                 },
                 _ => failure,
             };
+            may_have_applied |= failure.reach == Reach::Unknown;
             if failure.reach == Reach::Answered {
                 servers.succeeded(server);
             } else {
@@ -348,7 +360,12 @@ impl Calls {
                     }
                     _ => (server, failure),
                 };
-                let (address, reach) = (&servers.address(server), failure.reach);
+                let address = &servers.address(server);
+                let reach = if may_have_applied {
+                    Reach::Unknown
+                } else {
+                    failure.reach
+                };
                 let error = after_attempts(failure.into_error(operation, address, writes), tries);
                 return Err(CallError { error, reach });
             }

@@ -23,10 +23,13 @@ use super::channel::Channel;
 use super::connection::Connection;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::sites::Sites;
+use crate::client::Inner;
+use crate::engine::backoff::Backoff;
 use crate::engine::denied_lease::DenialSearch;
-use crate::engine::leases::{BootTime, Command, LeaseBook, Loss};
-use crate::error::Operation;
+use crate::engine::leases::{BootTime, Command, LeaseBook, Loss, MAX_PATIENCE};
+use crate::error::{Operation, Reach};
 use crate::metrics::{Counters, count};
+use crate::waiting::pause;
 
 /// While leases are held, a server is tried at least this often: they expire otherwise.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
@@ -316,6 +319,9 @@ impl Renewal {
             Command::Lost(id, loss) => {
                 tracing::warn!(lease = format_args!("{id:x}"), ?loss, "lease lost");
                 count(&self.counters.leases_lost);
+                if matches!(loss, Loss::NotRenewed | Loss::ClusterReplaced) {
+                    count(&self.counters.outages);
+                }
                 self.lose(id, loss != Loss::Gone);
                 self.statuses.remove(&id);
             }
@@ -370,6 +376,23 @@ pub(crate) async fn renew(calls: &Calls, id: i64) -> Result<bool, Error> {
     Ok(calls.call(operation, Repeat::Safe, attempt).await?.ttl > 0)
 }
 
+/// Renews a lease that the renewal task has given up, through any outage, until a server no longer has it.
+pub(crate) async fn keep_renewing(inner: &Inner, id: i64, ttl: Duration) {
+    // A call pauses for up to half of its timeout, and servers that return keep the lease for only one TTL.
+    let timeout = (ttl / 2).clamp(LONGEST_WAIT, MAX_PATIENCE);
+    let (calls, mut backoff) = (
+        inner.calls.ungated().with_timeout(timeout),
+        Backoff::default(),
+    );
+    loop {
+        match renew(&calls, id).await {
+            Ok(true) => tokio::time::sleep(ttl / 3).await,
+            Ok(false) => return,
+            Err(_) => pause(inner, &mut backoff).await,
+        }
+    }
+}
+
 pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) {
     if let Err(error) = revoke(calls, id).await
         && error.code() != ErrorCode::NotFound
@@ -385,8 +408,16 @@ pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) {
 pub(crate) async fn revoke(calls: &Calls, id: i64) -> Result<(), Error> {
     let name = format!("{id:x}");
     let operation = Operation::on("revoke lease", name.as_bytes());
-    calls
-        .send(operation, Repeat::Safe, &LeaseRevokeRequest { id })
-        .await?;
-    Ok(())
+    match calls
+        .send_with_reach(operation, Repeat::Safe, &LeaseRevokeRequest { id })
+        .await
+    {
+        // Revoked by an attempt whose response was lost.
+        Err(failed)
+            if failed.error.code() == ErrorCode::NotFound && failed.reach == Reach::Unknown =>
+        {
+            Ok(())
+        }
+        result => Ok(result.map(drop)?),
+    }
 }

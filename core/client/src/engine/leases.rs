@@ -14,7 +14,7 @@ pub(crate) type BootTime = Duration;
 /// A lease's parts: renewed after one, suspicious after two, lost after three.
 const PARTS: u32 = 3;
 /// The longest time an answer is awaited before the stream is suspect.
-const MAX_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const MAX_PATIENCE: Duration = Duration::from_secs(5);
 /// The shortest such time, unless a third of the TTL is less: a new connection needs some.
 const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
 

@@ -7,6 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod denied_lease;
 pub(crate) mod double_barrier;
+pub(crate) mod hold;
 pub(crate) mod installation;
 pub(crate) mod layout;
 pub(crate) mod leaders;

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::Hold;
 use crate::client::Inner;
 use crate::driver::call::closed;
+use crate::engine::hold::Event;
 use crate::error::Operation;
 use crate::health::{Check, answer, ask, check_interval};
 use crate::notice::notice;
@@ -30,7 +31,7 @@ type Checker = Arc<dyn Fn() -> mpsc::Sender<Check> + Send + Sync>;
 pub struct HoldLimits {
     max_hold: Option<Duration>,
     check: Option<(Duration, Checker)>,
-    stop: CancellationToken,
+    pub(crate) stopped: CancellationToken,
 }
 
 impl HoldLimits {
@@ -82,7 +83,7 @@ impl HoldLimits {
     /// guard stays renewed until its work ends.
     #[doc(hidden)]
     pub fn stop(&self) {
-        self.stop.cancel();
+        self.stopped.cancel();
     }
 
     /// Validates the limits, and starts the health checks of one acquisition.
@@ -108,7 +109,7 @@ impl HoldLimits {
         Ok(Supervision {
             max_hold: self.max_hold,
             health,
-            stop: self.stop.clone(),
+            stop: self.stopped.clone(),
         })
     }
 }
@@ -173,23 +174,20 @@ impl Supervision {
         self.stop.cancelled().await;
     }
 
-    /// Resolves to the cause when a new hold exceeds a limit.
-    pub(super) async fn exceeded(self, hold: &Hold) -> &'static str {
-        let too_long = async {
-            match self.max_hold {
-                Some(max_hold) => tokio::time::sleep(max_hold).await,
-                None => pending().await,
-            }
-        };
+    /// Applies a stop and the limits to a new hold, and returns when that exceeds one.
+    pub(super) async fn enforce(self, hold: &Hold) {
         let interrupt = async {
             self.stopped().await;
-            hold.interrupt("it was cancelled");
+            hold.apply(Event::Stopped("it was cancelled"));
             pending().await
         };
-        tokio::select! {
-            () = too_long => "its longest hold has passed",
+        let too_long = tokio::time::sleep(self.max_hold.unwrap_or_default());
+        let cause = tokio::select! {
+            () = too_long, if self.max_hold.is_some() => "its longest hold has passed",
             () = self.unhealthy() => "its health check failed",
             never = interrupt => never,
-        }
+        };
+        hold.apply(Event::Abandoned(cause));
+        notice!("{hold} was lost: {cause}");
     }
 }

@@ -57,13 +57,15 @@ pub(super) struct Workers {
     list: Option<Vec<Worker>>,
     /// Whether a binding names the workers, because its calls do not run on the program's threads.
     are_named: bool,
+    /// Whether a binding has declared that their work ends before the client is closed.
+    pub(super) are_done: bool,
 }
 
 impl Workers {
     pub(super) fn observed() -> Self {
         Self {
-            list: Some(vec![Worker::current()]),
             are_named: false,
+            ..Self::named(Some(Worker::current()))
         }
     }
 
@@ -71,6 +73,7 @@ impl Workers {
         Self {
             list: first.map(|first| vec![first]),
             are_named: true,
+            are_done: false,
         }
     }
 
@@ -91,9 +94,12 @@ impl Workers {
 
     /// Whether `worker` is one of them, and all others have ended. The end of all proves nothing: a thread often ends
     /// by passing its work on.
-    pub(super) fn are_only(&self, worker: &Worker) -> bool {
+    pub(super) fn are_only(&self, worker: Option<&Worker>) -> bool {
         let all = || self.list.iter().flatten();
-        all().any(|one| one.is(worker)) && !all().any(|one| one.runs_beside(worker))
+        let is_alone = |worker| {
+            all().any(|other| other.is(worker)) && !all().any(|other| other.runs_beside(worker))
+        };
+        self.are_done || worker.is_some_and(is_alone)
     }
 }
 
@@ -107,26 +113,26 @@ mod tests {
     fn a_thread_counts_until_it_ends() {
         let (mut workers, first) = (Workers::observed(), Worker::current());
         let second = thread::spawn(move || {
-            assert!(workers.are_only(&first) && !workers.are_only(&Worker::current()));
+            assert!(workers.are_only(Some(&first)) && !workers.are_only(Some(&Worker::current())));
             workers.observe();
-            assert!(!workers.are_only(&first));
+            assert!(!workers.are_only(Some(&first)));
             workers
         });
-        assert!(second.join().unwrap().are_only(&Worker::current()));
+        assert!(second.join().unwrap().are_only(Some(&Worker::current())));
     }
 
     #[test]
     fn a_thread_that_ends_leaves_its_guard_to_the_next_user() {
         let mut workers = thread::spawn(Workers::observed).join().unwrap();
-        assert!(!workers.are_only(&Worker::current()));
+        assert!(!workers.are_only(Some(&Worker::current())));
         workers.observe();
-        assert!(workers.are_only(&Worker::current()));
+        assert!(workers.are_only(Some(&Worker::current())));
     }
 
     #[tokio::test]
     async fn tasks_on_one_thread_are_different_workers() {
         let workers = tokio::spawn(async { Workers::observed() }).await.unwrap();
-        assert!(!workers.are_only(&Worker::current()));
-        assert!(!Workers::named(None).are_only(&Worker::current()));
+        assert!(!workers.are_only(Some(&Worker::current())));
+        assert!(!Workers::named(None).are_only(Some(&Worker::current())));
     }
 }

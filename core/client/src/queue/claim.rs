@@ -100,7 +100,7 @@ impl Drop for UndeliveredClaim {
         let Some(Claim { guard, source, .. }) = self.0.take() else {
             return;
         };
-        guard.holding().stop_watching();
+        guard.holding().end_work();
         let inner = source.queue.client.inner.clone();
         let undo = async move {
             let Source { queue, record, .. } = &*source;
@@ -228,7 +228,7 @@ impl Queue {
             // This fails, with the error that a lock would have.
             return holding.release().await;
         }
-        holding.stop_watching();
+        holding.end_work();
         let attempts = async {
             let mut backoff = Backoff::default();
             loop {
@@ -251,10 +251,7 @@ impl Queue {
         if within(inner, Some(timeout), &failure, Box::pin(attempts)).await? != Written::Applied {
             return Err(holding.lost_error());
         }
-        // A claim that has exceeded a limit meanwhile is no longer renewed.
-        if !holding.is_lost() {
-            self.idle_leases.keep(inner, holding.into_lease());
-        }
+        self.idle_leases.keep(inner, holding.into_lease());
         Ok(())
     }
 }

@@ -13,3 +13,4 @@ mod locks;
 mod queues;
 mod server;
 mod shared_locks;
+mod worker_loop;

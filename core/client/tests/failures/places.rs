@@ -298,3 +298,21 @@ async fn a_wait_that_times_out_without_a_server_says_so() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn a_release_whose_response_was_lost_is_no_loss() {
+    let stub = Stub::start(Scripts {
+        revoke: Some(Box::new(|number, _| match number {
+            1 => Reply::Hangup,
+            _ => Reply::Fail(Status::not_found("etcdserver: requested lease not found")),
+        })),
+        ..free_lock(&Store::default())
+    })
+    .await;
+    let client = builder(&[stub.address]).build().unwrap();
+    let guard = soon(client.lock("l").acquire()).await.unwrap();
+    assert_eq!(soon(guard.unlock()).await, Ok(()));
+    let lease = soon(client.lease(Duration::from_secs(10))).await.unwrap();
+    let revoked = soon(lease.revoke()).await;
+    assert_eq!(revoked.unwrap_err().code(), ErrorCode::SessionExpired);
+}

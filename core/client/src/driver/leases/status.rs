@@ -116,15 +116,9 @@ impl LeaseStatus {
         deadline.unwrap_or_default().saturating_sub(boot_time())
     }
 
-    /// A token that is cancelled with the loss, and can also be cancelled by itself.
-    pub(crate) fn child_token(&self) -> CancellationToken {
-        self.lost.child_token()
-    }
-
-    /// Resolves when `token`, a [child token](Self::child_token), is cancelled. Every poll reads the
-    /// clock, so a timeout around it cannot win after a pause.
-    pub(crate) async fn lost(self: Arc<Self>, token: CancellationToken) {
-        let mut cancelled = pin!(token.cancelled());
+    /// Resolves at the loss. Every poll reads the clock, so a timeout around it cannot win after a pause.
+    pub(crate) async fn lost(self: Arc<Self>) {
+        let mut cancelled = pin!(self.lost.cancelled());
         poll_fn(|context| {
             self.is_lost();
             cancelled.as_mut().poll(context)

@@ -92,6 +92,7 @@ public final class Once {
       return false;
     }
     try (Run run = acquired.get()) {
+      run.raw.setScoped();
       job.run(run);
       run.done();
       return true;
@@ -115,6 +116,7 @@ public final class Once {
 
   private static CompletableFuture<Boolean> runJob(
       Run run, Function<Run, ? extends CompletionStage<?>> job) {
+    run.raw.setScoped();
     return CompletableFuture.completedFuture(run)
         .thenComposeAsync(held -> job.apply(held).thenApply(result -> held), Native.EXECUTOR)
         .thenCompose(Run::doneAsync)

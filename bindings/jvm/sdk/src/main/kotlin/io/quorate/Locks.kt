@@ -77,6 +77,7 @@ public suspend fun <R> LockRequest.withLock(block: suspend (LockGuard) -> R): R 
  * lost first, it cancels [block] and throws [LockLostException].
  */
 public suspend fun <G : Guard, R> G.whileHeld(block: suspend (G) -> R): R = awaitUse { guard ->
+  guard.raw.setScoped()
   coroutineScope {
     val watcher = launch {
       if (guard.awaitLost()) {

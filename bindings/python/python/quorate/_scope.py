@@ -1,0 +1,144 @@
+"""The work that a block hands to executors and child processes, which goes on when the block fails or is cancelled.
+
+If the block's wait for such work was cancelled, the guard is held until the work ends. Anything else that a failed
+block has started may serve the whole program, so it delays the release by at most a TTL, or a minute if that is less.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import cache, wraps
+from typing import Any, TypeAlias
+
+from quorate._deferred import asyncio, futures, subprocess
+
+#: Seconds.
+_POLL_INTERVAL, _MAX_GRACE = 0.02, 60
+#: A call in an executor, or a process id.
+_Work: TypeAlias = "futures.Future[Any] | int"
+#: The blocks around the running code, also those in which its task was created.
+_scopes: ContextVar[tuple[Scope, ...]] = ContextVar("quorate_scopes", default=())
+
+
+class Scope:
+    """The unfinished work of one block."""
+
+    def __init__(self, ttl: float, is_held: Callable[[], bool], *, is_async: bool) -> None:
+        self.is_open, self.is_held, self._grace = True, is_held, min(ttl, _MAX_GRACE)
+        #: Whether the wait for it was cancelled.
+        self.work: dict[_Work, bool] = {}
+        #: The latest cancelled wait for each process. It is a mere timeout unless it follows a loss or ends the block.
+        self.waits: dict[int, tuple[asyncio.subprocess.Process, BaseException | None]] = {}
+        _scopes.set((*_open_scopes(), self))
+        _observe()
+        if is_async:
+            _observe_asyncio()
+
+    def close(self, error: BaseException | None) -> Callable[[], bool]:
+        """Returns a function that tells whether the guard must stay held."""
+        self.is_open = False
+        deadline = time.monotonic() + (self._grace if error is not None or not self.is_held() else 0)
+        for pid, (process, cancellation) in self.waits.items():
+            if cancellation in (None, error) and _runs(pid):
+                self.work[pid] = True
+                # A child whose output nobody reads would never end.
+                asyncio.gather(process.communicate(), return_exceptions=True)
+        return lambda: any(
+            (is_awaited or time.monotonic() < deadline) and _runs(work) for work, is_awaited in self.work.copy().items()
+        )
+
+
+def after(is_busy: Callable[[], bool], action: Callable[[], object]) -> None:
+    """Calls ``action`` on a thread, since the block's event loop may be gone by then."""
+
+    def wait() -> None:
+        while is_busy():
+            time.sleep(_POLL_INTERVAL)
+        action()
+
+    threading.Thread(target=wait, name="quorate-release", daemon=True).start()
+
+
+def _open_scopes() -> list[Scope]:
+    return [scope for scope in _scopes.get() if scope.is_open]
+
+
+def _runs(work: _Work) -> bool:
+    if not isinstance(work, int):
+        return not work.done()
+    try:
+        # Neither reaps the process, whose exit code is the program's.
+        if hasattr(os, "waitid"):
+            return not os.waitid(os.P_PID, work, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        os.kill(work, 0)
+    except OSError:
+        return False
+    return True
+
+
+def _submitted(future: futures.Future[Any]) -> None:
+    for scope in _open_scopes():
+        scope.work[future] = False
+        future.add_done_callback(scope.work.pop)
+
+
+def _spawned(process: Any) -> None:
+    for scope in _open_scopes():
+        for ended in [pid for pid in scope.work.copy() if isinstance(pid, int) and not _runs(pid)]:
+            scope.work.pop(ended, None)
+            scope.waits.pop(ended, None)
+        scope.work[process.pid] = False
+
+
+def _cancelled(future: futures.Future[Any]) -> None:
+    for scope in _scopes.get():
+        if future in scope.work:
+            scope.work[future] = True
+
+
+def _follow(kind: type, method: str, then: Callable[[Any], None]) -> None:
+    """Calls ``then(self)`` after each call of a method: the standard library has no hooks for these."""
+
+    @wraps(original := getattr(kind, method))
+    def followed(self: Any, *args: Any, **kwargs: Any) -> Any:
+        result = original(self, *args, **kwargs)
+        then(self)
+        return result
+
+    # A test may have replaced the class with a mock.
+    with suppress(AttributeError):
+        setattr(kind, method, followed)
+
+
+@cache
+def _observe() -> None:
+    _follow(futures.Future, "__init__", _submitted)
+    _follow(futures.Future, "cancel", _cancelled)
+    _follow(subprocess.Popen, "__init__", _spawned)
+
+
+@cache
+def _observe_asyncio() -> None:
+    process_class: Any = asyncio.subprocess.Process
+    # uvloop does not use Popen.
+    _follow(process_class, "__init__", _spawned)
+
+    def observed(original: Any) -> Any:
+        @wraps(original)
+        async def wait(self: Any, *args: Any, **kwargs: Any) -> Any:
+            try:
+                return await original(self, *args, **kwargs)
+            except asyncio.CancelledError as cancellation:
+                for scope in _open_scopes():
+                    if self.pid in scope.work:
+                        scope.waits[self.pid] = self, cancellation if scope.is_held() else None
+                raise
+
+        return wait
+
+    process_class.wait, process_class.communicate = observed(process_class.wait), observed(process_class.communicate)
