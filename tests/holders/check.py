@@ -13,10 +13,16 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
-from judge import judge
-from runner import compile_holder, execute
-from scenario import GROUP, draw
+import judge
+import outages
+import runner
+import scenario as stops
+from scenario import GROUP
 from servers import ROOT
+
+
+def draw(seed):
+    return (outages if outages.has_outage(seed) else stops).draw(seed)
 
 
 def check(options, scenarios):
@@ -24,13 +30,15 @@ def check(options, scenarios):
     # Ctrl-C is the parent's to handle, and its SIGTERM must unwind. The programs would inherit SIG_IGN.
     signal.signal(signal.SIGINT, lambda *_: None)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    has_outage = outages.has_outage(scenarios[0].seed)
+    execute, rules = (outages.execute, outages.judge) if has_outage else (runner.execute, judge.judge)
     try:
         execute(scenarios, options)
     except AssertionError as error:
         return [(scenario, {"the scenario did not run": [error]}) for scenario in scenarios]
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    return [(one, judge(one, (options.directory / str(one.seed) / "steps").read_text())) for one in scenarios]
+    return [(one, rules(one, (options.directory / str(one.seed) / "steps").read_text())) for one in scenarios]
 
 
 def report(scenario, verdicts, options):
@@ -66,7 +74,8 @@ def main():
             parser.error(f"{options.build} has no {part}; run 'make debug python node c' there")
     options.directory.mkdir(parents=True, exist_ok=True)
     options.directory = Path(tempfile.mkdtemp(prefix="run-", dir=options.directory.resolve()))
-    compile_holder(options.build, options.directory / "holder")
+    for name in "holder", "guides":
+        runner.compile_program(options.build, options.directory / name)
     groups = [list(group) for _, group in itertools.groupby(scenarios, lambda scenario: scenario.seed // GROUP)]
     failed = []
     sys.stdout.reconfigure(line_buffering=True)

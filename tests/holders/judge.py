@@ -10,7 +10,9 @@ A line is `SECONDS PROGRAM TURN EVENT [DETAIL]`, on the monotonic clock. A turn 
     done            the work has ended, still inside the block
     end OUTCOME     the block has ended, with `ok` or an error's code
     quit OUTCOME    election.run has ended
-    crash ERROR     the program has met an error that is not the SDK's
+    found-done      a scheduled time was done already
+    gave-up SECONDS a wait has failed after this time
+    crash ERROR     the program has met an error that it does not catch
 
 The runner writes as turn 0 of a program, of `all` or of `servers`: `stop`, `freeze`, `cut`, `revoke` and `fault`
 before the action, `heal` after a repair, and `over` at the end.
@@ -63,9 +65,10 @@ def overlap(sequences, limit, position=lambda line: line.time):
     return []
 
 
-def protected_steps(turn, actions, ttl):
-    """The steps of a turn before its first excuse."""
-    steps, lost, program = select(turn, "step"), time_of(turn, "lost"), turn[0].program
+def protected_steps(turn, actions, scenario):
+    """The steps of a turn before its first excuse. A loss excuses only a bare guard."""
+    steps, program, ttl = select(turn, "step"), turn[0].program, scenario.ttl
+    lost = inf if (scenario.first if program == "first" else scenario.rival).is_scoped else time_of(turn, "lost")
     excuses = [inf]
     for action in select(actions, "fault", *DISTURBANCES):
         later = [line for line in actions if line.program == action.program and line.time > action.time]
@@ -134,7 +137,7 @@ def judge(scenario, text):
     first_turns = [turn for turn in turns if turn[0].program == "first"]
     writes = [select(turn, "wrote") for turn in turns]
     verdicts = {
-        "steps interleave": overlap([protected_steps(turn, actions, ttl) for turn in turns], limit),
+        "steps interleave": overlap([protected_steps(turn, actions, scenario) for turn in turns], limit),
         "turns of one program overlap": overlap([select(turn, "step") for turn in first_turns], 1),
         "fenced writes interleave": overlap(writes, limit, lambda line: int(line.detail)),
         "a loss is silent": [line for turn in turns for line in silent_loss(turn, turns, scenario)],

@@ -28,10 +28,10 @@ SIGNALS = {
 }
 
 
-def compile_holder(build, output):
+def compile_program(build, output):
     sdk = build / "target/debug/c"
     flags = [f"-I{sdk}/include", f"-L{sdk}/lib", f"-Wl,-rpath,{sdk}/lib", "-lquorate", "-pthread"]
-    run("cc", "-Wall", "-Wextra", "-Werror", "-o", output, PROGRAMS / "holder.c", *flags)
+    run("cc", "-Wall", "-Wextra", "-Werror", "-o", output, PROGRAMS / f"{output.name}.c", *flags)
 
 
 def send(programs, number):
@@ -64,6 +64,11 @@ class Contest:
     def spawn(self, name, command, env=None):
         return self.servers.own(Program(command, self.directory / f"{name}.log", env)).start()
 
+    def environment(self, program, settings, endpoints):
+        settings = settings | {"program": program, "guard": self.name}
+        env = {f"HOLDER_{key.upper()}": "" if value is False else str(value) for key, value in settings.items()}
+        return env | {"QUORATE_ENDPOINTS": ",".join(endpoints), "PYTHONPATH": str(PROGRAMS)}
+
     def start(self, name, holder, endpoints):
         python, address = self.options.build / ".venv/bin/python", self.servers.address()
         commands = {
@@ -73,10 +78,9 @@ class Contest:
             "c": [self.options.directory / "holder"],
         }
         command = commands.get(holder.shape) or commands.get(holder.language, [python, PROGRAMS / "holder.py"])
-        settings = dataclasses.asdict(holder) | {"program": name, "guard": self.name}
+        settings = dataclasses.asdict(holder)
         settings |= {"ttl": self.scenario.ttl, "fenced": self.scenario.fenced, "limit": self.scenario.limit}
-        env = {f"HOLDER_{key.upper()}": "" if value is False else str(value) for key, value in settings.items()}
-        env |= {"QUORATE_ENDPOINTS": ",".join(endpoints), "PYTHONPATH": str(PROGRAMS)}
+        env = self.environment(name, settings, endpoints)
         program = self.spawn(name, CONTAINER * (holder.shape == "first-process") + command, env)
         if holder.shape == "gunicorn":
             self.connect(address).sendall(b"GET / HTTP/1.0\r\n\r\n")

@@ -42,6 +42,13 @@ class Holder:
     #: Seconds after which it ends a turn by itself.
     longest_turn: float = 600
 
+    @property
+    def is_scoped(self):
+        """Whether the SDK sees the end of its work."""
+        if self.language == "node":
+            return self.recipe in ("run", "claim", "once")
+        return self.language != "c" and self.recipe != "kept"
+
 
 @dataclass(frozen=True)
 class Scenario:

@@ -1,19 +1,12 @@
 /* The C holder. scenario.py describes the settings, and judge.py the lines. */
-#include <fcntl.h>
+#include "steps.h"
+
 #include <pthread.h>
 #include <quorate.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <time.h>
-#include <unistd.h>
 
-#define SETTING(name) getenv("HOLDER_" #name)
-#define IS(name, value) (strcmp(SETTING(name), value) == 0)
 /* The arguments of a call without a timeout or a cancel handle. */
 #define WAIT QUORATE_NO_LIMIT, NULL
-#define PAUSE_US 50000
 
 static quorate_client_t *client;
 static quorate_work_queue_t *queue;
@@ -22,20 +15,6 @@ static quorate_hold_options_t options;
 static quorate_lock_t *lock;
 static quorate_leadership_t *leadership;
 static pthread_t worker;
-static int steps, turn;
-
-static double now(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_MONOTONIC, &time);
-  return time.tv_sec + time.tv_nsec / 1e9;
-}
-
-/* Uses no stream, since exit() on another thread could flush a line twice. */
-static void note(const char *event, const char *detail) {
-  char line[512];
-  snprintf(line, sizeof line, "%f %s %d %s %s\n", now(), SETTING(PROGRAM), turn, event, detail);
-  if (write(steps, line, strlen(line)) < 0) abort();
-}
 
 static bool is_stopping(void) { return IS(PROGRAM, "first") && access("first.stop", F_OK) == 0; }
 
