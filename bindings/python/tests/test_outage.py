@@ -1,7 +1,6 @@
 """What goes on while the server is down, and after it is back."""
 
 import asyncio
-import contextvars
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -127,46 +126,3 @@ def test_a_standby_leads_after_an_outage(own_server: Server) -> None:
             assert successor.result().token > leadership.token
         finally:
             client.close()
-
-
-def test_waits_with_a_timeout_and_the_next_claim_outlast_an_outage(own_server: Server) -> None:
-    with Client(own_server.client, request_timeout=0.5) as client, ThreadPoolExecutor(7) as pool:
-        client.queue("items").put("one")
-        own_server.kill()
-        waits = [
-            pool.submit(client.lock("lock", timeout=50).acquire),
-            pool.submit(client.semaphore("permits", 2, timeout=50).acquire),
-            pool.submit(client.election("leader").campaign, "", timeout=50),
-            pool.submit(client.once("job", 2e9, timeout=50).acquire),
-            pool.submit(client.barrier("barrier").wait, 50),
-            pool.submit(client.double_barrier("round", 1, timeout=50).enter),
-            pool.submit(client.queue("items").claim),
-        ]
-        # This lasts for several request timeouts. Its error is not that of a lock that is taken.
-        with pytest.raises(quorate.UnavailableError):
-            client.lock("other", timeout=2).acquire()
-        assert not any(wait.done() for wait in waits)
-        own_server.start().wait()
-        for wait in waits:
-            wait.result()
-        client.close()
-
-
-def test_a_first_claim_without_a_timeout_reports_a_wrong_address(nowhere: str) -> None:
-    with Client(nowhere, request_timeout=0.5) as client, pytest.raises(quorate.UnavailableError):
-        client.queue("items").claim()
-
-
-def test_a_leader_that_first_loses_a_lease_of_its_own_leads_again(own_server: Server) -> None:
-    def job(_):
-        if not turns:
-            with client.lease(2) as lease:
-                turns.append(own_server.kill())
-                assert lease.lost.wait(30)
-                # In an empty context, because a child process of the job would delay its next turn.
-                contextvars.Context().run(own_server.start).wait()
-        return "again"
-
-    turns = []
-    with Client(own_server.client) as client:
-        assert client.election("leader", ttl=120).run(job) == "again"

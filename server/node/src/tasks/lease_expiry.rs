@@ -2,6 +2,9 @@
 //!
 //! It sleeps until the next deadline, but not longer than to the next [beat](crate::member::stall). The
 //! shortest lease is longer than that, so a new one is seen in time.
+//!
+//! A leader without a majority cannot confirm renewals, so the leases' clock stops meanwhile. A revocation would stay in
+//! its log, and take effect when the others return.
 
 use quorate_store::Counter;
 use quorate_types::ErrorCode;
@@ -17,15 +20,27 @@ const BATCH: usize = 512;
 pub async fn keep(member: Member) {
     // One job at a time, beside this loop: it must go on beating while the log is slow.
     let mut job = JoinSet::new();
+    let mut was_alone = false;
     loop {
         member.feel_pulse();
-        if job.is_empty() {
+        let node = member.node();
+        let is_alone = node.leads_in().is_some() && !node.is_followed();
+        if is_alone {
+            // One election timeout has passed unnoticed, and a new leader would add two.
+            let extension = 3 * node.config().timing.election;
+            member
+                .store()
+                .leases()
+                .credit(if was_alone { BEAT } else { extension });
+        }
+        was_alone = is_alone;
+        if job.is_empty() && !is_alone {
             start_due(&member, &mut job);
         }
         member.pulse().beat();
         let deadline = member.store().leases().until_next_deadline();
         let sleep = match deadline {
-            Some(deadline) if job.is_empty() => deadline.min(BEAT),
+            Some(deadline) if job.is_empty() && !is_alone => deadline.min(BEAT),
             // What is due meanwhile waits for the job's end.
             _ => BEAT,
         };

@@ -36,7 +36,7 @@ use crate::propose::{Gathering, Proposer};
 use crate::routing::{Leader, Route, Routing};
 use crate::status::{self, NodeMetrics, NodeStatus};
 use crate::types::Raft;
-use crate::vigil::{Contact, Evidence};
+use crate::vigil::{Contact, Evidence, is_followed};
 
 /// A member of the cluster, running. A cheap handle.
 ///
@@ -333,6 +333,12 @@ impl Node {
     pub fn leads_in(&self) -> Option<u64> {
         let term = self.inner.leadership.ready_term();
         term.filter(|_| !self.inner.aside.is_on())
+    }
+
+    /// Whether this member leads, and a majority has responded to it within an election timeout.
+    #[must_use]
+    pub fn is_followed(&self) -> bool {
+        is_followed(&self.inner.raft, self.inner.config.timing.election)
     }
 
     /// The other member that leads, as far as this one knows.

@@ -125,7 +125,7 @@ pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing, disks: [D
 }
 
 /// Whether this member leads, and a majority has answered it within this time.
-fn is_followed(raft: &Raft, within: Duration) -> bool {
+pub(crate) fn is_followed(raft: &Raft, within: Duration) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let answered = metrics
