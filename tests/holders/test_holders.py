@@ -3,7 +3,6 @@
 import sys
 
 import check
-from scenario import draw
 from servers import DIES_WITH_PARENT, run
 
 SCENARIOS = {
@@ -15,14 +14,18 @@ SCENARIOS = {
     98: ("asyncio", "lock", "exit-handler-before", "exit-under-work", None),
     187: ("asyncio", "run-thread", "plain", "freeze", None),
 }
+#: Two consumers of a queue, and 12 s without a quorum. It fails on release 504290f9.
+OUTAGE = 107
 
 
 def test_the_seeds_still_draw_these_scenarios():
-    for scenario in map(draw, SCENARIOS):
+    for scenario in map(check.draw, SCENARIOS):
         first = scenario.first
         assert (first.language, first.recipe, first.shape, first.stop, scenario.fault) == SCENARIOS[scenario.seed]
+    outage = check.draw(OUTAGE)
+    assert (outage.recipe, outage.outage.kind, outage.outage.seconds) == ("claim", "quorum-lost", 12)
 
 
 def test_programs_work_one_at_a_time(tmp_path):
-    options = "--directory", tmp_path, "--jobs", len(SCENARIOS)
-    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, timeout=300)
+    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 1
+    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, OUTAGE, timeout=300)

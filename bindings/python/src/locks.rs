@@ -36,6 +36,10 @@ impl Fence {
             .map(|fence| fence.ttl().as_secs_f64())
     }
 
+    fn set_remote(&self) -> PyResult<()> {
+        self.0.get().map(lock::Fence::set_remote)
+    }
+
     fn interrupt(&self) -> PyResult<()> {
         self.0.get().map(lock::Fence::interrupt)
     }

@@ -148,3 +148,22 @@ def test_a_block_that_succeeds_leaves_its_background_work_running(client, name):
         is_held = client.get(guard.key)
         done.set()
     assert not is_held
+
+
+@pytest.mark.parametrize("ending", ["sys.exit()", "signal.raise_signal(signal.SIGTERM)"])
+def test_an_exit_leaves_the_guard_of_a_running_child_to_expire(server, client, name, program, tmp_path, ending):
+    source = f"""
+import contextlib, os, subprocess, sys, quorate
+os.environ["QUORATE_TEST_CLOSE_TIMEOUT_SECONDS"] = "600"
+client = quorate.Client(sys.argv[1])
+idle = client.lock(sys.argv[2] + "-idle", ttl=600).acquire()
+with contextlib.suppress(KeyError), client.lock(sys.argv[2], ttl=600):
+    subprocess.Popen([sys.executable, "-c", *sys.argv[3:]], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    raise KeyError
+{ending}
+"""
+    path = tmp_path / "working"
+    program(source, server.client, name, CHILD, str(path)).end()
+    until("the child works", path.exists)
+    path.unlink()
+    assert [client.range(f"{lock}/").count for lock in (name, f"{name}-idle")] == [1, 0]

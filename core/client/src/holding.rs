@@ -81,6 +81,8 @@ pub(crate) struct Hold {
     workers: Mutex<Workers>,
     is_scoped: AtomicBool,
     is_collectable: AtomicBool,
+    /// Whether its work runs in another process.
+    is_remote: AtomicBool,
     /// The client's count of outages, at the grant.
     pub(crate) earlier_outages: u64,
 }
@@ -179,6 +181,7 @@ impl Holding {
             workers: Mutex::new(Workers::observed()),
             is_scoped: AtomicBool::new(false),
             is_collectable: AtomicBool::new(false),
+            is_remote: AtomicBool::new(false),
             earlier_outages: inner.calls.outages(),
         });
         Holds::start(inner, &hold, supervision);

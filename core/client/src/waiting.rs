@@ -176,7 +176,7 @@ impl Contact {
         result
     }
 
-    /// As [`within`]. If no server has responded in that time, the error is the latest failure: `Timeout` would pass for
+    /// Runs `work` until the timeout. If no server has responded in that time, the error is the latest failure: `Timeout` would pass for
     /// a lock that is taken.
     pub(crate) async fn within<T>(
         &self,

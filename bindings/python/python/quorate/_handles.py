@@ -76,7 +76,7 @@ class Fenced(Renewed):
     def _begin_block(self, *, is_async: bool) -> None:
         self._add_worker()
         with suppress(ForkedClientError):
-            self._scope = Scope(self._fence.set_scoped(), self._losable.is_active, is_async=is_async)
+            self._scope = Scope(self._fence, self._losable.is_active, is_async=is_async)
 
     def _releases_later(self, error: BaseException | None) -> bool:
         """Whether work has outlived the block. It then sees a loss, and the guard is released after it."""

@@ -9,13 +9,16 @@ from __future__ import annotations
 import os
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, wraps
 from typing import Any, TypeAlias
 
+from quorate import _exit, _quorate
 from quorate._deferred import asyncio, futures, subprocess
+from quorate._errors import ForkedClientError
 
 #: Seconds.
 _POLL_INTERVAL, _MAX_GRACE = 0.02, 60
@@ -23,13 +26,16 @@ _POLL_INTERVAL, _MAX_GRACE = 0.02, 60
 _Work: TypeAlias = "futures.Future[Any] | int"
 #: The blocks around the running code, also those in which its task was created.
 _scopes: ContextVar[tuple[Scope, ...]] = ContextVar("quorate_scopes", default=())
+#: The blocks that have started a child process. Not a ``WeakSet``, which cannot be copied while a thread adds to it.
+_parents: weakref.WeakKeyDictionary[Scope, None] = weakref.WeakKeyDictionary()
 
 
 class Scope:
     """The unfinished work of one block."""
 
-    def __init__(self, ttl: float, is_held: Callable[[], bool], *, is_async: bool) -> None:
-        self.is_open, self.is_held, self._grace = True, is_held, min(ttl, _MAX_GRACE)
+    def __init__(self, fence: _quorate.Fence, is_held: Callable[[], bool], *, is_async: bool) -> None:
+        self.is_open, self.fence, self.is_held = True, fence, is_held
+        self._grace = min(fence.set_scoped(), _MAX_GRACE)
         #: Whether the wait for it was cancelled.
         self.work: dict[_Work, bool] = {}
         #: The latest cancelled wait for each process. It is a mere timeout unless it follows a loss or ends the block.
@@ -93,6 +99,15 @@ def _spawned(process: Any) -> None:
             scope.work.pop(ended, None)
             scope.waits.pop(ended, None)
         scope.work[process.pid] = False
+        _parents[scope] = None
+
+
+def _spare_children() -> None:
+    """A child works on when this process exits, so its guard is left to expire."""
+    for scope in filter(None, (reference() for reference in _parents.keyrefs())):
+        if any(isinstance(work, int) and _runs(work) for work in scope.work.copy()):
+            with suppress(ForkedClientError):
+                scope.fence.set_remote()
 
 
 def _cancelled(future: futures.Future[Any]) -> None:
@@ -117,6 +132,7 @@ def _follow(kind: type, method: str, then: Callable[[Any], None]) -> None:
 
 @cache
 def _observe() -> None:
+    _exit.before_closing.append(_spare_children)
     _follow(futures.Future, "__init__", _submitted)
     _follow(futures.Future, "cancel", _cancelled)
     _follow(subprocess.Popen, "__init__", _spawned)

@@ -7,14 +7,16 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
 };
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::status::{LeaseStatus, boot_time};
@@ -37,6 +39,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// How many revocations are under way at once.
 const REVOCATIONS_AT_ONCE: usize = 16;
+/// How many revocations wait for the end of an outage. Further leases are left to expire.
+const MAX_RETRIED_REVOCATIONS: usize = 4096;
 
 /// Tells the tasks what to do; cheap to clone. The queues hold at most a few messages for each
 /// lease of the program.
@@ -147,7 +151,14 @@ impl LeaseQueues {
             counters: calls.counters().clone(),
             revocations: keeper.revocations.clone(),
         };
-        let revocation = revoke_all(calls.clone(), self.revocations, finish);
+        let (failed, retries) = mpsc::channel(MAX_RETRIED_REVOCATIONS);
+        let revocation = join(
+            revoke_all(calls.clone(), self.revocations, failed, finish),
+            closing
+                .clone()
+                .run_until_cancelled_owned(retry_revocations(calls.clone(), retries)),
+        );
+        let revocation = revocation.map(drop);
         (renewal.run(self.renewals, closing), revocation)
     }
 }
@@ -340,12 +351,19 @@ fn keep_alive(
 }
 
 /// Revokes what comes in, until nobody can send more or `finish` says that nobody will. A lease
-/// that cannot be revoked within the request timeout is left to expire.
+/// that cannot be revoked within the request timeout goes to `failed`.
 async fn revoke_all(
     calls: Calls,
     mut queue: mpsc::UnboundedReceiver<i64>,
+    failed: mpsc::Sender<i64>,
     finish: CancellationToken,
 ) {
+    let (calls, failed) = (&calls, &failed);
+    let attempt = |id| async move {
+        if !revoke_quietly(calls, id).await {
+            let _ = failed.try_send(id);
+        }
+    };
     let mut running = FuturesUnordered::new();
     let mut open = true;
     while open || !running.is_empty() {
@@ -353,12 +371,25 @@ async fn revoke_all(
             biased;
             Some(()) = running.next(), if !running.is_empty() => {}
             id = queue.recv(), if open && running.len() < REVOCATIONS_AT_ONCE => match id {
-                Some(id) => running.push(revoke_quietly(&calls, id)),
+                Some(id) => running.push(attempt(id)),
                 None => open = false,
             },
             () = finish.cancelled(), if !queue.is_closed() => queue.close(),
         }
     }
+}
+
+/// Servers that return keep a lease for a whole TTL, during which others would wait for its keys to go.
+async fn retry_revocations(calls: Calls, failed: mpsc::Receiver<i64>) {
+    let calls = &calls;
+    let retry = |id| async move {
+        while !revoke_quietly(calls, id).await {
+            tokio::time::sleep(LONGEST_WAIT).await;
+        }
+    };
+    ReceiverStream::new(failed)
+        .for_each_concurrent(REVOCATIONS_AT_ONCE, retry)
+        .await;
 }
 
 /// Renews a lease once, without the renewal task. Returns whether the server still has it.
@@ -393,12 +424,15 @@ pub(crate) async fn keep_renewing(inner: &Inner, id: i64, ttl: Duration) {
     }
 }
 
-pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) {
-    if let Err(error) = revoke(calls, id).await
-        && error.code() != ErrorCode::NotFound
-    {
-        tracing::debug!(%error, "cannot revoke a lease; it expires at its TTL");
+/// Returns `false` if another attempt may help.
+pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) -> bool {
+    let Err(error) = revoke(calls, id).await else {
+        return true;
+    };
+    if error.code() != ErrorCode::NotFound {
+        tracing::debug!(%error, "cannot revoke a lease");
     }
+    !error.is_retryable()
 }
 
 /// Revokes a lease.

@@ -61,6 +61,7 @@ impl Holds {
             hold.apply(Event::Stopped(CLOSED));
             match closing {
                 Closing::Stopping => {}
+                _ if hold.is_remote.load(Relaxed) => hold.apply(Event::Closed),
                 Closing::By(closer) if !hold.workers.lock().are_only(closer.as_ref()) => {
                     hold.apply(Event::Closed)
                 }
@@ -160,6 +161,12 @@ impl Fence {
     /// The guard's owner is about to close the client, which then releases it.
     pub fn release_at_close(&self) {
         self.hold.workers.lock().are_done = true;
+    }
+
+    /// The work goes on in a child process, so this process's exit leaves the guard to expire.
+    pub fn set_remote(&self) {
+        self.set_collectable();
+        self.hold.is_remote.store(true, Relaxed);
     }
 
     /// Signals the loss to work that has outlived its block.
