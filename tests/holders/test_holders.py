@@ -14,8 +14,8 @@ SCENARIOS = {
     98: ("asyncio", "lock", "exit-handler-before", "exit-under-work", None),
     187: ("asyncio", "run-thread", "plain", "freeze", None),
 }
-#: Two consumers of a queue, and 12 s without a quorum. It fails on release 504290f9.
-OUTAGE = 107
+#: A long scheduled job, while the servers are frozen for 12 s. It fails on release 504290f9.
+OUTAGE = 233
 
 
 def test_the_seeds_still_draw_these_scenarios():
@@ -23,7 +23,7 @@ def test_the_seeds_still_draw_these_scenarios():
         first = scenario.first
         assert (first.language, first.recipe, first.shape, first.stop, scenario.fault) == SCENARIOS[scenario.seed]
     outage = check.draw(OUTAGE)
-    assert (outage.recipe, outage.outage.kind, outage.outage.seconds) == ("claim", "quorum-lost", 12)
+    assert (outage.recipe, outage.outage.kind, outage.outage.seconds) == ("once", "all-frozen", 12)
 
 
 def test_programs_work_one_at_a_time(tmp_path):

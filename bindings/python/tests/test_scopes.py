@@ -124,20 +124,24 @@ def test_work_for_the_whole_program_delays_the_next_turn_by_a_ttl_at_most(server
     assert turns[1] - turns[0] >= TTL
 
 
-@pytest.mark.parametrize("kind", ["thread", "child"])
+@pytest.mark.parametrize("kind", ["thread", "child", "multiprocessing"])
 def test_a_failed_block_waits_for_what_it_has_started(client, name, tmp_path, kind):
     path = tmp_path / "working"
     with ThreadPoolExecutor(1) as pool:
         with pytest.raises(KeyError), client.lock(name, ttl=600) as guard:
-            command = [sys.executable, "-c", CHILD, path]
-            child = subprocess.Popen(command, stdout=subprocess.DEVNULL) if kind == "child" else pool.submit(work, path)
+            if kind == "thread":
+                pool.submit(work, path)
+            elif kind == "child":
+                child = subprocess.Popen([sys.executable, "-c", CHILD, path], stdout=subprocess.DEVNULL)
+            else:
+                get_context("fork").Process(target=work, args=[path]).start()
             until("the work has begun", path.exists)
             raise KeyError
         is_held = client.get(guard.key)
         path.unlink()
         assert is_held and guard.is_lost
         until("the lock is free", lambda: not client.get(guard.key))
-        assert kind == "thread" or child.wait() == 0
+        assert kind != "child" or child.wait() == 0
 
 
 def test_a_block_that_succeeds_leaves_its_background_work_running(client, name):

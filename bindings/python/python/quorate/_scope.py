@@ -7,6 +7,7 @@ block has started may serve the whole program, so it delays the release by at mo
 from __future__ import annotations
 
 import os
+import sys
 import threading
 import time
 import weakref
@@ -14,6 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, wraps
+from importlib import import_module
 from typing import Any, TypeAlias
 
 from quorate import _exit, _quorate
@@ -39,17 +41,23 @@ class Scope:
         #: Whether the wait for it was cancelled.
         self.work: dict[_Work, bool] = {}
         #: The latest cancelled wait for each process. It is a mere timeout unless it follows a loss or ends the block.
-        self.waits: dict[int, tuple[asyncio.subprocess.Process, BaseException | None]] = {}
+        self.waits: dict[_Work, tuple[asyncio.subprocess.Process, BaseException | None]] = {}
         _scopes.set((*_open_scopes(), self))
         _observe()
+        if "multiprocessing.process" in sys.modules:
+            _observe_multiprocessing()
         if is_async:
             _observe_asyncio()
+
+    def forget(self, work: _Work) -> None:
+        self.work.pop(work, None)
+        self.waits.pop(work, None)
 
     def close(self, error: BaseException | None) -> Callable[[], bool]:
         """Returns a function that tells whether the guard must stay held."""
         self.is_open = False
         deadline = time.monotonic() + (self._grace if error is not None or not self.is_held() else 0)
-        for pid, (process, cancellation) in self.waits.items():
+        for pid, (process, cancellation) in self.waits.copy().items():
             if cancellation in (None, error) and _runs(pid):
                 self.work[pid] = True
                 # A child whose output nobody reads would never end.
@@ -67,7 +75,9 @@ def after(is_busy: Callable[[], bool], action: Callable[[], object]) -> None:
             time.sleep(_POLL_INTERVAL)
         action()
 
-    threading.Thread(target=wait, name="quorate-release", daemon=True).start()
+    # No thread starts during an exit, which releases the guard by itself.
+    with suppress(RuntimeError):
+        threading.Thread(target=wait, name="quorate-release", daemon=True).start()
 
 
 def _open_scopes() -> list[Scope]:
@@ -90,15 +100,17 @@ def _runs(work: _Work) -> bool:
 def _submitted(future: futures.Future[Any]) -> None:
     for scope in _open_scopes():
         scope.work[future] = False
-        future.add_done_callback(scope.work.pop)
+        future.add_done_callback(scope.forget)
 
 
-def _spawned(process: Any) -> None:
+def _spawned(process: object) -> None:
+    # A mock has no process id.
+    if not isinstance(pid := getattr(process, "pid", None), int):
+        return
     for scope in _open_scopes():
-        for ended in [pid for pid in scope.work.copy() if isinstance(pid, int) and not _runs(pid)]:
-            scope.work.pop(ended, None)
-            scope.waits.pop(ended, None)
-        scope.work[process.pid] = False
+        for ended in [work for work in scope.work.copy() if isinstance(work, int) and not _runs(work)]:
+            scope.forget(ended)
+        scope.work[pid] = False
         _parents[scope] = None
 
 
@@ -136,6 +148,11 @@ def _observe() -> None:
     _follow(futures.Future, "__init__", _submitted)
     _follow(futures.Future, "cancel", _cancelled)
     _follow(subprocess.Popen, "__init__", _spawned)
+
+
+@cache
+def _observe_multiprocessing() -> None:
+    _follow(import_module("multiprocessing.process").BaseProcess, "start", _spawned)
 
 
 @cache
