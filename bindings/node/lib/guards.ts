@@ -46,14 +46,10 @@ abstract class Fenced extends Held {
     this.#guard.releaseAtClose();
   }
 
-  /** @internal The guard is released when its work has ended, and renewed until then, also after a loss. */
-  setScoped(): void {
-    this.#guard.setScoped();
-  }
-
-  /** @internal Calls `work` under a scoped guard. Child processes that `signal` aborts are part of the work. */
+  /** @internal Calls `work`, and keeps the guard renewed until it is released, also after a loss. Child processes that
+   * `signal` aborts are part of the work. */
   scope<T>(work: (guard: this) => T): Promise<Awaited<T>> {
-    this.setScoped();
+    this.#guard.setScoped();
     return withChildren(
       () => work(this),
       () => this.abortReason,

@@ -88,10 +88,13 @@ export class Queue {
         if (error instanceof ClosedError) return;
         throw error;
       }
+      let endBody = (): void => {};
+      const scope = claim.scope(() => new Promise<void>((resolve) => (endBody = resolve)));
       try {
-        claim.setScoped();
         yield claim;
       } finally {
+        endBody();
+        await scope;
         // The item comes back even if this fails.
         await claim.release().catch(() => {});
       }

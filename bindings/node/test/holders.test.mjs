@@ -147,3 +147,15 @@ test('run leads again if an outage first costs its function a lock', async () =>
   assert.equal(turns, 2);
   await own.close();
 });
+
+test('claims keeps a claim until the child that its signal has aborted exits', async () => {
+  const queue = client.queue(name(), { ttlMs, limits: { maxHoldMs: 1_000 } });
+  await queue.put('');
+  let child;
+  for await (const { signal } of queue.claims()) {
+    child = spawn('sh', ['-c', 'trap "sleep 0.3; exit" TERM; while sleep 0.05; do :; done'], { signal });
+    await once(child, 'error');
+    break;
+  }
+  assert.notEqual(child.exitCode ?? child.signalCode, null);
+});
