@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+from pathlib import Path
 
 import pytest
 import quorate
@@ -14,11 +15,9 @@ expect.set_options(timeout=30_000)
 numbers = itertools.count(100)
 
 
-def pytest_addoption(parser):
-    parser.addoption("--quick", action="store_true", help="of the tests with a browser, run only the overview's")
-
-
 def pytest_collection_modifyitems(config, items):
+    # Other suites go first: Playwright's event loop occupies this thread until the run ends.
+    items.sort(key=lambda item: item.path.parent == Path(__file__).parent)
     if not config.getoption("--quick"):
         return
     left_out = [item for item in items if "chromium" in item.fixturenames and item.path.name != "test_overview.py"]

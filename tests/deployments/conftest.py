@@ -37,6 +37,8 @@ def pytest_runtest_call(item):
 
 
 def pytest_terminal_summary(terminalreporter):
+    if not TABLE.calls and not TABLE.costs:
+        return
     terminalreporter.section(f"deployments, SEED={SEED}")
     for line in TABLE.lines():
         terminalreporter.line(line)

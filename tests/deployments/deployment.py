@@ -6,9 +6,9 @@ import re
 import signal
 
 import verdict
-from hosts import Cluster, Gunicorn, Uvicorn
 from load import Load
 from servers import until
+from web_hosts import Cluster, Gunicorn, Uvicorn
 
 
 class Deployment:

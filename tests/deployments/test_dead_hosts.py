@@ -6,8 +6,8 @@ from collections import Counter
 import httpx
 import pytest
 import quorate.httpx
-from hosts import Cluster, Gunicorn, Pm2, Uvicorn, Uwsgi
 from servers import TIMEOUT
+from web_hosts import Cluster, Gunicorn, Pm2, Uvicorn, Uwsgi
 
 #: Hosts take turns and a breaker stays open, so that the cost depends on neither chance nor time.
 BALANCER = {"slow_start_window_ms": 0, "panic_threshold": 0, "breaker_backoff_ms": 60_000}

@@ -2,7 +2,7 @@
 
 import pytest
 from deployment import Deployment
-from hosts import Cluster, Gunicorn, Pm2, Uvicorn, Uwsgi
+from web_hosts import Cluster, Gunicorn, Pm2, Uvicorn, Uwsgi
 
 
 @pytest.mark.parametrize("kind", [Gunicorn, Uvicorn, Uwsgi, Cluster, Pm2])

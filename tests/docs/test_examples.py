@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 from batch import Batch
+from example_runner import run_program, run_shell
 from pages import ROOT, examples, manual
-from runner import run_program, run_shell
 
 
 def programs():

@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 from batch import Batch
+from example_runner import run_program, run_shell
 from pages import examples
-from runner import run_program, run_shell
 from sandbox import Addresses, Sandbox
 
 

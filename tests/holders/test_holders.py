@@ -2,8 +2,9 @@
 
 import sys
 
-import check
 from servers import DIES_WITH_PARENT, run
+
+from tests.holders import check
 
 SCENARIOS = {
     44: ("node", "once", "worker-thread", "close", None),

@@ -15,12 +15,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import apis
-import faults
+import fault_steps as faults
 import hosts
-import operations
+import operation_steps as operations
 import plan
-from judge import Judge
 from model import HOME
+from model_judge import Judge
 from world import World
 
 RATE, FAULT_SECONDS, RECOVERY_SECONDS = 50, 25, 5

@@ -6,12 +6,12 @@ import time
 import traceback
 from pathlib import Path
 
-import faults
-import operations
+import fault_steps as faults
+import operation_steps as operations
 import partial_faults
 import procedures
-from judge import Judge
 from model import Violation
+from model_judge import Judge
 from world import World
 
 EVENTS = vars(faults) | vars(partial_faults) | vars(procedures)

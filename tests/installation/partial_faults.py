@@ -12,8 +12,8 @@ import apis
 import hosts
 import procedures
 from apis import CLIENT, CONSUL, PEER, PROBES, request, retry
-from faults import FAULT_SECONDS, failing, find_member
-from judge import Judge
+from fault_steps import FAULT_SECONDS, failing, find_member
+from model_judge import Judge
 from nodes import MEMBERS_NAME, MIB, SMALL_QUOTA, Edge, Member
 from promise import REQUESTS, Promise, promised
 from servers import QUORATE

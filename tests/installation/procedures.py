@@ -7,9 +7,9 @@ import time
 from pathlib import Path
 
 import apis
-import operations
+import operation_steps as operations
 from apis import CLIENT, expect, request, retry, status_of
-from faults import lose
+from fault_steps import lose
 from model import require
 
 BUMP = ("--bump-revision", "1e9", "--mark-compacted")

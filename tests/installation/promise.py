@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import apis
 from apis import CONSUL, Failed, request
-from judge import Judge
 from model import Violation, require
+from model_judge import Judge
 from nodes import Member
 from servers import until
 

@@ -2,12 +2,13 @@
 
 import collections
 
-import check
 import hosts
 import partial_faults
 import plan
 import pytest
 from model import HOME, Instance, Model, Register, Violation
+
+from tests.installation import check
 
 
 def test_a_secure_installation_survives_a_cut_and_a_restore(tmp_path):

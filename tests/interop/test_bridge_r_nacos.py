@@ -13,7 +13,8 @@ from migration_support import PASSWORD, Nacos, cluster
 from nacos_grpc import Connection
 from rnacos_support import join, rnacos
 from servers import QUORATE, TIMEOUT, until
-from test_bridge import NacosClient
+
+from tests.interop.test_bridge import NacosClient
 
 # r-nacos adds 3 s to each.
 SHORT_TIMEOUTS = {"RNACOS_NAMING_HEALTH_TIMEOUT_SECOND": 5, "RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND": 8}

@@ -5,7 +5,8 @@ import signal
 
 from consul_support import Host, agents
 from servers import until
-from test_consul_pending import FLAGS, isolate, pending, stored
+
+from tests.frontends.test_consul_pending import FLAGS, isolate, pending, stored
 
 
 def test_hosts_keep_their_instances_of_one_id_across_a_partition(servers):

@@ -9,12 +9,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pages
 from servers import temporary_servers, until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-sys.path.append(str(REPOSITORY / "tests/docs"))
-import pages  # noqa: E402
-
 PYTHON_README = REPOSITORY / "bindings/python/README.md"
 NODE_README = REPOSITORY / "bindings/node/README.md"
 TESTING_GUIDE = REPOSITORY / "docs/guides/testing.md"

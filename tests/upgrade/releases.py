@@ -4,7 +4,7 @@ import os
 
 from servers import QUORATE, supported_version
 
-OLD, NEW = os.environ["QUORATE_RELEASED"], QUORATE
+OLD, NEW = os.environ.get("QUORATE_RELEASED"), QUORATE
 
 
 def start(member, binary, *flags):

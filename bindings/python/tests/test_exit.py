@@ -4,7 +4,7 @@ import signal
 from collections.abc import Callable
 
 import pytest
-from conftest import Program
+from child_program import Program
 from servers import Server
 from quorate import Client
 

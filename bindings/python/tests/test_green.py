@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from conftest import Program
+from child_program import Program
 from quorate import Client
 from servers import Server, until
 

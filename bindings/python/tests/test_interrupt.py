@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 
 import pytest
-from conftest import Program
+from child_program import Program
 from servers import Server, until
 from quorate import Client
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import Program
+from child_program import Program
 from quorate import AsyncClient, Client
 from servers import Server, until
 

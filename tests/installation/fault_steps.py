@@ -4,7 +4,7 @@ import contextlib
 import signal
 import time
 
-import operations
+import operation_steps as operations
 from apis import CLIENT, PROBES, Failed, expect, request, retry, status_of
 from model import require
 
