@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use quorate_proto::v1::{ConfigEnd, ConfigHealth, RolloutCheckState as State};
 
-use super::listeners::{Group, Listener, Step, program};
+use super::listeners::{Group, Listener, START_MS, Step, program};
 use super::{BASELINE_MS, casualties, starts};
 use crate::checks::{Checks, EXITS, HEALTH};
 use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
@@ -76,9 +76,11 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> bool {
             .iter()
             .filter(|one| one.is_canary() && !one.is_present())
     };
+    // The step's timer starts after the push, so a listener can end on the version before it.
+    let since_ms = step.step_ms + START_MS;
     let [crashes, stops] = [ConfigEnd::Crash, ConfigEnd::Stop].map(|end| {
         ended()
-            .filter(|one| one.history.end() == end && one.history.end_ago_ms <= step.step_ms)
+            .filter(|one| one.history.end() == end && one.history.end_ago_ms <= since_ms)
             .count()
     });
     checks.note(

@@ -194,6 +194,17 @@ fn every_step_is_judged_and_says_what_it_could_not_check() {
 }
 
 #[test]
+fn a_stop_between_the_push_and_the_start_of_the_timer_is_shown() {
+    let mut fleet = Fleet::new(4, |_| {});
+    fleet.records[0].0.expect_end();
+    fleet.records[0].0.end(START + 1);
+    fleet.step_began = START + 2;
+    fleet.expect("paused");
+    let checks = format!("{:?}", fleet.release.rollout);
+    assert!(checks.contains("and 1 have stopped"), "{checks}");
+}
+
+#[test]
 fn a_crash_rolls_back_and_no_listener_replaces_one_that_the_version_may_have_ended() {
     let mut fleet = Fleet::new(4, |_| {});
     fleet.records[0].0.end(START + 100);
