@@ -174,8 +174,11 @@ pub(super) fn suggestion(key: &str, known: &[String]) -> Option<String> {
 /// Known names within a third of their length, closest first, at most three.
 pub fn near_misses<'a>(key: &str, known: &'a [String]) -> Vec<&'a str> {
     let key = kebab_case(key);
+    let length = key.chars().count();
     let mut near: Vec<(usize, &str)> = known
         .iter()
+        // The distance is at least this difference, and every process compares its variables at its start.
+        .filter(|name| name.chars().count().abs_diff(length) <= name.len() / 3)
         .map(|name| (edit_distance(&key, name), name.as_str()))
         .filter(|(distance, name)| *distance <= name.len() / 3)
         .collect();
