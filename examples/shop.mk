@@ -1,6 +1,6 @@
 # Installs and starts the example shop.
 
-.PHONY: shop shop-installed
+.PHONY: shop shop-installed deployment-tools
 
 SHOP := target/shop
 SHOP_PYTHON := $(SHOP)/venv/bin/python
@@ -21,3 +21,9 @@ shop-installed: package-binaries-dev $(NODE_MODULES) $(VENV)/created
 	cd $(SHOP) && rm -rf node_modules/quorate* && $(NPM_INSTALL) ./dist/quorate-*.tgz
 	cd $(SHOP) && rm -rf c && mkdir c && tar -xf dist/libquorate-*.tar.gz -C c --strip-components=1
 	cd $(SHOP) && $(CC) -Wall -Wextra -Werror -o ledger ledger.c $$(PKG_CONFIG_PATH=$$PWD/c/lib/pkgconfig pkg-config --cflags --libs quorate)
+
+# For tests/deployments. Its Node programs are copied below the shop, to import its packages.
+deployment-tools: shop-installed
+	$(SHOP_PYTHON) -m pip install -q -r tests/deployments/requirements.txt -c tests/constraints.txt
+	install -D -m 644 -t $(SHOP)/tests tests/deployments/*.mjs tests/deployments/package*.json
+	cd $(SHOP)/tests && $(NPM_INSTALL)

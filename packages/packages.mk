@@ -1,6 +1,6 @@
-# Builds and tests the packages. docs/internals/packaging.md describes the steps.
+# Builds the packages. docs/internals/packaging.md describes the steps.
 
-.PHONY: audit package package-musl test-packages-musl test-packages test-packages-quick package-binaries-dev
+.PHONY: audit package package-musl package-binaries-dev
 
 # The Linux architectures to build for: x86_64, aarch64 or both. The build machine is x86-64.
 ARCHES ?= x86_64 aarch64
@@ -17,14 +17,6 @@ ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
 
 package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba, Go and Maven); ARCHES=x86_64 is quicker
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
-
-test-packages: package
-	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) QUORATE_ARCHES='$(ARCHES)' $(VENV_PYTHON) -m pytest -q tests/packages
-
-# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
-test-packages-quick: package-binaries-dev node $(VENV)/created
-	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
-	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
 
 # $(call stage,DIRECTORY OF THE LIBRARIES,NAME,DIRECTORY OF THE SERVER) collects the binaries that the packages are made from.
 LIBRARIES := lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
@@ -76,20 +68,15 @@ package-musl: $(TOOLS)/installed $(VENV)/package-tools $(NODE_MODULES) ## Build 
 	rm -rf target/dist-musl
 	$(WITH_TOOLS) $(ASSEMBLE).other_target $(MUSL) target/cross/$(MUSL)/$(MUSL_PROFILE:dev=debug) --out target/dist-musl
 
-test-packages-musl: package-musl
-	QUORATE_DIST=$(CURDIR)/target/dist-musl QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages/on_musl.py
-
 # Not in target/tools, so that the check needs none of the other tools.
 CARGO_DENY_VERSION := 0.19.0
 CARGO_DENY := target/cargo-deny-$(CARGO_DENY_VERSION)/bin/cargo-deny
-# More arguments for `cargo deny check`. With --disable-fetch, it uses the advisory database that it has.
-AUDIT ?=
+# AUDIT has more arguments for `cargo deny check`. With --disable-fetch, it uses the advisory database that it has.
 audit: $(CARGO_DENY) ## Check the Rust dependencies for advisories, licences and sources (needs micromamba)
 	$(CARGO_DENY) --locked --workspace check $(AUDIT) advisories licenses sources
 
 $(CARGO_DENY):
-	$(call need,micromamba --version,install micromamba from https://mamba.readthedocs.io)
-	micromamba create -q -y -p $(abspath $(@D)/..) --override-channels -c conda-forge cargo-deny=$(CARGO_DENY_VERSION)
+	$(call conda,cargo-deny=$(CARGO_DENY_VERSION),$(@D)/..)
 
 NFPM_VERSION := 2.48.0
 $(TOOLS)/installed: packages/tools.yml

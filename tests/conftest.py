@@ -3,3 +3,4 @@
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="of the tests with a browser, run only the overview's")
+    parser.addoption("--slow", action="store_true", help="of the console's tests, run only what --quick leaves out")

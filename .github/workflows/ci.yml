@@ -43,4 +43,4 @@ jobs:
         if: failure()
         with:
           name: logs
-          path: target/steps/*.log
+          path: target/parts/*.log

@@ -1,6 +1,6 @@
-# Builds, tests and lints the JVM modules.
+# Builds the JVM modules, and their conformance driver.
 
-.PHONY: jvm jvm-library test-jvm test-spring-loader test-languages lint-jvm format-jvm
+.PHONY: jvm jvm-library performer-jvm format-jvm
 
 JVM := bindings/jvm
 # For a JVM that runs for seconds: the quick compiler only, few collections, and no verification of the tools' classes.
@@ -8,7 +8,8 @@ JVM_SHORT_LIVED := -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+U
 JVM_TOOL := $(JVM_SHORT_LIVED) -XX:-PrintWarnings -Xverify:none
 MVN := MAVEN_OPTS="$${MAVEN_OPTS:-$(JVM_TOOL)}" mvn -B -q
 JVM_MVN := $(MVN) -f $(JVM)/pom.xml
-NEED_MAVEN = $(call need,command -v mvn,install JDK 17 or newer and Maven)
+JVM_TESTS := $(JVM_MVN) -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip
+NEED_MAVEN = $(call require,command -v mvn,install JDK 17 or newer and Maven)
 JVM_SOURCES := $(shell find $(JVM) -name target -prune -o \( -name pom.xml -o -path '$(JVM)/*/src/*' -o -path '$(JVM)/testing/*' \) -print)
 JVM_GENERATED := $(JVM)/native/target/generated
 
@@ -30,7 +31,7 @@ $(JVM_GENERATED): target/debug/libquorate_jvm.so
 # One run, so that the Kotlin compiler starts once. It leaves out the generated sources unless they have changed.
 JVM_INTERFACE := $(JVM_GENERATED) $(JVM)/native/pom.xml
 $(JVM)/target/built: $(JVM_INTERFACE) $(JVM_SOURCES)
-	$(NEED_MAVEN)
+	@$(NEED_MAVEN)
 	$(STEP) "Building the JVM modules in $(JVM)"
 	@$(if $(filter $(JVM_INTERFACE),$?),rm -rf $(JVM)/native/target/classes $(JVM)/sdk/target/classes)
 	@$(JVM_MVN) $(if $(filter $(JVM_INTERFACE),$?),,-pl '!native') -DskipTests package
@@ -42,21 +43,31 @@ $(BOOT3_TESTS): $(wildcard $(JVM)/spring/src/test/java/io/quorate/spring/*.java)
 	@rm -rf $@ && mkdir -p $@ && cp $^ $@
 	@sed -i 's/boot\.health\.contributor/boot.actuate.health/; s/boot\.restclient\.autoconfigure/boot.autoconfigure.web.client/' $@/*
 
-# `compile` compiles only those tests, and lets the modules find each other's classes.
-test-jvm: jvm $(BOOT3_TESTS)
-	$(JVM_MVN) -Pboot3 -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
-
-# Surefire runs this class only if it is named. SEED selects the documents, and SPRING_CASES sets their number.
-test-spring-loader: debug jvm
-	$(JVM_MVN) -pl sdk,spring,native -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip \
-		-Dtest=LoaderComparison -Dsurefire.failIfNoSpecifiedTests=false compile surefire:test
-
-test-languages: debug jvm c node python
-	$(VENV_PYTHON) -m pytest -q tests/languages
-
-lint-jvm:
-	$(NEED_MAVEN)
-	$(JVM_MVN) -N spotless:check
+target/kotlinc.classpath: tests/docs/pom.xml $(JVM)/pom.xml | $(JVM)/target/built
+	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@
+	@touch $@
 
 format-jvm:
 	$(JVM_MVN) -N spotless:apply
+
+JVM_DRIVER_SOURCE := tests/conformance/performers/jvm
+JVM_DRIVER := $(CURDIR)/target/debug/performer-jvm
+JVM_DRIVER_CLASSPATH = $$(echo $(CURDIR)/bindings/jvm/sdk/target/quorate-*[0-9].jar):$$(cat bindings/jvm/sdk/target/classpath)
+
+performer-jvm: jvm $(JVM_DRIVER)/classes.jsa
+
+# Every scenario starts a JVM, and so does every example of the docs. An archive of the classes that warm-up.txt loads
+# makes that cheaper. So does compiling only the hottest methods, and giving JNA a path, for which it would run ldconfig.
+$(JVM_DRIVER)/classes.jsa: $(JVM)/target/built $(wildcard $(JVM_DRIVER_SOURCE)/*.* $(JVM_DRIVER_SOURCE)/driver/*)
+	rm -rf $(JVM_DRIVER)
+	javac $(JVM_TOOL:%=-J%) -Xlint:all,-serial,-path -Werror -XDstringConcat=inline -proc:none -cp $(JVM_DRIVER_CLASSPATH) \
+		-d $(JVM_DRIVER)/classes $(JVM_DRIVER_SOURCE)/driver/*.java
+	jar -cf $(JVM_DRIVER)/driver.jar -C $(JVM_DRIVER)/classes .
+	echo -XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=10 -XX:+UseSerialGC -XX:-UsePerfData -XX:-PrintWarnings \
+		-Xlog:disable -Djna.platform.library.path=/usr/lib -Dslf4j.internal.verbosity=ERROR \
+		-Dquorate.library=$(CURDIR)/target/debug/libquorate_jvm.so \
+		-cp $(JVM_DRIVER)/driver.jar:$(JVM_DRIVER_CLASSPATH) >$(JVM_DRIVER)/options
+	java @$(JVM_DRIVER)/options -XX:ArchiveClassesAtExit=$@ driver.Performer sequential \
+		<$(JVM_DRIVER_SOURCE)/warm-up.txt >$(JVM_DRIVER)/warm-up.log
+	@# Only now: the classes are verified as they are archived.
+	echo -XX:SharedArchiveFile=$@ -Xverify:none >>$(JVM_DRIVER)/options

@@ -14,9 +14,6 @@ api-docs: python $(NODE_MODULES) $(API_TOOLS)/pdoc/installed $(API_TOOLS)/typedo
 	$(DOXYGEN) docs/api/Doxyfile
 	@printf 'Open %s\n' $(API)/*/index.html
 
-part-api-docs: api-docs node
-	$(PYTEST) tests/api_docs
-
 $(API_TOOLS)/pdoc/installed: docs/api/requirements.txt tests/constraints.txt | $(VENV)/test-tools
 	rm -rf $(@D)
 	$(VENV_PYTHON) $(PIP_INSTALL) --target $(@D) -r $<
@@ -29,4 +26,4 @@ $(API_TOOLS)/typedoc/installed: docs/api/package.json docs/api/package-lock.json
 	@touch $@
 
 $(DOXYGEN):
-	$(call conda,$(@D)/..,doxygen=$(DOXYGEN_VERSION))
+	$(call conda,doxygen=$(DOXYGEN_VERSION),$(@D)/..)

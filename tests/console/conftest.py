@@ -18,9 +18,10 @@ numbers = itertools.count(100)
 def pytest_collection_modifyitems(config, items):
     # Other suites go first: Playwright's event loop occupies this thread until the run ends.
     items.sort(key=lambda item: item.path.parent == Path(__file__).parent)
-    if not config.getoption("--quick"):
+    if not (config.getoption("--quick") or config.getoption("--slow")):
         return
-    left_out = [item for item in items if "chromium" in item.fixturenames and item.path.name != "test_overview.py"]
+    slow = [item for item in items if "chromium" in item.fixturenames and item.path.name != "test_overview.py"]
+    left_out = [item for item in items if (item in slow) != config.getoption("--slow")]
     config.hook.pytest_deselected(items=left_out)
     items[:] = [item for item in items if item not in left_out]
 

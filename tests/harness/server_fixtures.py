@@ -6,6 +6,7 @@ import signal
 import pytest
 from servers import SMALL_LOG, Servers
 
+pytest_plugins = ["observed_inputs"]
 #: Seconds between the interruptions of a test that has exceeded its time limit.
 INTERRUPT_INTERVAL = 30
 

@@ -1,4 +1,4 @@
-"""The Java programs of nacos_eureka.mk."""
+"""The Java programs of peers.mk."""
 
 from migration_support import Eureka
 from servers import TIMEOUT, TOOLS

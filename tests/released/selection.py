@@ -264,7 +264,7 @@ def select(release: str, part: str) -> list[str]:
     old, new = read(release, SOURCES[part])
     changed = changed_files(old, new)
     if part.endswith("-rust"):
-        filters = rust_filters(old, changed)
+        filters = [module for module in rust_filters(old, changed) if module not in excused]
         return filters and filters + flagged("--skip", excused)
     if part == "sdk-c":
         # These names contain each other, such as `exit`.

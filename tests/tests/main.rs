@@ -10,4 +10,3 @@ mod discovery;
 mod hasleader;
 mod kill9;
 mod security;
-mod time_limit;

@@ -1,0 +1,87 @@
+# The benchmarks. docs/internals/performance.md describes them.
+
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding huge load page) bench page-packages
+
+# BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
+# The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
+ETCD ?= $(ETCD_DIR)/etcd
+# The server to measure, such as target/dist/quorate.
+QUORATE ?= $(TARGET)/quorate
+# etcd's Go queue is measured only if Go builds etcd too.
+GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call peers,eureka-server) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4, Consul, r-nacos and Eureka (needs Go, Maven and micromamba), and compare the SDKs
+	mkdir -p $(C_PREFIX)/bench
+	for figure in pick lock memory; do \
+		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
+	echo -Dquorate.library=$(abspath $(TARGET))/libquorate_jvm.so \
+		-cp $(JVM)/sdk/target/classes:$$(cat $(JVM)/sdk/target/classpath) >$(TARGET)/bench-java
+	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
+		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --rnacos $(RNACOS) --eureka $(INTEROP_DIR)/eureka-server --python $(VENV_PYTHON) \
+		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
+	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load && $(MAKE) PROFILE=$(PROFILE) bench-aged))
+	$(if $(BENCH),,$(MAKE) PROFILE=$(PROFILE) bench-calls && $(MAKE) PROFILE=$(PROFILE) bench-embedding)
+
+# LOAD has more arguments for the load from etcd's Go client, such as -only large.
+bench-load bench-aged bench-huge: $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
+bench-load: $(filter target/etcd-%,$(ETCD))
+	$(ETCD_DIR)/go-load -quorate $(QUORATE) -etcd $(ETCD) $(LOAD)
+
+# STORE has more arguments for the aged and the huge store, such as -mb 4000. Their files are in target/, because /tmp may be in memory.
+STORE_LOAD = TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(ETCD_DIR)/go-load -quorate $(QUORATE) -turns 1
+bench-aged: $(filter target/etcd-%,$(ETCD))
+	$(STORE_LOAD) -etcd $(ETCD) -only sizes,aged $(STORE)
+
+bench-huge:
+	$(STORE_LOAD) -only huge $(STORE)
+
+INSTALLATION := PYTHONPATH=$(CURDIR)/tests/harness:$(CURDIR)/tests/frontends $(CURDIR)/$(VENV_PYTHON) tests/installation
+bench-availability: server python
+	QUORATE_BINARY=$(abspath $(QUORATE)) $(INSTALLATION)/availability.py
+
+bench-console: chromium server $(VENV)/created
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd $(VENV_PYTHON) tests/console/page_load.py
+
+bench-bridge: server python $(RNACOS)
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd:tests/governance:tests/frontends \
+		$(VENV_PYTHON) tests/interop/bridge_load.py
+
+# CALLS has more arguments for the runner, such as --scenarios one-hung --seed 2, or --help.
+CALLS_PROXIES := $(call peers,haproxy nginx envoy)
+
+bench-calls: $(if $(filter file,$(origin QUORATE)),server) python node $(CALLS_PROXIES)
+	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
+	QUORATE_BINARY=$${QUORATE_BINARY:-$(abspath $(QUORATE))} PYTHONPATH=tests/harness$${PYTHONPATH:+:$$PYTHONPATH} \
+		$(DIRECT) $(VENV_PYTHON) tests/bench/calls/run.py $(CALLS)
+
+# EMBEDDING has the programs to run, such as calls.py; all by default.
+# Not in .venv, because aetcd needs a newer protobuf than the tests do.
+EMBEDDING_PEERS := $(CURDIR)/target/embedding-peers
+
+$(EMBEDDING_PEERS)/installed: | $(VENV)/test-tools
+	$(VENV_PYTHON) -m pip install -q --target $(@D)/python aetcd==1.0.0
+	$(NPM_INSTALL) --prefix $(@D) etcd3@1.1.2
+	touch $@
+
+bench-embedding: $(if $(filter file,$(origin QUORATE)),server) python node $(VENV)/etcdctl $(EMBEDDING_PEERS)/installed
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python \
+		NODE_PATH=$(EMBEDDING_PEERS)/node_modules $(DIRECT) $(VENV_PYTHON) tests/bench/embedding/run.py $(EMBEDDING)
+
+PAGE_DIR := $(CURDIR)/target/bench-page
+# PAGE has more arguments for the runner, such as --help.
+
+bench-page: page-packages $(PAGE_DIR)/charts/installed $(EMBEDDING_PEERS)/installed $(CALLS_PROXIES) $(ETCD_DIR)/etcd $(ETCD_DIR)/go-load ## Measure the x86-64 packages, and rewrite the tables and charts of docs/benchmarks.md
+	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
+	rm -rf $(PAGE_DIR)/packages
+	$(VENV_PYTHON) -m pip install -q --no-index --find-links dist --target $(PAGE_DIR)/packages 'quorate-sdk[server]'
+	$(NPM_INSTALL) --offline --prefix $(PAGE_DIR)/packages ./dist/quorate-[0-9]*.tgz
+	QUORATE_BINARY=$(PAGE_DIR)/packages/bin/quorate QUORATE_NODE_PACKAGE=$(PAGE_DIR)/packages/node_modules/quorate \
+		QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) NODE_PATH=$(CURDIR)/$(NODE)/node_modules:$(EMBEDDING_PEERS)/node_modules \
+		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
+		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/page/run.py $(PAGE)
+
+page-packages: $(VENV)/created
+	$(MAKE) package ARCHES=x86_64 PROFILE_GUIDED=
+
+$(PAGE_DIR)/charts/installed: | $(VENV)/test-tools
+	$(VENV_PYTHON) -m pip install -q --target $(@D) matplotlib==3.10.8
+	touch $@

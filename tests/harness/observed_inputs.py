@@ -1,0 +1,29 @@
+"""Tells tests/runner which files of the checkout a run of pytest has used, such as a guide with examples."""
+
+import atexit
+import os
+import sys
+
+from servers import ROOT
+
+
+def pytest_configure():
+    """Lists in the file OBSERVED_INPUTS the files that this process opens, imports or names in a command."""
+    seen = set()
+
+    def note(event, arguments):
+        if event in ("open", "subprocess.Popen"):
+            paths = arguments[1] if event != "open" and isinstance(arguments[1], list) else arguments[:1]
+            seen.update(os.fsdecode(path) for path in paths if isinstance(path, (str, bytes, os.PathLike)))
+
+    def write():
+        modules = {
+            vars(module).get("__file__") or "" for module in list(sys.modules.values()) if hasattr(module, "__dict__")
+        }
+        paths = {os.path.relpath(path, ROOT) for path in modules | set(seen) if path and os.path.exists(path)}
+        with open(destination, "a") as file:
+            file.writelines(f"{path}\n" for path in paths if not path.startswith((".", "target/")))
+
+    if destination := os.environ.pop("OBSERVED_INPUTS", None):
+        sys.addaudithook(note)
+        atexit.register(write)
