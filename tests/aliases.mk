@@ -37,6 +37,7 @@ alias.lint := lint-*
 alias.lint-rust := lint-rustfmt lint-clippy
 alias.lint-sources := $(addprefix lint-,c python stubs node jvm features rustfmt go version)
 alias.test-rust := test-rust $(if $(TEST),,test-rustdoc)
+alias.test-docs := test-docs test-links
 alias.test-tools := quick-tools suite-tools test-harness
 alias.test-jvm-forms := conformance-jvm-*
 alias.test-languages := languages

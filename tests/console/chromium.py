@@ -36,7 +36,7 @@ def main():
         subprocess.run(["sh", "-c", command], stdin=subprocess.DEVNULL, check=False)
     if not find_chromium():
         advice = f"run\n  sudo sh -c '{command}'\n" if command else "install Chromium or Google Chrome, "
-        sys.exit(f"The console's tests need Chromium: {advice}or set {SETTING} to the browser's path.")
+        sys.exit(f"Missing: Chromium, for the console's tests: {advice}or set {SETTING} to the browser's path.")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 """Tells tests/runner which files of the checkout a run of pytest has used, such as a guide with examples."""
 
 import atexit
+import glob
 import os
+import re
 import sys
 
 from servers import ROOT
@@ -22,7 +24,9 @@ def pytest_configure():
         }
         paths = {os.path.relpath(path, ROOT) for path in modules | set(seen) if path and os.path.exists(path)}
         with open(destination, "a") as file:
-            file.writelines(f"{path}\n" for path in paths if not path.startswith((".", "target/")))
+            file.writelines(
+                f"{glob.escape(path)}\n" for path in paths if not re.match(r"\.\.?(/|$)|\.venv/|target/", path)
+            )
 
     if destination := os.environ.pop("OBSERVED_INPUTS", None):
         sys.addaudithook(note)

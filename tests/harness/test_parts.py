@@ -14,7 +14,9 @@ from servers import ROOT, run, until
 MAKEFILE = "\n".join(
     [
         f"PYTHON := {sys.executable}",
-        *re.findall(r"^(?:SHELL|.SHELLFLAGS|INTERPRETER|%: SHELL|require) .*", (ROOT / "Makefile").read_text(), re.MULTILINE),
+        *re.findall(
+            r"^(?:SHELL|.SHELLFLAGS|INTERPRETER|%: SHELL|require) .*", (ROOT / "Makefile").read_text(), re.MULTILINE
+        ),
         "library: ; mkdir -p target; echo built >>target/builds; grep -q good src/library",
         "daemon: ; setsid sh -c 'trap \"\" TERM; echo $$$$ >target/pid; exec sleep 600' & sleep 600",
         "include tests/aliases.mk\n",
@@ -84,7 +86,9 @@ def project(tmp_path):
 
 def test_a_change_reruns_only_what_depends_on_it(project):
     project.write("tests/suite/test_one.py", PASSES)
-    project.write("tests/suite/test_two.py", f"import shared, os\nopen('guide.md').read()\nos.getenv('SIZE')\n{PASSES}")
+    project.write(
+        "tests/suite/test_two.py", f"import shared, os\nopen('[guide].md').read()\nos.getenv('SIZE')\n{PASSES}"
+    )
     project.parts(
         {"one": "needs = library"}, one="$(PYTEST) tests/suite/test_one.py", two="$(PYTEST) tests/suite/test_two.py"
     )
@@ -92,12 +96,12 @@ def test_a_change_reruns_only_what_depends_on_it(project):
         "tests/suite/test_one.py": ["one"],
         "src/library": ["one"],
         "src/new": ["one"],
-        "guide.md": ["two"],
+        "[guide].md": ["two"],
         "shared.py": ["two"],
         "tests/suite/program.js": ["one", "two"],
         "src/README.md": [],
     }
-    project.write("guide.md", "")
+    project.write("[guide].md", "")
     project.write("shared.py", "")
     assert project.rerun() == ["one", "two"]
     for name, parts in expected.items():
@@ -126,9 +130,8 @@ def test_a_broken_part_fails_although_a_result_was_kept(project):
 
 
 def test_no_result_is_kept_for_inputs_that_change_during_the_run(project):
-    project.parts({"one": "inputs = src"}, one="echo other >src/library")
+    project.parts({"one": "inputs = src"}, one="echo other >src/library; printf good >src/library")
     project.verify()
-    project.write("src/library", "good")
     assert project.rerun() == ["one"]
 
 
@@ -143,8 +146,9 @@ def test_a_part_that_skipped_its_tests_has_not_run(project):
         midway="false && true\n  true",
         unselected="false",
         unknown="true",
+        empty="$(MISSPELT)",
     )
-    assert list(project.verify().values()) == ["passed", *["NOT RUN"] * 3, "FAILED", "passed", "FAILED"]
+    assert list(project.verify().values()) == ["passed", *["NOT RUN"] * 3, "FAILED", "passed", "FAILED", "FAILED"]
     assert "its tests were skipped: no peer" in project.last.stdout and "failed: install it" in project.last.stdout
     assert "No part has the name mixd" in project.make("verify", "PARTS=mixd").stderr
 
@@ -197,11 +201,14 @@ def inputs():
     program = """
 import json, sys, manifest, results
 parts, files = manifest.Manifest(), results.read_checkout()
+patterns = {word.lstrip('!') for _, words in parts.builds.values() for word in words if word not in parts.builds}
 for part in parts.expanded(parts.parts):
     part.needs = " ".join(parts.closure(part.needs.split()))
-    assert part.run and part.needs + part.inputs, part.name
+    assert part.needs + part.inputs, part.name
+    patterns |= {word.lstrip("!") for word in part.inputs.split()}
     if part.name in sys.argv:
         print(*results.inputs(parts, part, files))
+assert not (unmatched := [word for word in patterns if not results.matching(files, [word])]), unmatched
 """
     names = "test-main-python", "test-main-node", "test-go"
     environment = os.environ | {"PYTHONPATH": str(ROOT / "tests/runner")}

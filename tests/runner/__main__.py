@@ -4,6 +4,7 @@ The exit code is 0 only if every part has passed, now or earlier with the same i
 """
 
 import argparse
+import configparser
 import os
 import re
 import shlex
@@ -39,7 +40,8 @@ def choose(parts: list[Part], options: argparse.Namespace) -> list[Part]:
         if not (found := {part.name for part in of_tiers for pattern in patterns if fnmatch(part.name, pattern)}):
             sys.exit(f"No part has the name {name}. 'make parts' lists the parts, with their tiers and subjects.")
         chosen |= found
-    return [part for part in parts if part.name in chosen and options.subject in ("", *part.subjects)]
+    parts = [part for part in parts if part.name in chosen and options.subject in ("", *part.subjects)]
+    return parts or sys.exit(f"None of these parts has the subject {options.subject}.")
 
 
 def summarize(rows: dict[str, Result], seconds: float) -> None:
@@ -103,10 +105,12 @@ def main() -> int:
             print(f"{part.name:<32}{part.tier:<9}{'due' if part in due else rows[part.name].state:<8}", *part.subjects)
         return 0
 
-    def on_result(part: Part, result: Result) -> None:
+    def on_result(part: Part, result: Result, observed: list[str]) -> None:
         rows[part.name] = result
         if result.state == "passed":
-            results.keep(manifest, part, files, asdict(replace(result, state="kept", remark=time.strftime("%F %R"))))
+            results.keep(
+                manifest, part, files, observed, asdict(replace(result, state="kept", remark=time.strftime("%F %R")))
+            )
 
     for part in due:
         (results.DIRECTORY / f"{part.name}.json").unlink(missing_ok=True)
@@ -124,4 +128,7 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except (configparser.Error, ValueError, BrokenPipeError) as error:
+        sys.exit(f"tests/runner: {error}")

@@ -5,6 +5,7 @@ import re
 import select
 import subprocess
 import sys
+import tempfile
 import time
 from collections import Counter
 from dataclasses import dataclass
@@ -66,21 +67,16 @@ class Job:
         self.name, self.timeout, self.show = name, timeout, show
         self.log = DIRECTORY / f"{name.replace('/', '-')}.log"
         self.log.write_text(f"{script}\n\n")
-        (observed := self.log.with_suffix(".observed").absolute()).write_text("")
+        #: pytest lists here the files that it has read.
+        self.observed = tempfile.NamedTemporaryFile("r")  # noqa: SIM115
         options = f"{os.environ.get('PYTEST_ADDOPTS', '')} --durations=10 --color=no"
+        lines = "".join(f"({line}\n)\n" for line in script.splitlines() if line)
         self.process = subprocess.Popen(
-            [
-                *SUPERVISE,
-                "bash",
-                "-euo",
-                "pipefail",
-                "-c",
-                "\n".join(f"({line})" for line in script.splitlines() if line),
-            ],
+            [*SUPERVISE, "bash", "-euo", "pipefail", "-c", lines or "echo 'The command is empty.'; false"],
             stdin=None if show else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            env=os.environ | {"PYTEST_ADDOPTS": options, "OBSERVED_INPUTS": str(observed)},
+            env=os.environ | {"PYTEST_ADDOPTS": options, "OBSERVED_INPUTS": self.observed.name},
         )
 
     def wait(self) -> Result:

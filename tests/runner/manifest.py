@@ -62,6 +62,8 @@ class Manifest:
                 self.parts += variants(
                     Part(name + stem, tier, SLOTS[load], subjects.replace("$*", stem).split(), **fields)
                 )
+        if len({part.name for part in self.parts}) < len(self.parts):
+            raise SystemExit("tests/parts.ini: two parts have the same name")
 
     def expand(self, texts: list[str]) -> list[str]:
         """Has make replace the variables and functions in each text, with the user's settings."""

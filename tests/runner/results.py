@@ -18,8 +18,8 @@ DIRECTORY = Path("target/parts")
 SETTINGS = re.compile(r"(PROPTEST_|PYTEST_|SERVER_|QUORATE|RUSTFLAGS|PROFILE).*")
 #: These differ between shells or between make targets, and decide no result.
 AMBIENT = re.compile(r"HOME|PATH|PWD|TERM|MAKEFLAGS|PARTS|RESUME|SUBJECT|JOBS|FRESH_SEED|QUORATE_CONSOLE")
-#: For each file of the checkout, its digest and the variables that it may read.
-Files = dict[str, tuple[str, set[str]]]
+#: For each file of the checkout: its digest, the variables that it may read, and the time of its last change.
+Files = dict[str, tuple[str, set[str], int]]
 
 
 def output(command: str) -> str:
@@ -33,16 +33,16 @@ def toolchains() -> list[object]:
 
 
 @functools.cache
-def summarize(path: str, _version: tuple[int, int]) -> tuple[str, set[str]]:
+def summarize(path: str, changed: int) -> tuple[str, set[str], int]:
     content = Path(path).read_bytes()
     names = re.findall(rb"\b[A-Z][A-Z0-9_]{2,}\b", content) if "test" in path else []
-    return f"{hashlib.sha256(content).hexdigest()} {os.access(path, os.X_OK)}", {name.decode() for name in names}
+    return f"{hashlib.sha256(content).hexdigest()} {os.access(path, os.X_OK)}", set(map(bytes.decode, names)), changed
 
 
 def read_checkout() -> Files:
     """Empty outside a repository, where no result is kept."""
     paths = filter(os.path.isfile, output("git ls-files -z --cached --others --exclude-standard").split("\0"))
-    return {path: summarize(path, (os.stat(path).st_ctime_ns, os.stat(path).st_size)) for path in paths}
+    return {path: summarize(path, os.stat(path).st_ctime_ns) for path in paths}
 
 
 def matching(files: Files, patterns: list[str]) -> set[str]:
@@ -83,10 +83,12 @@ def kept(manifest: Manifest, part: Part, files: Files) -> dict[str, object] | No
     return record["result"] if files and record["digest"] == digest(manifest, part, files, record["observed"]) else None
 
 
-def keep(manifest: Manifest, part: Part, files: Files, result: dict[str, object]) -> None:
-    """`files` is the checkout before the builds. If an input has changed since, nobody knows what was tested."""
-    observed = sorted(set((DIRECTORY / f"{part.name}.observed").read_text().splitlines()))
-    before = digest(manifest, part, files, observed)
-    if before == digest(manifest, part, read_checkout(), observed):
-        record = {"digest": before, "observed": observed, "result": result}
+def keep(manifest: Manifest, part: Part, files: Files, observed: list[str], result: dict[str, object]) -> None:
+    """`files` is the checkout before the builds. If an input was written since, nobody knows what was tested."""
+    before, after = (
+        {path: some[path] for path in inputs(manifest, part, some) | matching(some, observed)}
+        for some in (files, read_checkout())
+    )
+    if before == after:
+        record = {"digest": digest(manifest, part, files, observed), "observed": observed, "result": result}
         (DIRECTORY / f"{part.name}.json").write_text(json.dumps(record))

@@ -9,10 +9,12 @@ from job import Job, Result
 from manifest import Manifest, Part
 
 FIRST, CARGO = 0, 1
+#: Receives a part, its result, and the files that it was seen to read.
+Listener = Callable[[Part, Result, list[str]], None]
 
 
 class Schedule:
-    def __init__(self, manifest: Manifest, parts: list[Part], on_result: Callable[[Part, Result], None]) -> None:
+    def __init__(self, manifest: Manifest, parts: list[Part], on_result: Listener) -> None:
         self.manifest, self.parts, self.on_result = manifest, list(parts), on_result
         self.is_alone = len(parts) == 1
         self.slots = max(2, int(os.environ.get("JOBS") or 2 * (os.cpu_count() or 1)))
@@ -33,6 +35,8 @@ class Schedule:
                     for future in wait(self.running, return_when=FIRST_COMPLETED).done:
                         self.finish(*self.running.pop(future), future.result())
             finally:
+                # After Ctrl-C, pytest needs a moment to report its failures.
+                wait(self.running, timeout=3)
                 for job, _ in self.running.values():
                     job.process.terminate()
 
@@ -78,13 +82,13 @@ class Schedule:
         print(f"==> {job.name} {result.state} after {result.seconds:.0f} s {result.remark}".rstrip(), flush=True)
         if isinstance(work, Part):
             self.parts.remove(work)
-            return self.on_result(work, result)
+            return self.on_result(work, result, job.observed.read().splitlines())
         self.build_results[job.name] = result
         if result.state == "passed":
             self.built += work
         else:
             for part in [part for part in self.parts if set(work) & set(part.needs.split())]:
                 self.parts.remove(part)
-                self.on_result(part, Result(result.state, f"{job.name}: {result.remark}"))
+                self.on_result(part, Result(result.state, f"{job.name}: {result.remark}"), [])
         needed = {target for part in self.parts for target in part.needs.split()}
         self.pending = [target for target in self.pending if target in needed and target not in work]
