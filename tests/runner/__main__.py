@@ -12,11 +12,11 @@ import signal
 import subprocess
 import sys
 import time
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from fnmatch import fnmatch
 
 import results
-from job import Result
+from job import BASH, SKIPPED, Result
 from manifest import TIERS, Manifest, Part
 from schedule import Schedule
 
@@ -49,7 +49,8 @@ def summarize(rows: dict[str, Result], seconds: float) -> None:
     print(f"\nCommit {commit}" + (f", SEED={os.environ['SEED']}" if os.environ.get("SEED") else ""))
     print(f"{'part':<44}{'result':<8}{'seconds':>8}{'CPU':>6}{'tests':>7}")
     for name, row in rows.items():
-        print(f"{name:<44}{row.state:<8}{row.seconds:>8.0f}{row.cpu:>6.0f}{row.passed or '':>7}  {row.remark}".rstrip())
+        if not (name.startswith("build-") and row.state == "passed" and row.seconds < 10):
+            print(f"{name:<44}{row.state:<8}{row.seconds:>8.0f}{row.cpu:>6.0f}{row.passed or '':>7}", row.remark)
     fresh = {name: row for name, row in rows.items() if row.state != "kept" and row.seconds}
     print(f"{'this run':<52}{seconds:>8.0f}{sum(row.cpu for row in fresh.values()):>6.0f}")
     timed = [
@@ -62,11 +63,8 @@ def summarize(rows: dict[str, Result], seconds: float) -> None:
     print("\n".join(["\nThe slowest tests:", *slowest, ""]) if slowest else "")
     if bad := [name for name, row in rows.items() if row.state not in ("passed", "kept")]:
         print(f"FAILED or NOT RUN: {', '.join(bad)}")
-    print(
-        ", ".join(
-            f"{sum(getattr(row, kind) for row in rows.values())} {kind}" for kind in ("passed", "failed", "skipped")
-        )
-    )
+    totals = {kind: sum(getattr(row, kind) for row in rows.values()) for kind in ("passed", "failed", "skipped")}
+    print(", ".join(f"{number} {kind}" for kind, number in totals.items()))
 
 
 def main() -> int:
@@ -87,16 +85,14 @@ def main() -> int:
     for part in parts:
         part.needs = " ".join(manifest.closure(part.needs.split()))
         if part.select:
-            selected = subprocess.run(
-                ["bash", "-euo", "pipefail", "-c", part.select], stdout=subprocess.PIPE, text=True
-            )
+            selected = subprocess.run([*BASH, part.select], stdout=subprocess.PIPE, text=True)
             part.run = part.run.replace("@SELECTED@", shlex.join(selected.stdout.splitlines()))
             if selected.returncode or not selected.stdout.strip():
                 failed = Result("FAILED", f"'{part.select}' failed")
                 rows[part.name] = failed if selected.returncode else Result("passed", "no test is selected")
                 continue
         if options.resume and (earlier := results.kept(manifest, part, files)):
-            rows[part.name] = Result(**earlier)  # type: ignore[arg-type]
+            rows[part.name] = Result(**earlier)
         else:
             rows[part.name] = Result("NOT RUN", "interrupted")
             due.append(part)
@@ -108,9 +104,8 @@ def main() -> int:
     def on_result(part: Part, result: Result, observed: list[str]) -> None:
         rows[part.name] = result
         if result.state == "passed":
-            results.keep(
-                manifest, part, files, observed, asdict(replace(result, state="kept", remark=time.strftime("%F %R")))
-            )
+            record = asdict(result) | {"state": "kept", "remark": time.strftime("%F %R")}
+            results.keep(manifest, part, files, observed, record)
 
     for part in due:
         (results.DIRECTORY / f"{part.name}.json").unlink(missing_ok=True)
@@ -123,8 +118,8 @@ def main() -> int:
     finally:
         if len(rows) > 1 or not options.lenient:
             summarize(schedule.build_results | rows, time.monotonic() - began)
-    excused = "its tests were skipped" if options.lenient else "\0"
-    return int(not all(row.state in ("passed", "kept") or row.remark.startswith(excused) for row in rows.values()))
+    remarks = [row.remark for row in rows.values() if row.state not in ("passed", "kept")]
+    return int(any(not (options.lenient and remark.startswith(SKIPPED)) for remark in remarks))
 
 
 if __name__ == "__main__":

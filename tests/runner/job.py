@@ -14,6 +14,8 @@ from pathlib import Path
 from results import DIRECTORY
 
 SUPERVISE = [sys.executable, "-IS", str(Path(__file__).with_name("supervise.py").absolute()), "--sweep"]
+BASH = ["bash", "-euo", "pipefail", "-c"]
+SKIPPED = "its tests were skipped"
 #: A job that keeps printing is stopped after so many of its timeouts.
 MOST_TIMEOUTS = 12
 #: The closing lines of libtest, pytest and the conformance runner, and those of node:test.
@@ -51,7 +53,7 @@ def verdict(code: int, log: str, path: Path) -> tuple[str, str]:
     # One run of pytest without a passed test is enough.
     if (total and not total["passed"]) or any(run["skipped"] and not run["passed"] for run in runs):
         reason = re.search(r"^SKIPPED \[\d+\] \S+ (.*)", log, re.MULTILINE)
-        return "NOT RUN", "its tests were skipped" + (f": {reason[1]}" if reason else "")
+        return "NOT RUN", SKIPPED + (f": {reason[1]}" if reason else "")
     return "passed", ""
 
 
@@ -72,7 +74,7 @@ class Job:
         options = f"{os.environ.get('PYTEST_ADDOPTS', '')} --durations=10 --color=no"
         lines = "".join(f"({line}\n)\n" for line in script.splitlines() if line)
         self.process = subprocess.Popen(
-            [*SUPERVISE, "bash", "-euo", "pipefail", "-c", lines or "echo 'The command is empty.'; false"],
+            [*SUPERVISE, *BASH, lines or "echo 'The command is empty.'; false"],
             stdin=None if show else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -98,9 +100,8 @@ class Job:
         text, seconds = re.sub(r"\x1b\[[\d;]*m", "", output.decode(errors="replace")), time.monotonic() - began
         state, remark = verdict(code or is_late, text, self.log)
         if is_late:
-            remark = (
-                f"TIMED OUT (TEST_TIMEOUT is {self.timeout:g} s) in {', '.join(hung(text)) or 'its command'}; {remark}"
-            )
+            culprits = ", ".join(hung(text)) or "its command"
+            remark = f"TIMED OUT (TEST_TIMEOUT is {self.timeout:g} s) in {culprits}; {remark}"
         found = counts(text)
         failed = found["failed"] or int(state == "FAILED")
         return Result(state, remark, seconds, used.ru_utime + used.ru_stime, found["passed"], failed, found["skipped"])

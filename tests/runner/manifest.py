@@ -11,6 +11,7 @@ TIERS = ("test", "ci", "verify", "search", "request", "named")
 STAGES = ("first builds", "cargo builds", "other builds")
 #: The share of the runner's slots that a part takes.
 SLOTS = {"waits": 1, "computes": 2}
+HEADER = re.compile(rf"([^{{]+)(?:{{(.+)}})?: ({'|'.join(TIERS)}), (waits|computes), (.+)")
 SEPARATOR = "\x1e"
 
 
@@ -43,7 +44,7 @@ def variants(part: Part) -> Iterator[Part]:
 class Manifest:
     def __init__(self) -> None:
         file = configparser.ConfigParser(interpolation=None, delimiters=["="])
-        file.optionxform = str
+        file.optionxform = str  # type: ignore[method-assign, assignment]
         file.read("tests/parts.ini", encoding="utf-8")
         self.variables = "".join(f"{name} ?= {' '.join(text.split())}\n" for name, text in file["variables"].items())
         rows = [(target, stage, words) for stage in STAGES for target, words in file[stage].items()]
@@ -52,16 +53,13 @@ class Manifest:
         self.builds = {target: (stage, words.split()) for target, stage, words in zip(texts, texts, texts, strict=True)}
         self.parts: list[Part] = []
         for header in (header for header in file.sections() if header not in ("variables", *STAGES)):
-            if not (
-                found := re.fullmatch(rf"([^{{]+)(?:{{(.+)}})?: ({'|'.join(TIERS)}), (waits|computes), (.+)", header)
-            ):
+            if not (found := HEADER.fullmatch(header)):
                 raise SystemExit(f"tests/parts.ini: [{header}] is not [NAME: TIER, waits or computes, SUBJECTS]")
             name, stems, tier, load, subjects = found.groups("")
             for stem in (self.expand([stems])[0] if "$" in stems else stems).split() or [""]:
                 fields = {key: text.replace("$*", stem) for key, text in file[header].items()}
-                self.parts += variants(
-                    Part(name + stem, tier, SLOTS[load], subjects.replace("$*", stem).split(), **fields)
-                )
+                words = subjects.replace("$*", stem).split()
+                self.parts += variants(Part(name + stem, tier, SLOTS[load], words, **fields))
         if len({part.name for part in self.parts}) < len(self.parts):
             raise SystemExit("tests/parts.ini: two parts have the same name")
 
@@ -77,7 +75,7 @@ class Manifest:
     def expanded(self, parts: list[Part]) -> list[Part]:
         fields = "run", "needs", "inputs", "select", "timeout"
         texts = iter(self.expand([getattr(part, field) for part in parts for field in fields]))
-        return [replace(part, **{field: next(texts) for field in fields}) for part in parts]
+        return [Part(**vars(part) | {field: next(texts) for field in fields}) for part in parts]
 
     def closure(self, targets: list[str]) -> list[str]:
         """The targets with the builds that they depend on, each after its own."""

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from fnmatch import translate
 from pathlib import Path
+from typing import Any
 
 from manifest import Manifest, Part
 
@@ -75,7 +76,7 @@ def digest(manifest: Manifest, part: Part, files: Files, observed: list[str]) ->
     return hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()
 
 
-def kept(manifest: Manifest, part: Part, files: Files) -> dict[str, object] | None:
+def kept(manifest: Manifest, part: Part, files: Files) -> dict[str, Any] | None:
     try:
         record = json.loads((DIRECTORY / f"{part.name}.json").read_text())
     except (OSError, ValueError):
@@ -83,7 +84,7 @@ def kept(manifest: Manifest, part: Part, files: Files) -> dict[str, object] | No
     return record["result"] if files and record["digest"] == digest(manifest, part, files, record["observed"]) else None
 
 
-def keep(manifest: Manifest, part: Part, files: Files, observed: list[str], result: dict[str, object]) -> None:
+def keep(manifest: Manifest, part: Part, files: Files, observed: list[str], result: dict[str, Any]) -> None:
     """`files` is the checkout before the builds. If an input was written since, nobody knows what was tested."""
     before, after = (
         {path: some[path] for path in inputs(manifest, part, some) | matching(some, observed)}

@@ -54,9 +54,8 @@ class Schedule:
         # Compilers use the time in which tests wait, and yield to tests with a real clock.
         make = "make -s -j2" if first else "nice -n 19 make -s"
         script = " ".join([make, *(f"-o {target}" for target in self.built), *targets])
-        self.start(
-            Job("build" if first else f"build-{targets[0]}", script, 4 * 3600, bool(first) or self.is_alone), targets
-        )
+        name = "build" if first else f"build-{targets[0]}"
+        self.start(Job(name, script, 4 * 3600, bool(first) or self.is_alone), targets)
 
     def start_parts(self) -> None:
         active = [work for _, work in self.running.values() if isinstance(work, Part)]
@@ -72,9 +71,8 @@ class Schedule:
             if part.slots + sum(other.slots for other in active) > self.slots:
                 break
             active.append(part)
-            self.start(
-                Job(part.name, part.run, float(os.environ.get("TEST_TIMEOUT") or part.timeout), self.is_alone), part
-            )
+            timeout = float(os.environ.get("TEST_TIMEOUT") or part.timeout)
+            self.start(Job(part.name, part.run, timeout, self.is_alone), part)
 
     def finish(self, job: Job, work: Part | list[str], result: Result) -> None:
         if result.state == "FAILED" and not job.show:
