@@ -98,11 +98,13 @@ for (const [end, verb] of [
     await until(async () => (await get(`configs/${document}/status`)).in_force === 1);
     publish('n: 2', '--hold', '1h');
     await program.end();
-    const seen = async () =>
-      /1 have (crashed|stopped)|have (crashed|stopped) once/.exec(
-        JSON.stringify(await get(`configs/${document}/status`)),
-      );
-    await until(seen);
-    assert.match((await seen())[0], new RegExp(verb));
+    // A later status may show another finding instead, so the first one that shows the end is judged.
+    let seen;
+    await until(async () => {
+      const status = JSON.stringify(await get(`configs/${document}/status`));
+      seen = /1 have (crashed|stopped)|have (crashed|stopped) once/.exec(status);
+      return seen;
+    });
+    assert.match(seen[0], new RegExp(verb));
   });
 }

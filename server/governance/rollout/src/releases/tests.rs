@@ -195,12 +195,18 @@ fn every_step_is_judged_and_says_what_it_could_not_check() {
 
 #[test]
 fn a_stop_between_the_push_and_the_start_of_the_timer_is_shown() {
-    let mut fleet = Fleet::new(4, |_| {});
+    let mut fleet = Fleet::new(1, |_| {});
+    // As for a program that registers nothing.
+    fleet.release.programs.clear();
     fleet.records[0].0.expect_end();
     fleet.records[0].0.end(START + 1);
-    fleet.step_began = START + 2;
-    fleet.expect("paused");
-    let checks = format!("{:?}", fleet.release.rollout);
+    fleet.now += 100;
+    let mut observation = Observation {
+        census: fleet.census(),
+        ..Default::default()
+    };
+    observation.elapsed.judged = 98;
+    let checks = format!("{:?}", fleet.judge.look(&fleet.release, &observation));
     assert!(checks.contains("and 1 have stopped"), "{checks}");
 }
 
