@@ -50,7 +50,7 @@ def summarize(rows: dict[str, Result], seconds: float) -> None:
     print(f"{'part':<44}{'result':<8}{'seconds':>8}{'CPU':>6}{'tests':>7}")
     for name, row in rows.items():
         if not (name.startswith("build-") and row.state == "passed" and row.seconds < 10):
-            print(f"{name:<44}{row.state:<8}{row.seconds:>8.0f}{row.cpu:>6.0f}{row.passed or '':>7}", row.remark)
+            print(f"{name:<43} {row.state:<8}{row.seconds:>8.0f}{row.cpu:>6.0f}{row.passed or '':>7}", row.remark)
     fresh = {name: row for name, row in rows.items() if row.state != "kept" and row.seconds}
     print(f"{'this run':<52}{seconds:>8.0f}{sum(row.cpu for row in fresh.values()):>6.0f}")
     timed = [

@@ -1,4 +1,4 @@
-"""Makes the builds one at a time, and meanwhile starts each part once its builds are done and its slots are free."""
+"""Makes one build of each stage at a time, and starts each part once its builds are done and its slots are free."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from job import Job, Result
 from manifest import Manifest, Part
 
-FIRST, CARGO = 0, 1
+FIRST, CARGO, OTHER = range(3)
 #: Receives a part, its result, and the files that it was seen to read.
 Listener = Callable[[Part, Result, list[str]], None]
 
@@ -21,16 +21,16 @@ class Schedule:
         #: BUILT names targets that must be taken as they are.
         self.built = manifest.closure(os.environ.get("BUILT", "").split())
         needs = dict.fromkeys(target for part in parts for target in part.needs.split() if target not in self.built)
-        order = {target: index for index, target in enumerate(manifest.builds) if manifest.stage(target) == CARGO}
-        self.pending = sorted(needs, key=lambda target: (manifest.stage(target), order.get(target, 0)))
+        self.pending = list(needs)
         self.build_results: dict[str, Result] = {}
         self.running: dict[Future[Result], tuple[Job, Part | list[str]]] = {}
 
     def run(self) -> None:
-        with ThreadPoolExecutor(self.slots + 1) as self.threads:
+        with ThreadPoolExecutor(self.slots + 2) as self.threads:
             try:
                 while self.parts:
-                    self.start_build()
+                    for stage in FIRST, CARGO, OTHER:
+                        self.start_build(stage)
                     self.start_parts()
                     for future in wait(self.running, return_when=FIRST_COMPLETED).done:
                         self.finish(*self.running.pop(future), future.result())
@@ -45,17 +45,18 @@ class Schedule:
             print(f"==> {job.name} has started; its log is {job.log}", flush=True)
         self.running[self.threads.submit(job.wait)] = job, work
 
-    def start_build(self) -> None:
+    def start_build(self, stage: int) -> None:
         """Make is told not to repeat a build, which would wait for cargo's lock or replace a file in use."""
-        if not self.pending or any(isinstance(work, list) for _, work in self.running.values()):
-            return
-        first = [target for target in self.pending if self.manifest.stage(target) == FIRST]
-        targets = first or self.pending[:1]
-        # Compilers use the time in which tests wait, and yield to tests with a real clock.
-        make = "make -s -j2" if first else "nice -n 19 make -s"
-        script = " ".join([make, *(f"-o {target}" for target in self.built), *targets])
-        name = "build" if first else f"build-{targets[0]}"
-        self.start(Job(name, script, 4 * 3600, bool(first) or self.is_alone), targets)
+        targets = [target for target in self.pending if self.manifest.stage(target) == stage]
+        is_busy = any(isinstance(work, list) and work[0] in targets for _, work in self.running.values())
+        if stage != FIRST:
+            is_busy |= any(self.manifest.stage(target) == FIRST for target in self.pending)
+            targets = [target for target in targets if {*self.manifest.closure([target])} <= {*self.built, target}][:1]
+        if targets and not is_busy:
+            # Compilers use the time in which tests wait, and yield to tests with a real clock.
+            name, make = ("build", "make -j2") if stage == FIRST else (f"build-{targets[0]}", "nice -n 19 make")
+            script = " ".join([make, "-s", *(f"-o {target}" for target in self.built), *targets])
+            self.start(Job(name, script, 4 * 3600, stage == FIRST or self.is_alone), targets)
 
     def start_parts(self) -> None:
         active = [work for _, work in self.running.values() if isinstance(work, Part)]
