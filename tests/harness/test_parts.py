@@ -235,3 +235,10 @@ def test_a_part_depends_on_no_other_binding_and_no_page(inputs):
     assert not [
         path for path in inputs["test-main-node"] if re.match(r"docs/|bindings/python/(src|python|tests)", path)
     ]
+
+
+def test_a_selection_is_split_as_a_shell_would(project):
+    selections = {"words": """select = echo "a 'b c'"; echo d""", "none": "select = true"}
+    project.parts(selections, words="printf '<%s>' @SELECTED@ >target/words", none="false")
+    assert project.verify() == {"words": "passed", "none": "passed"}
+    assert (project.root / "target/words").read_text() == "<a><b c><d>"

@@ -86,7 +86,7 @@ def main() -> int:
         part.needs = " ".join(manifest.closure(part.needs.split()))
         if part.select:
             selected = subprocess.run([*BASH, part.select], stdout=subprocess.PIPE, text=True)
-            part.run = part.run.replace("@SELECTED@", shlex.join(selected.stdout.splitlines()))
+            part.run = part.run.replace("@SELECTED@", shlex.join(shlex.split(selected.stdout)))
             if selected.returncode or not selected.stdout.strip():
                 failed = Result("FAILED", f"'{part.select}' failed")
                 rows[part.name] = failed if selected.returncode else Result("passed", "no test is selected")
