@@ -14,6 +14,9 @@ def pytest_configure():
     seen = set()
 
     def note(event, arguments):
+        # shutil.rmtree opens each directory by its bare name, which may also be one of the checkout's.
+        if event == "open" and not isinstance(arguments[0], int) and os.path.isdir(arguments[0]):
+            return
         if event in ("open", "subprocess.Popen"):
             paths = arguments[1] if event != "open" and isinstance(arguments[1], list) else arguments[:1]
             seen.update(os.fsdecode(path) for path in paths if isinstance(path, (str, bytes, os.PathLike)))

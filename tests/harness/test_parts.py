@@ -242,3 +242,12 @@ def test_a_selection_is_split_as_a_shell_would(project):
     project.parts(selections, words="printf '<%s>' @SELECTED@ >target/words", none="false")
     assert project.verify() == {"words": "passed", "none": "passed"}
     assert (project.root / "target/words").read_text() == "<a><b c><d>"
+
+
+def test_removing_a_directory_elsewhere_makes_no_input_of_its_namesake(project):
+    removal = "(tmp_path / 'old/src').mkdir(parents=True); __import__('shutil').rmtree(tmp_path / 'old')"
+    project.write("tests/suite/test_one.py", f"def test_removal(tmp_path): {removal}")
+    project.parts(one="$(PYTEST) tests/suite/test_one.py")
+    assert project.rerun() == ["one"]
+    project.write("src/library", "changed")
+    assert project.rerun() == []
