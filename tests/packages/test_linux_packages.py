@@ -219,14 +219,14 @@ def test_failures_that_need_an_operator_are_not_restarted(system, artifact):
 
     system.shell(f"cp {CONFIG} /run/example.toml")
     assert terminate(system.start_service()) == 0
-    missing_address = exit_code_after(f"sed -i s/127.0.0.1:2379/10.0.0.1:2379/ {CONFIG}")
-    final = [
-        exit_code_after(f"echo 'quota = \"plenty\"' >>{CONFIG}"),
+    final = exit_code_after(f"echo 'quota = \"plenty\"' >>{CONFIG}")
+    passing = [
+        exit_code_after(f"sed -i s/127.0.0.1:2379/10.0.0.1:2379/ {CONFIG}"),
         exit_code_after("chown root /var/lib/quorate"),
         exit_code_after("mount -t tmpfs -o size=64k full-disk /var/lib/quorate"),
     ]
-    assert system.unit()["RestartPreventExitStatus"].split() == final
-    assert missing_address not in ["0", *final], "the address may come up later"
+    assert system.unit()["RestartPreventExitStatus"] == final
+    assert not {"0", final} & set(passing), "the address, the volume or free space may come later"
 
 
 def test_the_sandbox_allows_what_the_server_does(system, artifact):
