@@ -110,3 +110,33 @@ def test_the_query_that_watches_a_lock_outlasts_the_end_of_a_member(servers):
         near.write(f"session/destroy/{near.get('kv/key')[0]['Session']}", None)
         for watcher in watchers:
             watcher.result()
+
+
+@pytest.mark.parametrize(("rules", "status"), [("current", 503), ("exact", 500)])
+def test_a_temporary_failure_has_the_status_of_the_rules(servers, rules, status):
+    member, other = agents(servers, 2, *FLAGS, "--protocol-rules", rules)
+    near = host(servers, member.server)
+    near.register({"Name": "down", "Check": {"TTL": "10m"}})
+    for agent in near, member:
+        until("it is critical", lambda agent=agent: agent.http("agent/health/service/name/down")[0] == 503)
+    other.server.kill()
+    for agent in member, near:
+        assert agent.http("kv/key", "value", "PUT")[0] == status
+    member.server.kill()
+    assert near.http("kv/key")[0] == near.http("session/renew/any", "", "PUT")[0] == status
+
+
+def test_a_token_field_and_a_zero_ttl_beside_a_probe_are_accepted(servers):
+    [member] = agents(servers, 1, *FLAGS, *EXACT)
+    check = {"TCP": member.address, "Interval": "1s", "TTL": "0s", "Token": "ignored"}
+    member.register({"Name": "web", "Token": "ignored", "Check": check})
+    until("the probe passes", lambda: member.get("health/service/web?passing"))
+    assert "ignored" not in member.http("health/service/web")[1]
+
+
+@pytest.mark.parametrize("flags", [(), ("--protocol-rules", "current"), EXACT])
+def test_a_new_cluster_without_chosen_rules_names_the_exact_ones(servers, flags):
+    [member] = agents(servers, 1, *FLAGS, *flags)
+    assert member.server.output().count("--protocol-rules exact") == (not flags)
+    assert ("protocol_rules_default" in member.server.quorate("doctor", check=False).stderr) == (not flags)
+    assert "--protocol-rules" not in servers.start("serve").output()

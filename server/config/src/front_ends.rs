@@ -26,6 +26,8 @@ pub struct FrontEndPort {
     pub purpose: &'static str,
     pub flag: &'static str,
     pub addresses: Vec<ListenAddress>,
+    /// Whether `--protocol-rules` changes the port's responses.
+    pub has_protocol_rules: bool,
 }
 
 impl FrontEndSettings {

@@ -71,6 +71,8 @@ pub(super) fn member_options(
         began_new_cluster: data_dir.identity().began_new_cluster(),
         began_cluster_with: data_dir.identity().began_cluster_with(),
         protocol_rules: config.protocol_rules,
+        uses_protocol_rules: (config.front_end_ports.iter())
+            .any(|port| port.has_protocol_rules && !port.addresses.is_empty()),
     }
 }
 

@@ -89,6 +89,7 @@ impl FrontEnd for Consul {
             purpose: "Consul clients",
             flag: "--listen-consul",
             addresses: self.0.listen_consul.clone(),
+            has_protocol_rules: true,
         });
         Ok(())
     }

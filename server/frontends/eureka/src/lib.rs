@@ -137,6 +137,7 @@ impl FrontEnd for Eureka {
             purpose: "Eureka clients",
             flag: "--listen-eureka",
             addresses: arguments.listen_eureka,
+            has_protocol_rules: false,
         });
         Ok(())
     }

@@ -152,6 +152,7 @@ impl FrontEnd for Nacos {
                 purpose,
                 flag: "--listen-nacos",
                 addresses,
+                has_protocol_rules: true,
             });
         }
         Ok(())

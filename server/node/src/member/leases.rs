@@ -309,6 +309,7 @@ mod tests {
             began_new_cluster: true,
             began_cluster_with: quorate_server_base::version::SUPPORTED,
             protocol_rules: None,
+            uses_protocol_rules: false,
             cluster_id: 1,
             member_id: 2,
             name: String::new(),

@@ -113,6 +113,8 @@ pub struct MemberOptions {
     pub began_cluster_with: u32,
     /// From `--protocol-rules`.
     pub protocol_rules: Option<quorate_protocol_rules::Rules>,
+    /// Whether it listens for an API that those rules apply to.
+    pub uses_protocol_rules: bool,
     pub limits: limits::Limits,
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,

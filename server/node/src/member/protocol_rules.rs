@@ -34,6 +34,14 @@ impl Member {
         })
     }
 
+    /// Whether this member serves Consul's or Nacos's API by a new cluster's default rules, which nobody has chosen.
+    pub fn has_unchosen_protocol_rules(&self) -> bool {
+        let options = self.options();
+        options.uses_protocol_rules
+            && options.protocol_rules.is_none()
+            && self.protocol_rules() == Rules::default()
+    }
+
     /// Makes a source's rules the default of its standby, whose names must mean the same after a promotion.
     pub async fn adopt_protocol_rules(
         &self,

@@ -116,6 +116,7 @@ impl Member {
             unserved_routes: self.unserved_routes().list(),
             has_current_protocol_rules: Some(self.protocol_rules().to_wire().0),
             has_exact_protocol_rules: self.protocol_rules().to_wire().1,
+            has_unchosen_protocol_rules: self.has_unchosen_protocol_rules(),
             catch_ups: self.node().catch_ups(),
             registry_waits: self.registry().waits(),
             ..self.outlook()
