@@ -33,6 +33,12 @@ impl Rules {
     pub fn to_wire(self) -> (bool, bool) {
         (self != Self::Legacy, self == Self::Exact)
     }
+
+    /// Whether status 503 becomes 500 at this path of Consul's API. Where 503 means a critical instance, it stays.
+    #[must_use]
+    pub fn replaces_503_at(self, path: &str) -> bool {
+        self.fails_with_500() && !path.starts_with("/v1/agent/health/")
+    }
 }
 
 #[cfg(test)]
@@ -50,6 +56,7 @@ mod tests {
 - `current` keeps the behaviour of 0.3.0, and is the default of a new cluster.
 - `legacy` keeps that of 0.2.0, and is the default of a cluster that began below cluster version 6.
 
+A few [corrections of 0.4.0](../operations/upgrading.md#from-030) apply under all values, so `current` and `legacy` differ from their releases in those.
 [Upgrading](../operations/upgrading.md#consul-nacos-and-eureka) has the steps to change the value.
 
 | | `legacy` | `current` | `exact` |

@@ -34,6 +34,7 @@ table! {
     rejects_empty_sidecar: Exact, "Consul's empty `Connect.SidecarService`", "is accepted and has no effect", "is rejected, because it requests a proxy";
     checks_leaders_datacenter: Exact, "Consul's `status/leader` with an unknown `dc`", "ignores it", "gets 400";
     keeps_create_index: Exact, "`CreateIndex` of a registration through Consul's `agent` routes", "changes with its `ModifyIndex`", "stays, and orders the registrations by age";
+    fails_with_500: Exact, "A request to Consul's API that may succeed later", "gets 503", "gets 500, after which Patroni and Go's locks try again";
     separates_default_namespace: Current, "Nacos's namespace id `default`", "the public namespace", "a namespace of its own";
     updates_end_with_instance: Current, "An update of a Nacos instance", "sets `enabled` and `weight` as overrides, which stay; keeps other fields; needs `operate`; 404 for an absent instance", "ends a minute after its instance; resets other fields; may precede its instance";
     deregisters_in_any_cluster: Current, "`DELETE` of a Nacos instance without a cluster", "means the default cluster", "means any cluster";

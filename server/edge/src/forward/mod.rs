@@ -23,10 +23,12 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use http::header::{CONNECTION, EXPECT, HOST, HeaderName, TE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
 use quorate_proto::succession::with_edge_identity;
+use quorate_proto::v1::UpstreamStatus;
+use quorate_protocol_rules::Rules;
 use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::request_body::RequestBody;
@@ -59,6 +61,7 @@ const PRESENT: HeaderValue = HeaderValue::from_static("1");
 pub(crate) struct Forwarder {
     id: u64,
     link: Arc<Link>,
+    status: tokio::sync::watch::Receiver<UpstreamStatus>,
     directory: Arc<Directory>,
     auth: Auth,
     browsers: Arc<BrowserPolicy>,
@@ -82,6 +85,7 @@ impl Forwarder {
         Arc::new(Self {
             id: node.id,
             link: Arc::clone(&node.link),
+            status: node.edge.status.clone(),
             directory: Arc::clone(&node.directory),
             auth: node.auth.clone(),
             browsers,
@@ -99,6 +103,8 @@ impl Forwarder {
     pub(crate) async fn forward(self: &Arc<Self>, request: Request<RequestBody>) -> Response<Body> {
         let (mut head, body) = request.into_parts();
         let protocol = Protocol::of(&head, self.port);
+        let replaces_503 =
+            matches!(protocol, Protocol::Consul) && self.rules().replaces_503_at(head.uri.path());
         let forwarding = async {
             match self.admit(&head) {
                 // An edge node without a member must not keep SDKs with an installation that may be gone.
@@ -137,7 +143,20 @@ impl Forwarder {
             self.send(lease, head, body, is_paced).await
         };
         let response = Box::pin(forwarding).await;
-        response.unwrap_or_else(|error| protocol.respond(error))
+        let mut response = response.unwrap_or_else(|error| protocol.respond(error));
+        if replaces_503 && response.status() == StatusCode::SERVICE_UNAVAILABLE {
+            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+        }
+        response
+    }
+
+    /// The rules of the last upstream.
+    fn rules(&self) -> Rules {
+        let status = self.status.borrow();
+        Rules::from_wire(
+            status.has_current_protocol_rules,
+            status.has_exact_protocol_rules,
+        )
     }
 
     fn admit(&self, head: &Parts) -> Result<(), ServiceError> {

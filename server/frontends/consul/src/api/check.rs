@@ -93,23 +93,27 @@ impl CheckDefinition {
             ..CheckDetails::default()
         };
         let mut request = None;
-        let (kind, probed) = match (&self.ttl, &self.http, &self.tcp, &self.grpc) {
+        // Some clients send a TTL of zero for none.
+        let ttl = self
+            .ttl
+            .as_ref()
+            .map(|ttl| millis("TTL", ttl))
+            .transpose()?;
+        let (kind, probed) = match (ttl, &self.http, &self.tcp, &self.grpc) {
+            (Some(0), None, None, None) => return Err(invalid("TTL must be at least 1ms")),
             (Some(ttl), None, None, None) => {
-                details.ttl_ms = millis("TTL", ttl)?;
-                if details.ttl_ms == 0 {
-                    return Err(invalid("TTL must be at least 1ms"));
-                }
+                details.ttl_ms = ttl;
                 (CheckKind::Ttl, None)
             }
-            (None, Some(url), None, None) => {
+            (None | Some(0), Some(url), None, None) => {
                 let (target, kind, http) = self.http_probe(url)?;
                 request = Some(http);
                 (CheckKind::Http, Some((target, kind)))
             }
-            (None, None, Some(target), None) => {
+            (None | Some(0), None, Some(target), None) => {
                 (CheckKind::Tcp, Some((target.clone(), Kind::Tcp(true))))
             }
-            (None, None, None, Some(text)) => {
+            (None | Some(0), None, None, Some(text)) => {
                 let (target, service) = text.split_once('/').unwrap_or((text, ""));
                 let kind = match self.grpcusetls {
                     true => self.with_tls(target, Request::GrpcService(service.to_owned())),

@@ -1,13 +1,37 @@
 //! Errors as Consul's clients expect them: a status and one line of text.
 
+use axum::extract::{Request, State};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 pub(super) use quorate_mapping::invalid;
+use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::retry_after;
 use quorate_server_base::printable::printable;
 use quorate_types::{Error, ErrorCode};
 
+use super::Api;
+
 const MAX_MESSAGE: usize = 1_024;
+
+/// Gives a temporary failure the status that the rules ask for. An edge node does that itself, because 503 tells it to
+/// try another member.
+pub(super) async fn with_status_of_rules(
+    State(api): State<Api>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_direct = !request.headers().contains_key(FORWARDED_BY_EDGE);
+    let uri = request.uri().clone();
+    let mut response = next.run(request).await;
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE
+        && is_direct
+        && api.consul.rules().replaces_503_at(uri.path())
+    {
+        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+    }
+    response
+}
 
 pub(super) struct Rejection {
     error: Error,

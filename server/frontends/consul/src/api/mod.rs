@@ -29,7 +29,7 @@ mod writes;
 use std::sync::Arc;
 
 use axum::Router;
-
+use axum::middleware::from_fn_with_state;
 use axum::routing::{get, put};
 use http::StatusCode;
 use quorate_server_api::Host;
@@ -108,6 +108,7 @@ pub(crate) fn routes(consul: ConsulService, datacenter: &str, host: &Host<'_>) -
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(left_out::fallback)
+        .layer(from_fn_with_state(api.clone(), error::with_status_of_rules))
         .with_state(api);
     for_browsers(router, &host.browsers).into()
 }

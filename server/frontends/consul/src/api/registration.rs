@@ -194,7 +194,8 @@ pub(super) fn reject_others(others: &BTreeMap<String, Value>) -> Result<(), Erro
     let is_default = |name: &str, value: &Value| {
         matches!(
             (name, value.as_str()),
-            ("kind", Some("typical")) | ("partition", Some("default"))
+            // As in Consul, only the request's own token counts.
+            ("kind", Some("typical")) | ("partition", Some("default")) | ("token", Some(_))
         )
     };
     match others.iter().find(|(name, value)| !is_default(name, value)) {
