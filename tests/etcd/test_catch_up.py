@@ -1,6 +1,7 @@
 """A member that is far behind catches up by a snapshot or from a longer log, and `status` shows how far it is."""
 
 import json
+import os
 import signal
 
 from faults import delay_syncs, delayed, seen_by, with_tmpfs
@@ -52,3 +53,31 @@ def test_a_member_waits_for_room_and_needs_no_second_snapshot_after_an_absence(s
     member.until("it has everything", lambda: until_health("ok")["revision"] >= revision)
     assert Store(servers, member).hash(revision) == store.hash(revision)
     assert member.output().count("installed a snapshot") == 1
+
+
+def test_history_gives_way_to_a_snapshot_that_does_not_fit_beside_the_old_store(servers):
+    def overwrite(megabytes):
+        for _ in range(2 * megabytes):
+            revision = store.put(b"state", bytes(500_000))
+        return revision
+
+    leader = servers.start("serve")
+    store, disk, returns = Store(servers, leader), servers.directory / "disk", servers.directory / "returns"
+    disk.mkdir()
+    # The volume lasts as long as this shell.
+    *mounting, binary = with_tmpfs(disk, "950m")
+    twice = [*mounting, "sh", "-c", f'"$@"; until [ -e {returns} ]; do sleep 0.1; done; exec "$@"', "sh", binary]
+    member = servers.member("serve", "--join", leader.peer, "--role", "learner", binary=twice, data=disk / "data")
+    member.start().wait()
+    overwrite(480)
+    os.kill(member.wait().ready()["pid"], signal.SIGKILL)
+    revision = overwrite(150)
+    leader.until("the log is trimmed", lambda: store.put(b"tick") and len(list(leader.data.glob("wal/*.wal"))) < 30)
+    # A start drops the longer log that is kept for an absent member.
+    leader.stop()
+    leader.start().wait()
+
+    returns.touch()
+    member.until("it has caught up", lambda: "installed a snapshot" in member.output())
+    assert "no room for the snapshot" in member.wait().output()
+    assert member.etcdctl("get", "state", f"--rev={revision - 100}", "--keys-only").stdout, "the newest history stays"

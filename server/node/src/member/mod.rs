@@ -24,6 +24,7 @@ pub mod quota;
 mod reads;
 mod reconfig_check;
 mod report;
+mod snapshot_room;
 
 pub(crate) mod stall;
 pub(crate) mod standby;
@@ -180,6 +181,7 @@ struct Inner {
     pulse: Pulse,
     /// The latest sample: a disk that hangs must not hold up those who ask.
     disk_free: parking_lot::Mutex<disk::FreeSpace>,
+    snapshot_room: snapshot_room::SnapshotRoom,
     /// Its one permit is held during a defragmentation.
     defragmentation: tokio::sync::Semaphore,
     next_lease_id: AtomicI64,
@@ -239,6 +241,7 @@ impl Member {
             stopping,
             draining: CancellationToken::new(),
             pulse: Pulse::new(),
+            snapshot_room: snapshot_room::SnapshotRoom::default(),
             defragmentation: tokio::sync::Semaphore::new(1),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             awaits_users: AtomicBool::new(false),

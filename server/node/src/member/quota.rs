@@ -187,6 +187,13 @@ impl FileSpace {
         self.missing_for(left.saturating_add(COPY_HEADROOM.min(total)))
     }
 
+    /// The largest snapshot for which nothing is [missing](Self::missing_for_snapshot), once the `written` bytes of
+    /// another are deleted.
+    pub(crate) fn largest_snapshot(self, written: u64) -> u64 {
+        let free = self.store_free.unwrap_or(u64::MAX).saturating_add(written);
+        free.saturating_sub(COPY_HEADROOM).max(free / 2)
+    }
+
     fn missing_for(self, bytes: u64) -> Option<u64> {
         Some(bytes.saturating_sub(self.store_free?)).filter(|missing| *missing > 0)
     }
@@ -297,6 +304,19 @@ mod tests {
                 limit + DISK_RESERVE > file,
                 "other files cost a bounded part of the history"
             );
+        }
+    }
+
+    #[test]
+    fn the_largest_snapshot_just_fits() {
+        for free in [0, 10 << 20, 150 << 20, 5 << 30] {
+            let space = FileSpace {
+                store_free: Some(free),
+                ..FileSpace::default()
+            };
+            let fits = |total| space.missing_for_snapshot(total, total).is_none();
+            let largest = space.largest_snapshot(0);
+            assert!(fits(largest) && !fits(largest + 1), "{free}");
         }
     }
 

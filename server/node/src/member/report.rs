@@ -93,6 +93,9 @@ impl Member {
             disk_free_bytes: self.disk_free().least(),
             disk_room_bytes: self.disk_free().room(),
             disk_limit_bytes: Space::of(self).disk_limit(),
+            snapshot_room_bytes: self.snapshot_room().recent(),
+            held_cluster_version: (self.version_support().is_held)
+                .then(|| self.options().cluster_version.get()),
             disk: Some(self.disk_report()),
             resources: Some(self.resource_report()),
             auto_compaction: self.options().auto_compaction,

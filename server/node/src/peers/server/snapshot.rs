@@ -93,9 +93,11 @@ fn write(member: &Member, mut pieces: mpsc::Receiver<Bytes>) -> Result<Received,
         member.sample_disk_free();
         // An older leader announces no size.
         let total = needed.max(written as u64);
-        if let Some(missing) =
-            FileSpace::of(member).missing_for_snapshot(total - written as u64, total)
-        {
+        let space = FileSpace::of(member);
+        let missing = space.missing_for_snapshot(total - written as u64, total);
+        let room = missing.map(|_| space.largest_snapshot(written as u64));
+        member.snapshot_room().set(room);
+        if let Some(missing) = missing {
             return Err(no_room(member, &size(missing)));
         }
         next_sample = written + BYTES_PER_SAMPLE;
