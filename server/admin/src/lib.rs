@@ -120,6 +120,7 @@ unary! {
         decide(v1::Decision) -> v1::Decided;
         decisions(v1::DecisionsRequest) -> v1::DecisionsResponse;
         cluster_version(v1::ClusterVersionRequest) -> v1::ClusterVersionResponse;
+        hold_cluster_version(v1::HoldClusterVersionRequest) -> v1::ClusterVersionResponse;
         cluster_status(v1::ClusterStatusRequest) -> v1::ClusterStatusResponse;
     }
     v1::edges_client::EdgesClient {

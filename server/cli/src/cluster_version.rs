@@ -1,7 +1,8 @@
-//! `quorate cluster-version`: the progress of a rolling upgrade.
+//! `quorate cluster-version`: the progress of a rolling upgrade, and the hold that keeps the way back open.
 
+use clap::{Args, Subcommand};
 use quorate::ErrorCode;
-use quorate_proto::v1::ClusterVersionRequest;
+use quorate_proto::v1::{ClusterVersionRequest, HoldClusterVersionRequest};
 use quorate_server_admin::Admin;
 
 use super::output::Printer;
@@ -9,16 +10,52 @@ use super::reach::first;
 use super::{Connection, Ending};
 
 pub(super) const EXAMPLES: &str = "\
-The cluster version rises by itself when every member responds and allows a higher one. Until then, a member can go \
-back to the previous release. To hold the version, see --max-cluster-version in 'quorate serve --help'.";
+Examples:
+  quorate cluster-version hold
+      Before an upgrade: keep the way back open
+  quorate cluster-version release
+      After it: let the version rise
 
-pub(super) async fn run(connection: Connection) -> Ending {
+Without a hold, the cluster version rises when every member responds and allows a higher one. Until then, a member can \
+go back to the previous release. --max-cluster-version on any member also keeps it from rising.";
+
+#[derive(Args, Debug)]
+pub struct ClusterVersionArguments {
+    #[command(subcommand)]
+    change: Option<Change>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
+enum Change {
+    /// Keep the cluster version from rising, so that members can go back to the previous release
+    Hold,
+    /// End the hold. Once the version has risen, no member can go back
+    Release,
+}
+
+pub(super) async fn run(arguments: ClusterVersionArguments) -> Ending {
+    let ClusterVersionArguments { change, connection } = arguments;
     let query = |channel: Admin| async move {
-        let response = channel.cluster_version(ClusterVersionRequest {}).await;
-        response.map_err(|status| match status.code() {
-            ErrorCode::Unimplemented => {
-                status.with_message("its release lacks this command, so the cluster version is 1")
+        let (response, if_unimplemented) = match change {
+            None => (
+                channel.cluster_version(ClusterVersionRequest {}).await,
+                "its release lacks this command, so the cluster version is 1",
+            ),
+            Some(change) => {
+                let hold = change == Change::Hold;
+                (
+                    channel
+                        .hold_cluster_version(HoldClusterVersionRequest { hold })
+                        .await,
+                    "its release has no holds; upgrade one member first and give its address, or set \
+                     QUORATE_MAX_CLUSTER_VERSION",
+                )
             }
+        };
+        response.map_err(|status| match status.code() {
+            ErrorCode::Unimplemented => status.with_message(if_unimplemented),
             _ => status,
         })
     };
@@ -26,7 +63,7 @@ pub(super) async fn run(connection: Connection) -> Ending {
     let rows = response.members.into_iter().map(|member| {
         let state = match member.support {
             None => "unreachable",
-            Some(support) if support.allowed < support.supported => "held",
+            Some(support) if support.is_held || support.allowed < support.supported => "held",
             Some(_) => "up",
         };
         vec![

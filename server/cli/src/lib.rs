@@ -298,9 +298,9 @@ pub enum ClientCommand {
     /// Manage cluster membership, or transfer Raft leadership
     #[command(after_help = member::EXAMPLES)]
     Member(member::MemberArguments),
-    /// Show the cluster version, and the versions that each member supports
+    /// Show or hold the cluster version, and show the versions that each member supports
     #[command(after_help = cluster_version::EXAMPLES)]
-    ClusterVersion(Connection),
+    ClusterVersion(cluster_version::ClusterVersionArguments),
     /// Show or change how the service registry's slots are placed on data nodes
     #[command(after_help = slots::EXAMPLES)]
     Slots(slots::SlotsArguments),
@@ -409,7 +409,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Cert(arguments) => cert::run(arguments).await,
         ClientCommand::Token(arguments) => token::run(arguments).await,
         ClientCommand::Wait(arguments) => wait::run(arguments).await,
-        ClientCommand::ClusterVersion(connection) => cluster_version::run(connection).await,
+        ClientCommand::ClusterVersion(arguments) => cluster_version::run(arguments).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
     }
 }

@@ -88,6 +88,14 @@ pub(super) async fn run(context: &Context, arguments: StatusArguments) -> Ending
     Ok(0.into())
 }
 
+fn held_version(cluster: &ClusterView) -> Option<u32> {
+    let mut reports = cluster
+        .members
+        .iter()
+        .filter_map(|member| member.report.as_ref());
+    reports.find_map(|report| report.held_cluster_version)
+}
+
 fn links_summary(cluster: &ClusterView) -> Option<String> {
     let mut summary = format!("region: {}", cluster.region()?.0);
     for import in cluster.imports() {
@@ -225,6 +233,7 @@ fn cluster_json(cluster: &ClusterView, edges: Option<&EdgeList>) -> Value {
         "id": format!("{:x}", cluster.id),
         "quorum": cluster.has_quorum,
         "standby": cluster.standby_lag().is_some(),
+        "held_cluster_version": held_version(cluster),
         "region": cluster.region().map(|(name, drained)| json!({
             "name": name,
             "drained_percent": drained,
@@ -301,6 +310,11 @@ fn warnings(clusters: &[ClusterView]) -> Vec<String> {
             warnings.push(format!(
                 "cluster {:x} is a standby, and rejects writes of keys; see 'quorate standby status'",
                 cluster.id
+            ));
+        }
+        if let Some(version) = held_version(cluster) {
+            warnings.push(format!(
+                "the cluster version is held at {version}; after the upgrade, run 'quorate cluster-version release'"
             ));
         }
         for member in &cluster.members {

@@ -147,6 +147,25 @@ impl Service {
         })
     }
 
+    pub async fn hold_cluster_version(
+        &self,
+        caller: &Caller,
+        request: v1::HoldClusterVersionRequest,
+    ) -> Result<v1::ClusterVersionResponse, ServiceError> {
+        let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
+        let change = async {
+            match request.hold {
+                true => member.hold_version(identity.actor()).await,
+                false => member.release_version(identity.actor()).await,
+            }
+        };
+        let action = if request.hold { "hold" } else { "release" };
+        self.audited_if_enabled(caller, format!("{action} the cluster version"), change)
+            .await?;
+        self.cluster_version(caller, v1::ClusterVersionRequest {})
+            .await
+    }
+
     pub async fn cluster_status(
         &self,
         caller: &Caller,

@@ -20,6 +20,7 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.RegistryAdmin/Decide",
         "quorate.v1.RegistryAdmin/Decisions",
         "quorate.v1.RegistryAdmin/ClusterVersion",
+        "quorate.v1.RegistryAdmin/HoldClusterVersion",
         "quorate.v1.RegistryAdmin/ClusterStatus",
         "quorate.v1.Policies/ApplyPolicy",
         "quorate.v1.Policies/DeletePolicy",

@@ -31,6 +31,7 @@ pub(crate) mod standby;
 pub mod traffic;
 pub mod unserved;
 pub(crate) mod v2;
+mod version_hold;
 pub(crate) mod versions;
 
 use std::path::PathBuf;

@@ -13,7 +13,7 @@ use quorate_server_base::version;
 use quorate_store::Catalog;
 use quorate_store::kinds::CLUSTER_VERSION as VERSION;
 
-use super::Member;
+use super::{Member, version_hold};
 
 /// Present if the data has been subject to the limits of version 2 from its start. A backup keeps it.
 const NEVER_UPGRADED: &str = "never-upgraded";
@@ -47,8 +47,11 @@ pub(crate) fn obstacles(members: &[MemberVersion], version: u32) -> String {
         let reason = match member.support {
             None => "does not respond",
             Some(support) if support.supported < version => "runs an older release",
-            Some(support) if support.allowed < version => "holds it with --max-cluster-version",
-            Some(_) => return None,
+            Some(support) if support.allowed >= version => return None,
+            Some(support) if support.is_held => {
+                "holds it until a repair ends, or until 'quorate cluster-version release'"
+            }
+            Some(_) => "holds it with --max-cluster-version",
         };
         Some(format!("member {:x} {:?} {reason}", member.id, member.name))
     });
@@ -78,11 +81,16 @@ impl Member {
 
     pub(crate) fn version_support(&self) -> VersionSupport {
         let options = self.options();
+        let is_held = version_hold::is_held(&self.catalog());
+        let most = if is_held {
+            version::FIRST
+        } else {
+            options.max_cluster_version
+        };
         VersionSupport {
             supported: version::SUPPORTED,
-            allowed: options
-                .max_cluster_version
-                .clamp(options.cluster_version.get(), version::SUPPORTED),
+            allowed: most.clamp(options.cluster_version.get(), version::SUPPORTED),
+            is_held,
         }
     }
 
@@ -111,13 +119,14 @@ impl Member {
                 Some(VersionSupport {
                     supported: version::FIRST,
                     allowed: version::FIRST,
+                    is_held: false,
                 })
             }
             _ => None,
         }
     }
 
-    /// Records a higher cluster version, unless the catalog has it.
+    /// Records a higher cluster version, unless the catalog has it or a hold.
     pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<(), ServiceError> {
         let mut turn = self.catalog_turn(None).await;
         while let Some(amendment) = self.raising(&self.catalog(), version) {
@@ -129,7 +138,10 @@ impl Member {
     }
 
     fn raising(&self, catalog: &Catalog, version: u32) -> Option<Amendment> {
-        if recorded(catalog) > version || has_record_of(catalog, version) {
+        if recorded(catalog) > version
+            || has_record_of(catalog, version)
+            || version_hold::is_held(catalog)
+        {
             return None;
         }
         let mut put = vec![Document {
@@ -178,7 +190,11 @@ mod tests {
         let member = |id, versions: Option<(u32, u32)>| MemberVersion {
             id,
             name: format!("m{id}"),
-            support: versions.map(|(supported, allowed)| VersionSupport { supported, allowed }),
+            support: versions.map(|(supported, allowed)| VersionSupport {
+                supported,
+                allowed,
+                is_held: false,
+            }),
         };
         let ready = [member(1, Some((2, 2))), member(2, Some((3, 2)))];
         assert_eq!(obstacles(&ready, 2), "");

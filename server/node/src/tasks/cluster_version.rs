@@ -35,6 +35,9 @@ pub async fn raise(member: Member) {
         let current = versions::recorded(&member.catalog());
         let next = current.saturating_add(1).min(version::SUPPORTED);
         if member.node().is_leader() {
+            if let Err(status) = member.end_repair_holds().await {
+                tracing::debug!(%status, "cannot end a repair's hold of the cluster version; will retry");
+            }
             let members = member.member_versions().await;
             let waiting = versions::obstacles(&members, next);
             let is_allowed = |version: &u32| versions::obstacles(&members, *version).is_empty();

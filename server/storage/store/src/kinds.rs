@@ -31,6 +31,9 @@ pub struct Kind {
 /// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
 pub const CLUSTER_VERSION: &str = "cluster/version";
 
+/// The directory of the holds that keep the cluster version from rising.
+pub const VERSION_HOLDS: &str = "cluster/hold/";
+
 /// The directory of the configuration documents. Every change of one writes its record here.
 pub const CONFIGS: &str = "config/";
 
@@ -97,6 +100,7 @@ pub const KINDS: &[Kind] = &[
 
     kind("cluster/slots", "slot_table", Copies::None),
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),
+    kind(VERSION_HOLDS, "cluster_version_hold", Copies::None),
     kind("cluster/token/", "join_token", Copies::None),
     kind("cluster/epoch", "epoch_mark", Copies::None),
     kind("cluster/turn/", "catalog_turn", Copies::None),

@@ -127,6 +127,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Traffic", "Query");
     rule!(User, "quorate.v1.RegistryAdmin", "Slots ClusterVersion ClusterStatus");
     rule!(Right, "quorate.v1.RegistryAdmin", "Decisions");
+    rule!(Root, "quorate.v1.RegistryAdmin", "HoldClusterVersion");
     rule!(Right, "quorate.v1.RegistryAdmin", "ChangeSlots", v1::ChangeSlotsRequest { change: v1::change_slots_request::Change::Replicas(3) });
     rule!(Right, "quorate.v1.RegistryAdmin", "Decide", v1::Decision { what: What::ClearOverrides(Default::default()) });
     rule!(Right, "quorate.v1.Policies", "ApplyPolicy", v1::ApplyPolicyRequest { text: "service: web" });

@@ -16,6 +16,7 @@ handlers! {
         slots(v1::SlotsRequest) -> v1::SlotsResponse, read if always;
         change_slots(v1::ChangeSlotsRequest) -> v1::SlotsResponse;
         cluster_version(v1::ClusterVersionRequest) -> v1::ClusterVersionResponse;
+        hold_cluster_version(v1::HoldClusterVersionRequest) -> v1::ClusterVersionResponse;
         cluster_status(v1::ClusterStatusRequest) -> v1::ClusterStatusResponse;
         decide(v1::Decision) -> v1::Decided;
         decisions(v1::DecisionsRequest) -> v1::DecisionsResponse, read if always;

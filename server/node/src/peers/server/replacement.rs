@@ -35,6 +35,7 @@ pub(super) async fn remove_lost(member: &Member, request: RemoveLostRequest) -> 
                 "the address of member {id:x} does not lead to this server; check --advertise-peer"
             )));
         }
+        member.hold_version_for(lost).await?;
         member.change_members(MemberChange::Remove { id }).await?;
         tracing::warn!(
             member = format_args!("{id:x}"),
