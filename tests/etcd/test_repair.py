@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import ssl
+import sys
 
 import pytest
 from servers import QUORATE, run, until
@@ -68,6 +69,11 @@ def assert_replaced(member, before):
     assert "kept" in etcdctl(member, "get", "key", "--consistency=s")
 
 
+def until_it_knows_the_others(member):
+    marks = member.data / "PEERS"
+    member.until("it has saved two marks", lambda: marks.exists() and marks.read_text().count("directory") == 2)
+
+
 def damage_in_turn(members, kinds):
     for member, kind in zip(members, kinds, strict=True):
         before = voters(member)
@@ -127,8 +133,11 @@ def test_nothing_changes_until_the_others_have_a_quorum(servers):
     assert_replaced(damaged, before)
 
 
-def test_the_last_copy_is_not_given_up_for_a_majority_that_began_again(servers):
+@pytest.mark.parametrize("earlier_damage", [[], ["all gone"]], ids=["first ID", "repaired before"])
+def test_the_last_copy_is_not_given_up_for_a_majority_that_began_again(servers, earlier_damage):
     last, *emptied = members = start(servers, "initial")
+    damage_in_turn([last] * len(earlier_damage), earlier_damage)
+    until_it_knows_the_others(last)
     for member in members:
         member.kill()
     for member in emptied:
@@ -141,6 +150,88 @@ def test_the_last_copy_is_not_given_up_for_a_majority_that_began_again(servers):
         member.kill()
     last.command.append("--force-new-cluster")
     assert "kept" in etcdctl(last.start().wait(), "get", "key")
+
+
+def test_a_volume_that_returns_is_not_given_up_for_a_cluster_that_began_without_the_volumes(servers):
+    def remount(member):
+        member.kill()
+        shutil.rmtree(member.data)
+        member.data.with_suffix(".volume").rename(member.data)
+        return member.start()
+
+    first, *others = members = start(servers, "initial")
+    until_it_knows_the_others(first)
+    before = voters(first)
+    for member in members:
+        member.kill()
+        member.data.rename(member.data.with_suffix(".volume"))
+    for member in members:
+        member.start()
+    for member in members:
+        member.wait()
+    remount(first).until("it waits", lambda: "may have the only copy" in first.output())
+    for member in others:
+        member.kill()
+    for member in others:
+        remount(member)
+    assert_replaced(first, before)
+
+
+def test_a_member_that_bootstrapped_while_the_others_were_down_rejoins(servers):
+    emptied, *others = members = start(servers, "initial")
+    for member in others:
+        until_it_knows_the_others(member)
+    before = voters(emptied)
+    for member in members:
+        member.kill()
+    shutil.rmtree(emptied.data)
+    emptied.start().wait(quorum=False)
+    for member in others:
+        member.start()
+    assert_replaced(emptied, before)
+
+
+@pytest.mark.parametrize("how", ["initial", "list", "join"])
+def test_a_member_returns_whether_or_not_its_volume_is_mounted_until_an_operator_removes_it(servers, how):
+    first, member, _ = start(servers, how)
+    volume = servers.directory / "volume"
+    volume.mkdir()
+    for _ in range(3):
+        until_it_knows_the_others(member)
+        before = voters(member)
+        member.stop()
+        for source, target in (
+            (member.data, spare := servers.directory / "spare"),
+            (volume, member.data),
+            (spare, volume),
+        ):
+            source.rename(target)
+        assert_replaced(member.start(), before)
+    first.quorate("member", "remove", member.ready()["member_id"])
+    assert member.process.wait(60) == 0 and member.name not in voters(first)
+
+
+def test_a_waiting_member_is_alive_and_not_ready(servers):
+    damaged, *others = members = start(servers, "initial")
+    for member in members:
+        member.kill()
+    DAMAGE["store header"](damaged.data)
+    damaged.start().until("it is alive", lambda: damaged.http("/livez")[0] == 200)
+    assert damaged.http("/readyz")[0] == 503
+    for member in others:
+        member.start()
+    assert "kept" in etcdctl(damaged.wait(), "get", "key")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can run a deleted program")
+def test_a_repair_survives_the_replacement_of_the_binary(servers):
+    member = start(servers, "initial")[0]
+    before = voters(member)
+    member.stop()
+    DAMAGE["store header"](member.data)
+    binary = shutil.copy(QUORATE, servers.directory / "quorate")
+    member.command[:1] = ["sh", "-c", 'exec 9<"$0"; rm "$0"; exec /proc/self/fd/9 "$@"', binary]
+    assert_replaced(member.start(), before)
 
 
 def test_with_passwords_and_an_open_peer_port_only_root_replaces_a_member(servers):

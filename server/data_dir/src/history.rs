@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::path::Path;
 
 use quorate_server_base::failure::Failure;
 use serde::{Deserialize, Serialize};
@@ -38,8 +39,7 @@ pub fn emptied_reason(cluster: u64, member: u64) -> String {
 impl DataDir {
     /// The saved marks of the other members. None if they cannot be read: they only add to what can be detected.
     pub fn peer_marks(&self) -> Marks {
-        let saved = fs::read(self.path.join(PEERS)).ok();
-        saved.as_deref().and_then(decode).unwrap_or_default()
+        read_marks(&self.path)
     }
 
     /// Replaces the saved marks.
@@ -107,6 +107,11 @@ impl DataDir {
             self.identity.member_id
         )).caused_by_damage()
     }
+}
+
+pub(super) fn read_marks(directory: &Path) -> Marks {
+    let saved = fs::read(directory.join(PEERS)).ok();
+    saved.as_deref().and_then(decode).unwrap_or_default()
 }
 
 /// A flipped bit in a mark would otherwise stop the healthy member that it describes.

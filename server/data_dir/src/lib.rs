@@ -41,6 +41,7 @@ use quorate_server_base::failure::{Exit, Failure};
 pub use self::history::{Mark, Marks, emptied_reason};
 pub use self::initial_cluster::{InitialCluster, derive_member_id};
 use self::lock::Lock;
+pub use self::repair::Predecessor;
 
 const WAL: &str = "wal";
 const STORE: &str = "store";

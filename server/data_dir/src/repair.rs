@@ -7,11 +7,12 @@ use std::{fs, io};
 use quorate_server_base::failure::Failure;
 use quorate_server_base::replacement::replace;
 
-use super::history::REJECTED;
+use super::history::{Marks, REJECTED, read_marks};
 use super::lock::Lock;
 use super::renewal::begin_as;
 use super::{
-    DataDir, Identity, STORE, WAL, create_marker, entries, identity, io_failure, rejected, sync,
+    DataDir, Identity, REMOVED, STORE, WAL, create_marker, entries, identity, io_failure, rejected,
+    sync,
 };
 
 pub(super) const SPARE: &str = "IDENTITY.spare";
@@ -19,6 +20,31 @@ const DAMAGED: &str = "damaged";
 
 fn read_spare(path: &Path) -> Option<Identity> {
     identity::parse(&fs::read_to_string(path.join(SPARE)).ok()?).ok()
+}
+
+/// What a directory records of its member outside the log and the store.
+#[derive(Debug)]
+pub struct Predecessor {
+    /// Its contacts are the last known addresses of the other members.
+    pub identity: Identity,
+    pub marks: Marks,
+}
+
+impl Predecessor {
+    fn new(path: &Path, identity: Identity) -> Self {
+        let spare = read_spare(path).filter(|spare| spare.member_id == identity.member_id);
+        let contacts = spare.as_ref().unwrap_or(&identity).contacts().to_vec();
+        Self {
+            identity: identity.with_contacts(contacts),
+            marks: read_marks(path),
+        }
+    }
+
+    /// The member of this directory, if its cluster has removed it.
+    pub fn removed(path: &Path) -> Option<Self> {
+        let identity = Identity::of_directory(path).filter(|_| path.join(REMOVED).exists())?;
+        Some(Self::new(path, identity))
+    }
 }
 
 impl DataDir {
@@ -48,20 +74,18 @@ impl DataDir {
     }
 
     /// Gets an identity from `successor`, sets the old member's data aside, and opens the directory as a new one.
-    /// `successor` receives the old identity, with the last known addresses of the other members as its contacts.
     ///
     /// # Errors
     /// When the directory is in use or cannot be written. If `successor` fails, nothing has changed.
     pub fn repair(
         path: &Path,
-        successor: impl FnOnce(&Identity) -> Result<Identity, Failure>,
+        successor: impl FnOnce(&Predecessor) -> Result<Identity, Failure>,
     ) -> Result<Self, Failure> {
         let lock = Lock::acquire(path)?;
         let old = identity::read(path).map_err(|why| rejected(path, why))?;
         let old =
             old.ok_or_else(|| rejected(path, "it was emptied during the repair; start again"))?;
-        let spare = read_spare(path).filter(|spare| spare.member_id == old.member_id);
-        let mut new = successor(spare.as_ref().unwrap_or(&old))?;
+        let mut new = successor(&Predecessor::new(path, old.clone()))?;
         new.recovered = old.recovered;
         new.staging = old.staging;
         // With the marker, the start after a crash repeats the repair.

@@ -1,6 +1,8 @@
 //! Opens the data directory under `--join-or-bootstrap` or `--auto-repair`, which may wait for the other servers without
 //! a time limit.
 
+use std::time::Duration;
+
 use futures::future::LocalBoxFuture;
 use quorate_server_api::FrontEnd;
 use quorate_server_base::failure::{Exit, Failure, no_resources};
@@ -11,7 +13,7 @@ use tokio::runtime::Runtime;
 use super::signals::StopSignals;
 use super::{advertised, repair};
 use crate::bootstrap::{self, automatic, joining, replacing};
-use crate::listener::Listeners;
+use crate::listener::{Listeners, waiting};
 
 /// Opens the directory, and sets `config.join` to the other servers of `--join-or-bootstrap`. Also returns the signal
 /// handlers, so that no signal is lost before the server handles them.
@@ -40,11 +42,13 @@ pub(super) fn open(
     let mut wait = |empty_at: &[String], deciding: LocalBoxFuture<'_, Result<Identity, String>>| {
         joining::refuse_local(&config.join, &own)?;
         runtime.block_on(async {
-            let peers = listeners.share_peers();
-            let peers = peers.map_err(|error| no_resources(error).to_string())?;
+            let describe = |error| no_resources(error).to_string();
+            let peers = listeners.share_peers().map_err(describe)?;
+            let probed = listeners.share_probed().map_err(describe)?;
             tokio::select! {
                 identity = deciding => identity,
                 never = automatic::respond(peers, empty_at) => match never {},
+                never = waiting::serve_probes(probed, Duration::ZERO) => match never {},
                 (name, _) = signals.next() => {
                     tracing::info!("{name}, stopping without having joined a cluster");
                     std::process::exit(0)
@@ -54,7 +58,7 @@ pub(super) fn open(
     };
     let data_dir = if let Some(damage) = repair::pending().filter(|_| config.auto_repair) {
         DataDir::repair(path, |old| {
-            let contacts = replacing::contacts(config, initial, Some(old), &own);
+            let contacts = replacing::contacts(config, initial, Some(&old.identity), &own);
             if contacts.is_empty() {
                 tracing::error!("--auto-repair knows no other member to get the data from");
                 return Err(damage);
@@ -64,6 +68,7 @@ pub(super) fn open(
             wait(&[], Box::pin(identity)).map_err(|why| Failure::new(Exit::DataDirectory, why))
         })?
     } else if config.join_or_bootstrap.is_empty() {
+        runtime.block_on(repair::check_successor(config, initial, &own))?;
         DataDir::open(path, || {
             wait(&[], Box::pin(bootstrap::identity(config, initial, &own)))
         })?

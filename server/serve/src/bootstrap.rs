@@ -9,6 +9,7 @@ pub(crate) mod automatic;
 pub(crate) mod enrollment;
 mod gathering;
 pub(crate) mod joining;
+mod proof;
 pub(crate) mod proxy;
 pub(crate) mod replacing;
 pub(crate) mod restart;

@@ -153,6 +153,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         data_dir.clear_rejection()?;
     }
     let data_dir = Arc::new(data_dir);
+    let own = advertised::peer_urls(&config, &listeners.addresses);
     config.role = bootstrap::role(&config, data_dir.identity());
     let ended = background.block_on(async {
         let signals = signals.map_or_else(StopSignals::catch, Ok);
@@ -176,7 +177,8 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             failed = opening => failed.map(|never| match never {}),
         };
         ended.inspect_err(|_| server.member.node().abort())?;
-        server.drain(config.drain_timeout).await
+        server.drain(config.drain_timeout).await?;
+        repair::check_successor(&config, initial.as_ref(), &own).await
     });
     // Dropped, it would wait for whoever still reads everything there is, to hash it.
     background.shutdown_timeout(CHORES_WITHIN);

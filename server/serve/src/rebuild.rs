@@ -24,7 +24,16 @@ const ASKED_WITHIN: Duration = Duration::from_secs(3);
 /// Other members are still there: they would go on as the old cluster.
 pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
     let identity = data_dir.identity();
-    let members = recorded_members(data_dir)?;
+    let mut members = recorded_members(data_dir)?;
+    if members.is_empty() {
+        // A member that has joined records the others only at its first checkpoint.
+        let contact = |url: &String| Member {
+            name: url.clone(),
+            peer_urls: vec![url.clone()],
+            ..Member::default()
+        };
+        members.extend((1..).zip(identity.contacts().iter().map(contact)));
+    }
     let own = identity.member_id.0;
     if members.keys().all(|&id| id == own) {
         tracing::warn!(

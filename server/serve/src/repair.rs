@@ -9,13 +9,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_data_dir::DataDir;
+use quorate_server_config::Config;
+use quorate_server_data_dir::{DataDir, InitialCluster, Predecessor};
 use quorate_server_node::member::Member;
+
+use crate::bootstrap::replacing;
 
 /// Holds the exit code, a space and the message.
 const DAMAGE_VARIABLE: &str = "_QUORATE_DAMAGE";
 /// Damage that returns sooner ends the process, because the disk itself is probably failing.
 const MIN_INTERVAL: Duration = Duration::from_secs(600);
+/// Linux keeps the running program here, also after a package upgrade has replaced its file.
+const RUNNING_PROGRAM: &str = "/proc/self/exe";
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The failure that this process was restarted to repair.
@@ -32,16 +37,41 @@ pub fn restart(failure: &Failure, started: Instant) {
     if !failure.is_damage() || (pending().is_some() && started.elapsed() < MIN_INTERVAL) {
         return;
     }
-    let mut arguments = std::env::args_os();
-    if let (Ok(program), Some(name)) = (std::env::current_exe(), arguments.next()) {
-        let damage = format!("{} {failure}", failure.exit() as u8);
-        // If the binary is gone, the process ends with the failure, and its next start finds the damage again.
+    let damage = format!("{} {failure}", failure.exit() as u8);
+    let name = std::env::args_os().next().unwrap_or_default();
+    // If neither exists, the process ends with the failure, and its next start finds the damage again.
+    for program in std::env::current_exe()
+        .into_iter()
+        .chain([RUNNING_PROGRAM.into()])
+    {
         let _ = Command::new(program)
-            .arg0(name)
-            .args(arguments)
-            .env(DAMAGE_VARIABLE, damage)
+            .arg0(&name)
+            .args(std::env::args_os().skip(1))
+            .env(DAMAGE_VARIABLE, &damage)
             .exec();
     }
+}
+
+/// Fails with damage if the directory's member was removed in favour of a later one at this address, whose data is gone
+/// in turn. That happens when a volume is missing at one start and back at the next.
+pub(super) async fn check_successor(
+    config: &Config,
+    initial: Option<&InitialCluster>,
+    own: &[String],
+) -> Result<(), Failure> {
+    let Some(old) = Predecessor::removed(&config.data_dir).filter(|_| config.auto_repair) else {
+        return Ok(());
+    };
+    let contacts = replacing::contacts(config, initial, Some(&old.identity), own);
+    if !Box::pin(replacing::has_lost_successor(&contacts, own, &old.identity)).await {
+        return Ok(());
+    }
+    let (path, id) = (config.data_dir.display(), old.identity.member_id);
+    let why = format!(
+        "data directory {path}: member {id} was replaced by a member whose data is not in this directory; check \
+         that the volume is mounted at every start"
+    );
+    Err(Failure::new(Exit::DataDirectory, why).caused_by_damage())
 }
 
 /// Keeps the other members' addresses outside the log and the store, until this future is dropped.

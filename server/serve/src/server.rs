@@ -134,6 +134,15 @@ impl Server {
             Arc::clone(&admission),
             bootstrapped,
         ));
+        let probed = listeners.share_probed().map_err(no_resources)?;
+        let probes = listener::waiting::serve_probes(probed, member.options().timing.election);
+        let gate = Arc::clone(&admission);
+        keepers.spawn(async move {
+            tokio::select! {
+                () = gate.until_open() => {}
+                never = probes => match never {},
+            }
+        });
         keepers.spawn(auth_copy::await_copy(
             member.clone(),
             Arc::clone(&admission),

@@ -1,7 +1,7 @@
 //! Who speaks to whom. A message that is for another cluster or another member must not be acted on: addresses are
 //! reused, and configurations copied.
 
-use quorate_proto::v1::Envelope;
+use quorate_proto::v1::{Envelope, IdentifyResponse};
 use quorate_server_base::version;
 use quorate_server_base::version::ClusterVersion;
 
@@ -40,12 +40,21 @@ impl Party {
         }
     }
 
+    /// A member that does not run, in the cluster of one that has identified itself.
+    pub fn beside(known: &IdentifyResponse, member_id: u64) -> Self {
+        Self {
+            cluster_id: known.cluster_id,
+            member_id,
+            cluster_version: ClusterVersion::new(known.cluster_version.max(version::FIRST)),
+        }
+    }
+
     fn protocol(&self) -> u32 {
         version::protocol(self.cluster_version.get())
     }
 
     /// The envelope of a message to a member.
-    pub(crate) fn to(&self, member_id: u64) -> Envelope {
+    pub fn to(&self, member_id: u64) -> Envelope {
         Envelope {
             protocol: self.protocol(),
             max_protocol: MAX_PROTOCOL,

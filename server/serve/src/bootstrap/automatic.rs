@@ -22,7 +22,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::{joining, refuse_idle_founder, replacing};
-use crate::listener::{self, SharedListener};
+use crate::listener::waiting::{self, SharedListener};
 
 /// Pause between two rounds of queries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -209,7 +209,7 @@ pub(crate) async fn respond(listeners: Vec<SharedListener>, empty_at: &[String])
         let value = MetadataValue::from_bytes(url.as_bytes());
         status.metadata_mut().append_bin(EMPTY_AT, value);
     }
-    listener::reject_all(listeners, status).await
+    waiting::reject_all(listeners, status).await
 }
 
 #[cfg(test)]

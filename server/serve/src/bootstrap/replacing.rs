@@ -1,26 +1,29 @@
 //! `--auto-repair`: a server without usable data has the member at its address removed, and joins in its place.
 //!
 //! The old member has acknowledged writes and votes that this server no longer has, so its ID is never used again. The
-//! removal needs a quorum of the other voters, which therefore have every committed write.
+//! removal needs a quorum of the other voters, which therefore have every committed write, if they have the same history
+//! ([`proof`]).
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_proto::v1::{IdentifyResponse, RemoveLostRequest};
+use quorate_proto::v1::{History, IdentifyResponse, RemoveLostRequest};
 use quorate_server_base::address::same;
 use quorate_server_base::{peer_client, version};
 use quorate_server_config::{Config, PeerUrl};
-use quorate_server_data_dir::{Identity, InitialCluster, random_id};
+use quorate_server_data_dir::{Identity, InitialCluster, Predecessor, random_id};
+use quorate_server_node::peers::Party;
 use tonic::{Code, Status};
 
 use super::automatic::retry;
-use super::joining;
+use super::{joining, proof};
 
 /// Identifies this process to a member that calls it back.
 pub(super) static PROCESS: LazyLock<u64> = LazyLock::new(|| random_id().0);
 /// Covers a read with a quorum, the call back and the membership change.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The other members' peer URLs, from the flags and from the `old` identity.
 pub(crate) fn contacts(
@@ -62,12 +65,31 @@ pub(super) fn has_run_before(initial: &InitialCluster, known: &IdentifyResponse)
     is_removed || predecessor(known, own).is_some()
 }
 
+/// Whether the cluster of the removed member `old` has put another member at this address, which does not run.
+pub(crate) async fn has_lost_successor(
+    contacts: &[String],
+    own: &[String],
+    old: &Identity,
+) -> bool {
+    let responses = join_all(contacts.iter().map(|url| joining::ask(url))).await;
+    let has_successor = responses.iter().flatten().any(|known| {
+        known.cluster_id == old.cluster_id.0
+            && predecessor(known, own).is_some_and(|id| id != old.member_id.0)
+    });
+    // The address may have moved to another machine.
+    has_successor
+        && (join_all(own.iter().map(|url| joining::ask(url)))
+            .await
+            .iter())
+        .all(Result::is_err)
+}
+
 /// Waits until the cluster of the `contacts` has a quorum and no earlier member of this server, however long that takes.
-/// Returns the identity to join with. `old` is the identity in a damaged directory.
+/// Returns the identity to join with. `old` is the member in a damaged directory.
 pub(crate) async fn identity(
     contacts: &[String],
     own: &[String],
-    old: Option<&Identity>,
+    old: Option<&Predecessor>,
 ) -> Identity {
     retry(async || {
         let responses = join_all(contacts.iter().map(|url| joining::ask(url))).await;
@@ -90,9 +112,9 @@ async fn attempt(
     url: &str,
     known: &IdentifyResponse,
     own: &[String],
-    old: Option<&Identity>,
+    old: Option<&Predecessor>,
 ) -> Result<Identity, String> {
-    if old.is_some_and(|old| old.cluster_id.0 != known.cluster_id) {
+    if old.is_some_and(|old| old.identity.cluster_id.0 != known.cluster_id) {
         return Err(
             "it is in another cluster than this directory; empty the directory to join that one"
                 .to_owned(),
@@ -102,15 +124,14 @@ async fn attempt(
         return Err("it is not part of a cluster yet".to_owned());
     }
     version::check_supported(known.cluster_version)?;
-    let old = old.map(|old| old.member_id.0);
-    // Initial members that all lost their data bootstrap again, with the same IDs.
-    if (known.members.iter()).any(|member| Some(member.id) == old && member.client_urls.is_empty())
+    if let Some(old) = old
+        && !proof::may_give_up(old, known, &history(url, known, &old.identity).await?, own)
     {
-        return Err("its cluster has never seen this member run, so this directory may have the only copy of the data; \
+        return Err("it has never exchanged messages with this directory, which may have the only copy of the data; \
                     check the other members' volumes, or recover from this one with --force-new-cluster. To give up \
-                    this data, run 'quorate member remove'".to_owned());
+                    this data, empty the directory".to_owned());
     }
-    let lost = predecessor(known, own).or(old);
+    let lost = predecessor(known, own).or(old.map(|old| old.identity.member_id.0));
     if let Some(lost) = lost {
         remove(url, known.cluster_id, lost).await?;
     }
@@ -122,6 +143,24 @@ async fn attempt(
     let contacts = others.flat_map(|member| member.peer_urls.clone()).collect();
     let added = here.filter(|_| here != lost);
     Ok(Identity::joined(known.cluster_id, added).with_contacts(contacts))
+}
+
+/// Asks the `known` member at `url` what it remembers of the `old` one.
+async fn history(url: &str, known: &IdentifyResponse, old: &Identity) -> Result<History, String> {
+    let request = History {
+        envelope: Some(Party::beside(known, old.member_id.0).to(known.member_id)),
+        directory: old.created_ms,
+        ..History::default()
+    };
+    let call = async {
+        let mut client = peer_client::client(peer_client::connect(url).await?);
+        client.compare_history(request).await
+    };
+    match tokio::time::timeout(HISTORY_TIMEOUT, Box::pin(call)).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Err(status)) => Err(status.message().to_owned()),
+        Err(_) => Err("no response".to_owned()),
+    }
 }
 
 /// Asks the member at `url` to remove this server's earlier member.

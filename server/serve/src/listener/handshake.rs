@@ -134,7 +134,12 @@ async fn negotiate(
         (Connection::plain(socket), why)
     };
     // As unavailable, so that a client tries its other servers.
-    reject(connection, Status::unavailable(why)).await;
+    reject(
+        connection,
+        Status::unavailable(why),
+        http::StatusCode::BAD_REQUEST,
+    )
+    .await;
     Ok(None)
 }
 

@@ -15,9 +15,9 @@ mod peer_gate;
 mod protocols;
 mod rejection;
 mod socket;
+pub(crate) mod waiting;
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,14 +25,13 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
 use quorate_server_api::Router;
-use quorate_server_api::listening::{Incoming, Listening};
+use quorate_server_api::listening::Listening;
 use quorate_server_base::failure::{Failure, no_resources};
 use quorate_server_base::peer_client::{CONNECTION_WINDOW, STREAM_WINDOW};
 use quorate_server_node::tls::Tls;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
@@ -66,9 +65,6 @@ pub(crate) struct Addresses {
     pub(crate) front_ends: Vec<Vec<SocketAddr>>,
 }
 
-/// A duplicate of a peer socket, for use before the server starts.
-pub(crate) struct SharedListener(Incoming, Arc<Port>);
-
 /// Running accept loops; dropping them closes the sockets, not the connections.
 pub(crate) struct Accepting {
     stopping: CancellationToken,
@@ -76,18 +72,6 @@ pub(crate) struct Accepting {
 }
 
 impl Listeners {
-    /// Duplicates of the peer sockets on the current runtime.
-    ///
-    /// # Errors
-    /// When there is no file descriptor.
-    pub(crate) fn share_peers(&self) -> io::Result<Vec<SharedListener>> {
-        let share = |(peer, port): &(Listening, Arc<Port>)| {
-            let listener = peer.duplicate()?.register()?;
-            Ok(SharedListener(listener, Arc::clone(port)))
-        };
-        self.peers.iter().map(share).collect()
-    }
-
     /// Other descriptors for the same sockets, without routes.
     ///
     /// # Errors
@@ -201,21 +185,6 @@ impl Listeners {
         });
         Ok(Accepting { stopping, tasks })
     }
-}
-
-/// Responds to every request on the peer sockets with `status`, until the future is dropped.
-pub(crate) async fn reject_all(listeners: Vec<SharedListener>, status: Status) -> Infallible {
-    let (dealer, admitted, admitting) = peer_gate::new(Handle::current());
-    let accepting = listeners.into_iter().map(|SharedListener(listener, port)| {
-        dealer
-            .clone()
-            .accept_from(listener, port, CancellationToken::new())
-    });
-    let rejecting = admitted.for_each_concurrent(None, |connection| {
-        rejection::reject(connection, status.clone())
-    });
-    tokio::join!(futures::future::join_all(accepting), admitting, rejecting);
-    std::future::pending().await
 }
 
 impl Accepting {

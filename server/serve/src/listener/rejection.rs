@@ -20,15 +20,19 @@ use super::protocols::is_grpc;
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_STREAMS: u32 = 16;
 
-pub(super) async fn reject(connection: Connection, status: Status) {
+/// `code` is for requests other than gRPC. With 503 the server is alive, so `/livez` passes.
+pub(super) async fn reject(connection: Connection, status: Status, code: StatusCode) {
     let service = service_fn(move |request: Request<Incoming>| {
-        let text = format!("{}\n", status.message());
+        let (code, text) = match (code, request.uri().path()) {
+            (StatusCode::SERVICE_UNAVAILABLE, "/livez") => (StatusCode::OK, "ok\n".to_owned()),
+            _ => (code, format!("{}\n", status.message())),
+        };
         let response = if is_grpc(request.headers()) {
             status.clone().into_http::<Body>()
         } else if request.version() == Version::HTTP_2 {
-            (StatusCode::BAD_REQUEST, text).into_response()
+            (code, text).into_response()
         } else {
-            (StatusCode::BAD_REQUEST, [(CONNECTION, "close")], text).into_response()
+            (code, [(CONNECTION, "close")], text).into_response()
         };
         std::future::ready(Ok::<_, Infallible>(response))
     });
