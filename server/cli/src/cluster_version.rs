@@ -49,7 +49,7 @@ pub(super) async fn run(arguments: ClusterVersionArguments) -> Ending {
                     channel
                         .hold_cluster_version(HoldClusterVersionRequest { hold })
                         .await,
-                    "its release has no holds; upgrade one member first and give its address, or set \
+                    "its release has no holds; upgrade one member first and make it the leader, or set \
                      QUORATE_MAX_CLUSTER_VERSION",
                 )
             }

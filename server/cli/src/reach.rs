@@ -93,6 +93,12 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, ServiceError>>
             let error = Error::new(ErrorCode::FailedPrecondition, error.message());
             return Err(at_once(rejected_by(endpoint, &error)));
         }
+        if error.is(EtcdError::UnlistedDocument) {
+            let why = "the leader's release is too old for this change; make an upgraded member the leader with \
+                       'quorate member lead NAME', and try again";
+            let error = Error::new(ErrorCode::FailedPrecondition, why);
+            return Err(at_once(rejected_by(endpoint, &error)));
+        }
         if unanswered.leaderless.is_some() {
             continue;
         }

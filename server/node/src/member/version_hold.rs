@@ -1,15 +1,15 @@
 //! Holds of the cluster version: an operator's, and one for each repair in progress.
 //!
 //! While the catalog has a hold, this member allows no higher version. So a leader of an older release, which only stores
-//! these documents, keeps the hold too.
+//! these documents, keeps the hold too. It cannot begin one.
 
 use quorate_auth::Actor;
 use quorate_proto::log::{self, Amendment, Document};
 use quorate_server_base::address::all_bare;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version;
-use quorate_store::Catalog;
 use quorate_store::kinds::VERSION_HOLDS;
+use quorate_store::{Catalog, EtcdError};
 
 use super::{Member, versions};
 
@@ -65,8 +65,14 @@ impl Member {
             name: of_repair(lost.id),
             content: lost.peer_urls.join("\n").into_bytes(),
         };
-        self.change_holds(Actor::Server, Some(hold), |_| Vec::new())
+        match self
+            .change_holds(Actor::Server, Some(hold), |_| Vec::new())
             .await
+        {
+            // The repair matters more than a hold that the leader's release does not have.
+            Err(error) if error.is(EtcdError::UnlistedDocument) => Ok(()),
+            held => held,
+        }
     }
 
     /// Call it before querying the members, so that the query includes the successors.
