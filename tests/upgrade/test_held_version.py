@@ -28,8 +28,9 @@ def test_a_leader_of_the_release_keeps_a_hold(servers):
     new.quorate("member", "lead", new.name)
     new.quorate("cluster-version", "hold")
 
-    new.stop()
-    start(new, NEW).wait(version=held)
+    for member, binary in (new, NEW), (old, OLD):
+        member.stop()
+        start(member, binary).wait(version=held)
     new.quorate("member", "lead", old.name)
     old.until("the leader has decided", lambda: f'"{new.name}" holds it' in old.output())
     assert versions() == {held}
