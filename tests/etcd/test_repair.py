@@ -5,6 +5,7 @@ import os
 import shutil
 import ssl
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from servers import QUORATE, run, until
@@ -221,6 +222,21 @@ def test_a_waiting_member_is_alive_and_not_ready(servers):
     for member in others:
         member.start()
     assert "kept" in etcdctl(damaged.wait(), "get", "key")
+
+
+def test_without_the_flag_a_request_waits_for_the_bootstrap(servers):
+    plain, repairing = members = [servers.member("serve"), servers.member("serve", "--auto-repair")]
+    absent = [servers.member("serve") for _ in members]
+    for member, other in zip(members, absent, strict=True):
+        for server in member, other:
+            server.command += ["--join-or-bootstrap", f"{member.peer},{other.peer}"]
+    plain.start().until("it waits", lambda: "waiting to join" in plain.output())
+    with ThreadPoolExecutor() as pool:
+        response = pool.submit(plain.http, "/version")
+        # The other member has started later, so the first has then waited as long.
+        repairing.start().until("it is alive", lambda: repairing.http("/livez")[0] == 200)
+        absent[0].start()
+        assert response.result()[0] == 200
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux can run a deleted program")

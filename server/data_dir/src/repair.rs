@@ -22,10 +22,10 @@ fn read_spare(path: &Path) -> Option<Identity> {
     identity::parse(&fs::read_to_string(path.join(SPARE)).ok()?).ok()
 }
 
-/// What a directory records of its member outside the log and the store.
+/// The records of a directory's member that are outside the log and the store.
 #[derive(Debug)]
 pub struct Predecessor {
-    /// Its contacts are the last known addresses of the other members.
+    /// The identity's contacts are the last known addresses of the other members.
     pub identity: Identity,
     pub marks: Marks,
 }

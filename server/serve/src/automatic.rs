@@ -44,7 +44,7 @@ pub(super) fn open(
         runtime.block_on(async {
             let describe = |error| no_resources(error).to_string();
             let peers = listeners.share_peers().map_err(describe)?;
-            let probed = listeners.share_probed().map_err(describe)?;
+            let probed = listeners.share_probed(config).map_err(describe)?;
             tokio::select! {
                 identity = deciding => identity,
                 never = automatic::respond(peers, empty_at) => match never {},

@@ -134,7 +134,7 @@ impl Server {
             Arc::clone(&admission),
             bootstrapped,
         ));
-        let probed = listeners.share_probed().map_err(no_resources)?;
+        let probed = listeners.share_probed(config).map_err(no_resources)?;
         let probes = listener::waiting::serve_probes(probed, member.options().timing.election);
         let gate = Arc::clone(&admission);
         keepers.spawn(async move {

@@ -189,7 +189,7 @@ impl FileSpace {
 
     /// The largest snapshot for which nothing is [missing](Self::missing_for_snapshot), once the `written` bytes of
     /// another are deleted.
-    pub(crate) fn largest_snapshot(self, written: u64) -> u64 {
+    pub(crate) fn max_snapshot_bytes(self, written: u64) -> u64 {
         let free = self.store_free.unwrap_or(u64::MAX).saturating_add(written);
         free.saturating_sub(COPY_HEADROOM).max(free / 2)
     }
@@ -315,7 +315,7 @@ mod tests {
                 ..FileSpace::default()
             };
             let fits = |total| space.missing_for_snapshot(total, total).is_none();
-            let largest = space.largest_snapshot(0);
+            let largest = space.max_snapshot_bytes(0);
             assert!(fits(largest) && !fits(largest + 1), "{free}");
         }
     }

@@ -82,14 +82,14 @@ impl Member {
     pub(crate) fn version_support(&self) -> VersionSupport {
         let options = self.options();
         let is_held = version_hold::is_held(&self.catalog());
-        let most = if is_held {
+        let max = if is_held {
             version::FIRST
         } else {
             options.max_cluster_version
         };
         VersionSupport {
             supported: version::SUPPORTED,
-            allowed: most.clamp(options.cluster_version.get(), version::SUPPORTED),
+            allowed: max.clamp(options.cluster_version.get(), version::SUPPORTED),
             is_held,
         }
     }

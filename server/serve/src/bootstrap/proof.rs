@@ -1,4 +1,4 @@
-//! Decides whether a member may give up its files for a repair. Pure.
+//! Decides whether a member may discard its files for a repair. Pure.
 //!
 //! Equal IDs prove nothing: initial members that have all lost their volumes bootstrap again, with the IDs that their flags
 //! give. The marks do: two directories that have exchanged messages have the same history.
@@ -10,7 +10,7 @@ use quorate_server_data_dir::{Origin, Predecessor};
 use super::joining;
 
 /// `known` and `theirs` are the responses of one running member, and `own` are this server's peer URLs.
-pub(super) fn may_give_up(
+pub(super) fn may_discard(
     old: &Predecessor,
     known: &IdentifyResponse,
     theirs: &History,
@@ -102,7 +102,7 @@ mod tests {
             }),
             ..History::default()
         };
-        may_give_up(&old, &known, &theirs, &own)
+        may_discard(&old, &known, &theirs, &own)
     }
 
     #[test]

@@ -125,10 +125,10 @@ async fn attempt(
     }
     version::check_supported(known.cluster_version)?;
     if let Some(old) = old
-        && !proof::may_give_up(old, known, &history(url, known, &old.identity).await?, own)
+        && !proof::may_discard(old, known, &history(url, known, &old.identity).await?, own)
     {
         return Err("it has never exchanged messages with this directory, which may have the only copy of the data; \
-                    check the other members' volumes, or recover from this one with --force-new-cluster. To give up \
+                    check the other members' volumes, or recover from this one with --force-new-cluster. To discard \
                     this data, empty the directory".to_owned());
     }
     let lost = predecessor(known, own).or(old.map(|old| old.identity.member_id.0));

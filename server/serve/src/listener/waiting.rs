@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use quorate_server_api::listening::{Incoming, Listening};
 use quorate_server_base::service_error::{ServiceError, nothing_done};
+use quorate_server_config::Config;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -30,13 +31,11 @@ impl Listeners {
         self.peers.iter().map(share).collect()
     }
 
-    /// The same for the sockets that serve `/livez`.
-    pub(crate) fn share_probed(&self) -> io::Result<Vec<SharedListener>> {
-        self.clients
-            .iter()
-            .chain(&self.metrics)
-            .map(share)
-            .collect()
+    /// The same for the sockets that serve `/livez`, under `--auto-repair`. Without it there are none: a connection that
+    /// is accepted now cannot be passed on, so its request would fail where it otherwise waits for the start.
+    pub(crate) fn share_probed(&self, config: &Config) -> io::Result<Vec<SharedListener>> {
+        let probed = self.clients.iter().chain(&self.metrics);
+        probed.filter(|_| config.auto_repair).map(share).collect()
     }
 }
 

@@ -95,7 +95,7 @@ fn write(member: &Member, mut pieces: mpsc::Receiver<Bytes>) -> Result<Received,
         let total = needed.max(written as u64);
         let space = FileSpace::of(member);
         let missing = space.missing_for_snapshot(total - written as u64, total);
-        let room = missing.map(|_| space.largest_snapshot(written as u64));
+        let room = missing.map(|_| space.max_snapshot_bytes(written as u64));
         member.snapshot_room().set(room);
         if let Some(missing) = missing {
             return Err(no_room(member, &size(missing)));

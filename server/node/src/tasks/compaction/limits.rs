@@ -82,11 +82,9 @@ async fn survey(member: &Member) -> Option<Limits> {
     let (own, others): (Vec<_>, Vec<_>) =
         members.partition(|one| one.id == member.options().member_id);
     let own = own.first()?.report.as_ref()?;
-    let limits = others.iter().filter_map(|one| {
-        in_own_bytes(own, one.report.as_ref()?, |room| {
-            usage_for_snapshot(member, room)
-        })
-    });
+    let limits = others
+        .iter()
+        .filter_map(|other| in_own_bytes(member, own, other.report.as_ref()?));
     limits.reduce(Limits::min)
 }
 
@@ -101,18 +99,16 @@ fn usage_for_snapshot(member: &Member, size: u64) -> Option<u64> {
 
 /// The usage of this member at which the other reaches its limits. Another release may count the same rows as up to twice
 /// as large. Between equal releases, a higher usage is only lag, which more compaction would not cure.
-fn in_own_bytes(
-    own: &MemberReport,
-    other: &MemberReport,
-    usage_for_snapshot: impl Fn(u64) -> Option<u64>,
-) -> Option<Limits> {
+fn in_own_bytes(member: &Member, own: &MemberReport, other: &MemberReport) -> Option<Limits> {
     let (ours, theirs) = (own.status.as_ref()?, other.status.as_ref()?);
     let ratio = match own.version == other.version {
         true => 1.0,
         false => (ours.db_size_in_use as f64 / theirs.db_size_in_use.max(1) as f64).clamp(0.5, 1.0),
     };
     let quota = (theirs.db_size_quota as f64 * ratio) as u64;
-    let for_snapshot = other.snapshot_room_bytes.and_then(usage_for_snapshot);
+    let for_snapshot = other
+        .snapshot_room_bytes
+        .and_then(|room| usage_for_snapshot(member, room));
     let disk = other.disk_limit_bytes.into_iter().chain(for_snapshot).min();
     Some(Limits::new(quota, disk))
 }
