@@ -44,18 +44,22 @@ def test_a_release_keeps_its_listeners_and_an_operator_steers_it(server):
         assert "in force at 5 of 5" in config(server, "promote", fleet.name, "--wait").stdout
 
 
-def test_calls_pass_a_good_version_and_take_back_one_that_fails_or_is_slow(server):
-    publish(server, "called.yaml", "n: 1")
-    with Fleet([server], "called", 4) as fleet:
+@pytest.mark.parametrize(
+    ("service", "content", "reason"),
+    [("failing", "failures: 3", "fail|eject"), ("slow", "latency: 0.05", "become slow")],
+)
+def test_calls_pass_a_good_version_and_take_back_one_that_fails_or_is_slow(server, service, content, reason):
+    """Each fault has its own fleet: a caller avoids an instance that has failed, and would not try its next version."""
+    publish(server, f"{service}.yaml", "n: 1")
+    with Fleet([server], service, 4) as fleet:
         fleet.keep_calling()
-        until("calls are reported", lambda: '"calls":0' not in server.http("/v1/traffic/called")[1])
-        # A step that holds for an hour cannot pass before the first calls are reported.
-        for content, reason in [("failures: 3", "fail|eject"), ("latency: 0.05", "become slow")]:
-            code, message = failure(publish(server, fleet.name, content, "--hold", "1h", "--wait", check=False))
-            assert code == 11 and any(word in message for word in reason.split("|")), message
-            await_listeners(server, fleet.name, 4)
+        until("calls are reported", lambda: '"calls":0' not in server.http(f"/v1/traffic/{service}")[1])
         passed = publish(server, fleet.name, "n: 2", "--steps", "50", "--min-calls", 20, "--hold", "1s", "--wait")
-        assert "passed at 50%" in passed.stdout and len(fleet.having(4)) == 4
+        assert "passed at 50%" in passed.stdout and len(fleet.having(2)) == 4
+        # A step that holds for an hour cannot pass before the first calls are reported.
+        code, message = failure(publish(server, fleet.name, content, "--hold", "1h", "--wait", check=False))
+        assert code == 11 and any(word in message for word in reason.split("|")), message
+        await_listeners(server, fleet.name, 4)
 
 
 def test_a_rejection_takes_a_version_back_and_its_content_is_warned_of(server):
