@@ -37,7 +37,7 @@ def test_a_cluster_and_its_copies_keep_their_rules_until_the_flag_changes_them(s
     [member] = cluster(servers, 1, "--max-cluster-version=5")
     Nacos(member.nacos).publish("probe", "public")
     member.command.remove("--max-cluster-version=5")
-    restart(member).until("it is upgraded", lambda: "cluster version is now 7" in member.output())
+    restart(member).until("it is upgraded", lambda: "cluster version is now 8" in member.output())
     assert [rules(one) for one in (member, standby_of(servers, member), restored_from(servers, member))] == [
         "legacy"
     ] * 3

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 
 use axum::response::IntoResponse as _;
+use futures::future::BoxFuture;
+use http::request::Parts;
 use http::{HeaderMap, Response};
 use quorate_server_base::service_error::{ServiceError, from_code, nothing_done};
 use quorate_types::ErrorCode;
@@ -25,6 +27,25 @@ pub const KNOWN_HOST: &str = "quorate-edge-known-host";
 pub const PORT: &str = "quorate-edge-port";
 /// Present if the request must not write.
 pub const READ_ONLY: &str = "quorate-edge-read-only";
+
+/// Present in a request that the edge node itself makes, as its host's agent.
+pub const AGENT: &str = "quorate-edge-agent";
+
+/// An edge node's way to its member, for a front end that forwards some requests itself.
+pub trait Upstream: Send + Sync {
+    /// A text that differs for each connection to a member. `None` while the edge node has none.
+    fn connection(&self) -> Option<String>;
+
+    /// Replaces the headers above with those of the current request's client.
+    fn describe_client(&self, head: &mut Parts);
+
+    /// Sends a request. After an error, a write may have been applied.
+    fn send(
+        &self,
+        head: Parts,
+        body: bytes::Bytes,
+    ) -> BoxFuture<'_, Result<Response<Body>, ServiceError>>;
+}
 
 /// A request's client, as the forwarding edge node describes it.
 #[derive(Clone, Copy, Debug)]

@@ -14,6 +14,7 @@ use quorate_types::Error;
 use tonic::service::Routes;
 
 use crate::connection_limit::ConnectionLimit;
+use crate::forwarded::Upstream;
 use crate::http::HttpApi;
 use crate::sheet::Sheet;
 use crate::{BrowserPolicy, Methods, Router, Tasks};
@@ -46,14 +47,14 @@ pub trait FrontEnd {
         true
     }
 
-    /// Selects the requests that an edge node serves itself. It forwards all others to a member.
+    /// Selects the requests that an edge node serves itself. It forwards all others to a member. Called after `start`.
     fn local_requests(&self) -> IsLocal {
         |_, _| false
     }
 
-    /// The name of its directory in the data directory, which is deleted with a removed member's data.
-    fn directory(&self) -> Option<&'static str> {
-        None
+    /// The names of its directories in the data directory, which are deleted with a removed member's data.
+    fn directories(&self) -> &'static [&'static str] {
+        &[]
     }
 
     /// Adds its functions to the member.
@@ -67,6 +68,11 @@ pub trait FrontEnd {
 
     /// Adds its routes and tasks. No client is accepted yet.
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure>;
+
+    /// Its last work before an orderly stop, while the server still serves.
+    fn leave(&mut self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 
     /// Closes the sockets that it serves itself, at the start of a drain.
     fn stop(&mut self) {}
@@ -97,6 +103,8 @@ pub struct Host<'a> {
     pub port_routes: Vec<(&'static str, Routes)>,
     /// The addresses of sockets that a front end serves itself, by their name in the ready file and the banner.
     pub addresses: Vec<(&'static str, Vec<SocketAddr>)>,
+    /// At an edge node that may write: the way to the members from the front end's port with a given name.
+    pub upstream: Option<&'a dyn Fn(&'static str) -> Arc<dyn Upstream>>,
     /// Set when Consul's front end starts.
     pub consul_names: Arc<OnceLock<Box<dyn ConsulNames>>>,
 }

@@ -9,6 +9,7 @@
 //! | 5 | 7 | policy fields for headers, verified callers and a rollout's bounds; silences and the history of alerts; quotas; turns for the catalog; the `ConsulWrite` command, store format 4, snapshot format 6; several Consul checks; single sign-on; edge nodes; over 16 members without a vote; longer pauses between traffic batches; configuration documents and the rights on them; regions and links |
 //! | 6 | 8 | documents' sections, rules and recursive schemas; the last step, the programs and the checks of a release; the installation's record and handovers; links' learned addresses; probes at edge nodes; Consul's nodes; Nacos's updates, betas and namespaces; packed rows, store format 5 |
 //! | 7 | 9 | the releases of one push as a group; a push's deletions; the mark on versions that no push has had; splits in a policy's history; schemas that judge secrets, or have large patterns |
+//! | 8 | 10 | edge nodes that time their hosts' Consul checks, and leave; packed Consul tags |
 //!
 //! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
 
@@ -74,8 +75,10 @@ pub const AUTO_DEFRAG: u32 = 6;
 pub const RELEASE_GROUPS: u32 = 7;
 /// The first version in which Consul's registrations and sessions can depend on their host's edge node.
 pub const CONSUL_HOSTS: u32 = 7;
+/// The first version in which an edge node times its host's TTL checks and can leave, and Consul's tags can be packed.
+pub const CONSUL_AGENTS: u32 = 8;
 /// The newest version that this binary supports.
-pub const SUPPORTED: u32 = 7;
+pub const SUPPORTED: u32 = 8;
 
 /// The peer protocol that members speak at a cluster version.
 pub const fn protocol(version: u32) -> u32 {

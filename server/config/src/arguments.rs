@@ -250,7 +250,7 @@ settings! {
     max_cluster_version: NonZeroU32,
 
     /// Behaviour of Consul's and Nacos's APIs where earlier releases differed from those servers. Use the same value on
-    /// every member [default: current; legacy in a cluster that began below cluster version 6]
+    /// every member. An edge node needs it only until it has joined [default: current; legacy in a cluster that began below cluster version 6]
     #[arg(long, env = "QUORATE_PROTOCOL_RULES", value_name = "RULES", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     protocol_rules: Rules,

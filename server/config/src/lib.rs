@@ -49,7 +49,7 @@ pub use retention::{NearQuota, Retention};
 pub use secure::CaFiles;
 pub use staging::OutsideSetting;
 pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
-pub use values::{LogFormat, LogLevel, Origin, canonical};
+pub use values::{LogFormat, LogLevel, Origin, Period, canonical};
 pub use variables::misspelt_variables;
 
 use self::limits::CountLimits;

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use http::Request;
 use http::header::{AUTHORIZATION, COOKIE};
+use quorate_protocol_rules::Rules;
+use quorate_server_api::forwarded::Upstream;
 use quorate_server_api::request_body::RequestBody;
-use quorate_server_api::{IsLocal, Router, caller};
+use quorate_server_api::{BrowserPolicy, IsLocal, Router, caller};
 use quorate_server_base::service_error::nothing_done;
 use quorate_server_node::auth::Auth;
 use tonic::service::Routes;
@@ -58,10 +60,22 @@ pub fn router(
     outer
 }
 
+/// The way to the members for the front end of the port with this name.
+pub fn upstream(
+    node: &EdgeNode,
+    port: &'static str,
+    browsers: Arc<BrowserPolicy>,
+) -> Arc<dyn Upstream> {
+    Forwarder::new(node, Some(port), browsers)
+}
+
 /// The routes of a port while the edge node has not joined: requests that `local` lacks are unavailable.
-pub fn unjoined(local: axum::Router, port: Option<&'static str>) -> axum::Router {
+pub fn unjoined(local: axum::Router, port: Option<&'static str>, rules: Rules) -> axum::Router {
     local.fallback(move |head: http::request::Parts| {
-        std::future::ready(Protocol::of(&head, port).respond(nothing_done(cut_off())))
+        let protocol = Protocol::of(&head, port);
+        let mut response = protocol.respond(nothing_done(cut_off()));
+        *response.status_mut() = protocol.status(response.status(), head.uri.path(), rules);
+        std::future::ready(response)
     })
 }
 

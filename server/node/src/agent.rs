@@ -1,7 +1,7 @@
 //! An edge node as the agent of its host: its identity, and the probes that it runs for the members.
 //!
-//! An agent keeps no checks. The leader of an instance's slot requests each probe, so a restart loses nothing, and an
-//! agent can give only the results that it is asked for.
+//! The leader of an instance's slot requests each probe, so a restart of the agent loses nothing, and it can give only the
+//! results that it is asked for.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -20,6 +20,10 @@ use crate::member::Member;
 const MAX_IN_FLIGHT: usize = 128;
 /// Time allowed for the round trip to the edge node, in addition to the probe's timeout.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where `serfHealth` follows the edge nodes: how long a check that the members cannot see keeps its status. They take up
+/// to 35 s to notice a lost host.
+pub const UNSEEN_GRACE: Duration = Duration::from_secs(60);
 
 /// The edge node's side.
 pub struct Agent {

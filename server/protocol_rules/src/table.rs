@@ -28,7 +28,7 @@ table! {
     returns_services_as_registered: Current, "Consul's `agent` routes", "fill in a missing `Address`, list a check for an instance without any, and have indexes in `agent/service/{id}`", "return an instance as it was registered";
     keeps_address_empty: Exact, "A missing `Address` in Consul's catalog and health responses", "is filled in", "stays empty, and clients use the node's";
     merges_workers: Exact, "The SDKs' workers at one address, for Consul's clients", "are one entry each", "are one entry together";
-    follows_edge_nodes: Exact, "Consul's `serfHealth` of an edge node's host", "always passes", "fails when the edge node is gone, which takes the host's registrations out of service and ends its sessions";
+    follows_edge_nodes: Exact, "Consul's `serfHealth` of an edge node's host", "always passes", "fails when the edge node is gone, which takes the host's registrations out of service and ends its sessions; the members do not judge its other checks meanwhile";
     lists_edge_nodes: Exact, "An edge node in Consul's lists of nodes and members", "is a node only with a registration, and a member only to its own clients", "is listed while it is connected";
     adopts_edge_clients: Exact, "A container or another remote Consul client of an edge node without `--take-clients`", "is a host of its own, unless it registers the address or name of the edge node", "is on the edge node's host";
     rejects_empty_sidecar: Exact, "Consul's empty `Connect.SidecarService`", "is accepted and has no effect", "is rejected, because it requests a proxy";

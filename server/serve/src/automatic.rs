@@ -75,7 +75,7 @@ pub(super) fn open(
     } else {
         let directories: Vec<_> = front_ends
             .iter()
-            .filter_map(|one| one.directory())
+            .flat_map(|one| one.directories().iter().copied())
             .collect();
         // A removed member's directory is evidence of a cluster, so it does not count as empty.
         let renewed = DataDir::renew_if_removed(path, &directories, |old| {

@@ -46,6 +46,13 @@ use crate::listener::Listeners;
 
 /// How long shutdown waits for detached tasks, such as the release of abandoned lock waits and background disk work.
 const CHORES_WITHIN: Duration = Duration::from_secs(2);
+/// How long an orderly stop waits for the front ends' last work.
+const LEAVE_WITHIN: Duration = Duration::from_secs(3);
+
+async fn let_leave(front_ends: &mut [Box<dyn FrontEnd>]) {
+    let all = futures::future::join_all(front_ends.iter_mut().map(|front_end| front_end.leave()));
+    drop(tokio::time::timeout(LEAVE_WITHIN, all).await);
+}
 
 /// Sets the labels of the request metrics. A server does so at its start.
 pub fn label_requests(front_ends: &[Box<dyn FrontEnd>]) {

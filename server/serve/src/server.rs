@@ -313,6 +313,7 @@ impl Server {
             routes: monitored.into(),
             http: HttpApi::new(&browsers),
             port_routes: Vec::new(),
+            upstream: None,
             consul_names: Arc::default(),
             addresses: Vec::new(),
             edge_user: None,
@@ -498,6 +499,7 @@ impl Server {
                 "leadership transfer timed out; the other members will hold an election"
             );
         }
+        crate::let_leave(&mut self.front_ends).await;
         self.front_ends.iter_mut().for_each(|one| one.stop());
         self.accepting.stop().await;
         self.registry

@@ -83,7 +83,7 @@ pub use quorate_registry::{
     PolicyGaps, Pool, ServicePolicy, ServiceWatch as RegistryWatch,
 };
 use quorate_server_base::service_error::ServiceError;
-pub use quorate_server_node::agent::{is_same_host, may_run_checks_of};
+pub use quorate_server_node::agent::{UNSEEN_GRACE, is_same_host, may_run_checks_of};
 
 pub use self::admission::Service;
 pub use self::audit_log::{AuditFilter, AuditPage};

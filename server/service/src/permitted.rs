@@ -50,7 +50,7 @@ pub struct Permitted {
 #[derive(Clone)]
 pub struct Trusted {
     permitted: Permitted,
-    auth: Auth,
+    pub(crate) auth: Auth,
 }
 
 /// Removes one persistent instance and stores another, for a user who may register both.

@@ -2,12 +2,13 @@
 //!
 //! - `pool`: the connections; `body`: a response on its way back; `websocket`: upgraded connections;
 //! - `protocol`: errors in the form of a request's protocol; `read_only`: which requests cannot write;
-//! - `consul_reads`: the reads that are repeated at the next member;
+//! - `consul_reads`: the reads that are repeated at the next member; `front_end`: requests that a front end sends;
 //! - `sharing`: upstream streams that clients share, for `watch` and `renewals`; `documents`: copies of those that they read.
 
 mod body;
 mod consul_reads;
 pub(crate) mod documents;
+mod front_end;
 mod pool;
 pub(crate) mod protocol;
 mod read_only;
@@ -23,7 +24,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use http::header::{CONNECTION, EXPECT, HOST, HeaderName, TE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, Version};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
 use quorate_proto::succession::with_edge_identity;
@@ -103,8 +104,7 @@ impl Forwarder {
     pub(crate) async fn forward(self: &Arc<Self>, request: Request<RequestBody>) -> Response<Body> {
         let (mut head, body) = request.into_parts();
         let protocol = Protocol::of(&head, self.port);
-        let replaces_503 =
-            matches!(protocol, Protocol::Consul) && self.rules().replaces_503_at(head.uri.path());
+        let uri = head.uri.clone();
         let forwarding = async {
             match self.admit(&head) {
                 // An edge node without a member must not keep SDKs with an installation that may be gone.
@@ -119,12 +119,7 @@ impl Forwarder {
             if self.may_share(&head).await {
                 return Ok(self.share(&member, Request::from_parts(head, body)));
             }
-            let lease = self.pool.lease(Scope::connection(), &member.url);
-            // A member that stops closes its port before it ends the edge node's stream.
-            let (member, lease) = match lease.sender().await {
-                Ok(_) => (member, lease),
-                Err(error) => self.successor(&member).await.ok_or(error)?,
-            };
+            let (member, lease) = self.connect(member).await?;
             self.sign(&mut head.headers, &member);
             let upgrade = head.extensions.remove::<OnUpgrade>();
             if let Some(upgrade) = upgrade.filter(|_| wants_websocket(&head.headers)) {
@@ -144,9 +139,7 @@ impl Forwarder {
         };
         let response = Box::pin(forwarding).await;
         let mut response = response.unwrap_or_else(|error| protocol.respond(error));
-        if replaces_503 && response.status() == StatusCode::SERVICE_UNAVAILABLE {
-            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-        }
+        *response.status_mut() = protocol.status(response.status(), uri.path(), self.rules());
         response
     }
 
@@ -180,6 +173,18 @@ impl Forwarder {
             return Err(nothing_done(server_stopped()));
         }
         self.link.await_connection().await.map_err(nothing_done)
+    }
+
+    /// A connection to a member, or to the next one. A member that stops closes its port before it ends the stream.
+    async fn connect(
+        &self,
+        member: Arc<Connection>,
+    ) -> Result<(Arc<Connection>, Arc<Lease>), ServiceError> {
+        let lease = self.pool.lease(Scope::connection(), &member.url);
+        match lease.sender().await {
+            Ok(_) => Ok((member, lease)),
+            Err(error) => self.successor(&member).await.ok_or(error),
+        }
     }
 
     /// The next upstream and a connection to it, if the edge node is leaving the one at which a request has failed.

@@ -6,6 +6,7 @@ use http::header::USER_AGENT;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use quorate_proto::calls::has_done_nothing;
+use quorate_protocol_rules::Rules;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::{inert, is_grpc};
 use quorate_server_base::service_error::{Kind, ServiceError, to_error};
@@ -41,6 +42,16 @@ impl Protocol {
             path if quorate_gateway::relative_path(path).is_some() => Self::Gateway,
             path if path.starts_with("/v2/") => Self::V2,
             _ => Self::Http,
+        }
+    }
+
+    /// The status that the rules give a response at this path.
+    pub(crate) fn status(self, status: StatusCode, path: &str, rules: Rules) -> StatusCode {
+        match (self, status) {
+            (Self::Consul, StatusCode::SERVICE_UNAVAILABLE) if rules.replaces_503_at(path) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
+            _ => status,
         }
     }
 

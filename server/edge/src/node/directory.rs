@@ -32,6 +32,8 @@ pub struct Learned {
     pub members: Vec<String>,
     /// The URLs of each standby cluster.
     pub standbys: Vec<Vec<String>>,
+    /// Whether the members have `--protocol-rules exact`.
+    pub has_exact_rules: bool,
 }
 
 /// The results of the scout's last round.
@@ -132,6 +134,7 @@ impl Directory {
         let new = Learned {
             cluster,
             rival_epoch: old.rival_epoch,
+            has_exact_rules: status.has_exact_protocol_rules,
             members: members.take(MAX_MEMBER_URLS).collect(),
             standbys,
         };

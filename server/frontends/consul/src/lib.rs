@@ -14,10 +14,13 @@ mod status;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::middleware::map_request;
 use clap::Arg;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, OptionFuture};
 use quorate_mapping::consul::{SERVERS, check_node_meta};
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
 use quorate_server_base::extensions::Extensions;
@@ -26,17 +29,26 @@ use quorate_server_config::{Config, FrontEndPort, FrontEndSettings};
 use tokio::sync::Notify;
 
 use self::node::Node;
-use self::service::ConsulService;
+use self::service::{ConsulService, Keeper, MemberSettings, SharedLedger};
 use self::settings::ConsulArguments;
 
 /// The port's name in the ready file and the banner.
 const PORT: &str = "consul";
 /// The directory of the changes that wait for a quorum.
 const PENDING_DIRECTORY: &str = "consul-pending";
+/// The directory of the TTL checks' last states.
+const HEARTBEATS_DIRECTORY: &str = "consul-heartbeats";
+/// The default of `--consul-reconnect-timeout`, and of Consul's `reconnect_timeout`.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(72 * 3_600);
 
 /// Consul's HTTP API.
 #[derive(Default)]
-pub struct Consul(ConsulArguments);
+pub struct Consul {
+    arguments: ConsulArguments,
+    /// An edge node's record of its host. It outlasts a change of cluster, after which the front end starts again.
+    ledger: SharedLedger,
+    started: Option<ConsulService>,
+}
 
 impl FrontEnd for Consul {
     fn flags(&self) -> Vec<Arg> {
@@ -44,19 +56,11 @@ impl FrontEnd for Consul {
     }
 
     fn local_requests(&self) -> quorate_server_api::IsLocal {
-        |_, path| {
-            let queries = [
-                "health/service/",
-                "health/checks/",
-                "catalog/service/",
-                "catalog/datacenters",
-                "status/leader",
-                "agent/self",
-            ];
-            let rest = path.strip_prefix("/v1/").unwrap_or_default();
-            let service = queries.iter().find_map(|query| rest.strip_prefix(query));
-            // Only a member knows the servers.
-            service.is_some_and(|service| !service.eq_ignore_ascii_case(SERVERS))
+        match self.started.as_ref().and_then(ConsulService::keeper) {
+            Some(_) => {
+                |method, path| is_query(path) || api::at_edge::Route::of(method, path).is_some()
+            }
+            None => |_, path| is_query(path),
         }
     }
 
@@ -74,8 +78,20 @@ impl FrontEnd for Consul {
         })
     }
 
-    fn directory(&self) -> Option<&'static str> {
-        Some(PENDING_DIRECTORY)
+    fn directories(&self) -> &'static [&'static str] {
+        &[PENDING_DIRECTORY, HEARTBEATS_DIRECTORY]
+    }
+
+    fn leave(&mut self) -> BoxFuture<'static, ()> {
+        let ends_sessions = self
+            .arguments
+            .consul_leave_ends_sessions
+            .unwrap_or_default();
+        let leaving = self
+            .started
+            .take()
+            .map(|consul| consul.leave(ends_sessions));
+        OptionFuture::from(leaving).map(drop).boxed()
     }
 
     fn extend(&self, extensions: &mut Extensions) {
@@ -83,12 +99,12 @@ impl FrontEnd for Consul {
     }
 
     fn bind(&mut self, config: &mut Config) -> Result<(), Failure> {
-        self.0 = config.front_ends.parse()?;
+        self.arguments = config.front_ends.parse()?;
         config.front_end_ports.push(FrontEndPort {
             name: PORT,
             purpose: "Consul clients",
             flag: "--listen-consul",
-            addresses: self.0.listen_consul.clone(),
+            addresses: self.arguments.listen_consul.clone(),
             has_protocol_rules: true,
         });
         Ok(())
@@ -97,11 +113,11 @@ impl FrontEnd for Consul {
     fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
         let (service, server) = (host.service.clone(), host.server.clone());
         let first_use = Arc::new(Notify::new());
-        let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
+        let datacenter = self.arguments.consul_datacenter.as_deref().unwrap_or("dc1");
         server.set_consul_datacenter(datacenter);
         let node = Node {
-            id: self.0.consul_node_id.clone().unwrap_or_default(),
-            meta: self.0.consul_node_meta.iter().cloned().collect(),
+            id: self.arguments.consul_node_id.clone().unwrap_or_default(),
+            meta: self.arguments.consul_node_meta.iter().cloned().collect(),
             ..Node::default()
         };
         check_node_meta(&node.meta).map_err(|error| {
@@ -116,16 +132,26 @@ impl FrontEnd for Consul {
                            Address and NodeMeta to /v1/catalog/register";
                 return Err(Failure::new(Exit::Usage, why));
             }
-            let (consul, task) = ConsulService::on_edge(service, server, datacenter.to_owned());
-            if !self.0.listen_consul.is_empty() {
+            let is_used = !self.arguments.listen_consul.is_empty();
+            let upstream = host.upstream.filter(|_| is_used);
+            let keeper = upstream.map(|upstream| Keeper::new(upstream(PORT), self.ledger.clone()));
+            let (consul, task) =
+                ConsulService::on_edge(service, server, datacenter.to_owned(), keeper);
+            if is_used {
                 host.tasks.spawn(task);
             }
             consul
         } else {
-            let pending = host.config.data_dir.join(PENDING_DIRECTORY);
-            let (consul, has_work, task) = ConsulService::open(service, server, pending, node)?;
+            let timeout = self.arguments.consul_reconnect_timeout;
+            let settings = MemberSettings {
+                pending: host.config.data_dir.join(PENDING_DIRECTORY),
+                heartbeats: host.config.data_dir.join(HEARTBEATS_DIRECTORY),
+                node,
+                reconnect_timeout: timeout.map_or(RECONNECT_TIMEOUT, |period| period.0),
+            };
+            let (consul, has_work, task) = ConsulService::open(service, server, settings)?;
             // Without --listen-consul, a member still stores acknowledged changes, and serves what edge nodes forward.
-            if has_work || !self.0.listen_consul.is_empty() {
+            if has_work || !self.arguments.listen_consul.is_empty() {
                 first_use.notify_one();
             }
             let first_use = Arc::clone(&first_use);
@@ -139,6 +165,7 @@ impl FrontEnd for Consul {
             });
             consul
         };
+        self.started = Some(consul.clone());
         let routes = api::routes(consul, datacenter, host);
         let routes = api::kv::with_service(routes, host.service.clone()).into_axum_router();
         let routes = routes.layer(map_request(move |request: Request| {
@@ -148,4 +175,20 @@ impl FrontEnd for Consul {
         host.port_routes.push((PORT, routes.into()));
         Ok(())
     }
+}
+
+/// Whether an edge node serves a path from its own views.
+fn is_query(path: &str) -> bool {
+    let queries = [
+        "health/service/",
+        "health/checks/",
+        "catalog/service/",
+        "catalog/datacenters",
+        "status/leader",
+        "agent/self",
+    ];
+    let rest = path.strip_prefix("/v1/").unwrap_or_default();
+    let service = queries.iter().find_map(|query| rest.strip_prefix(query));
+    // Only a member knows the servers.
+    service.is_some_and(|service| !service.eq_ignore_ascii_case(SERVERS))
 }

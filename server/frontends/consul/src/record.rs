@@ -76,6 +76,9 @@ pub(crate) struct Record {
     /// The catalog version of its first registration, if the rules keep that. Needs cluster version 7.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) create_index: Option<u64>,
+    /// The ID of the edge node whose orderly stop has made its agent lost. Needs cluster version 8.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) left_with: Option<u64>,
 }
 
 /// A [`HostAgent`] on disk.
@@ -123,6 +126,12 @@ impl Agent {
         [&self.address, &self.source, &self.name]
             .iter()
             .any(|own| own.eq_ignore_ascii_case(host))
+    }
+
+    /// Whether this agent keeps a registration. It gets the probes' secrets, so the source must be the recorded one.
+    pub(crate) fn keeps(&self, record: &Record) -> bool {
+        (record.agent.as_ref())
+            .is_some_and(|own| own.source == self.source && own.name == self.name)
     }
 
     /// Whether a registration is of this agent's host. `address` is the instance's.

@@ -1,11 +1,13 @@
 //! The host that a request stands for, and the registrations that the agent routes mean to it.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use quorate_server_base::address::is_local;
 use quorate_server_service::Caller;
 
 use crate::record::{Agent, Record, host_of};
+use crate::service::Relayed;
 
 /// A caller, and the host that it stands for.
 #[derive(Clone)]
@@ -19,6 +21,8 @@ pub(crate) struct Sender<'a> {
     pub(crate) is_adopted: bool,
     /// Whether a member's agent routes list the registrations of all hosts.
     pub(crate) sees_all_hosts: bool,
+    /// The request, if an edge node serves it from its own record of its host.
+    pub(crate) relayed: Option<&'a Arc<Relayed>>,
 }
 
 impl Sender<'_> {

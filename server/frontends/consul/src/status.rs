@@ -1,8 +1,10 @@
 //! The states of a registration's checks, in the metadata of its live instance.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_proto::v1::{self, InstanceStatus};
+use quorate_server_service::UNSEEN_GRACE;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{CheckStatus, Metadata, Record, STATUS, is_default};
@@ -20,6 +22,9 @@ pub(crate) struct CheckState {
     pub(crate) beats: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) output: String,
+    /// The ID of the edge node that reports the end of the TTL, so that the members wait longer. Needs cluster version 8.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) timed_by: Option<u64>,
 }
 
 /// The states of a registration's checks, by check ID. A check without a state has had no result yet, and is
@@ -33,10 +38,21 @@ impl CheckState {
         Self {
             status,
             beats: 0,
+            timed_by: None,
             output: (ends.find_map(|end| output.get(..end)))
                 .unwrap_or_default()
                 .to_owned(),
         }
+    }
+
+    /// The state of a TTL check whose heartbeat is overdue.
+    pub(crate) fn expired() -> Self {
+        Self::new(CheckStatus::Critical, "TTL expired")
+    }
+
+    /// How long the members keep this state, if its TTL has so much `left`.
+    pub(crate) fn lifetime(&self, left: Duration) -> Duration {
+        left + self.timed_by.map_or(Duration::ZERO, |_| UNSEEN_GRACE)
     }
 }
 
@@ -82,8 +98,11 @@ impl States {
         record.checks().map(|check| self.status(&check.id)).max()
     }
 
-    pub(crate) fn without_outputs(mut self) -> Self {
-        self.0.values_mut().for_each(|state| state.output.clear());
+    /// Only the parts that [`longest`](Self::longest) has reserved room for.
+    pub(crate) fn shortened(mut self) -> Self {
+        for state in self.0.values_mut() {
+            (state.output, state.timed_by) = (String::new(), None);
+        }
         self
     }
 
@@ -92,7 +111,9 @@ impl States {
         if let Some(worst) = self.worst(record) {
             metadata.insert(STATUS.to_owned(), worst.name().to_owned());
         }
-        if states.len() > 1 || states.iter().flatten().any(|one| !one.output.is_empty()) {
+        let has_details =
+            |state: &&CheckState| !state.output.is_empty() || state.timed_by.is_some();
+        if states.len() > 1 || states.iter().flatten().any(has_details) {
             let text = serde_json::to_string(&states).unwrap_or_default();
             metadata.insert(CHECKS.to_owned(), text);
         }

@@ -1,6 +1,7 @@
 //! How Consul's services correspond to instances: their tags, metadata, weights and health. Names follow [`crate::name`].
 
 pub mod hash;
+pub mod packed_tags;
 #[cfg(test)]
 mod tests;
 
@@ -115,7 +116,7 @@ pub fn weight_unit(mut weights: impl Iterator<Item = u32>) -> u32 {
 /// An instance's tags, in their order.
 pub fn tags(metadata: &Metadata) -> Vec<String> {
     let Some(text) = metadata.get(TAGS) else {
-        return Vec::new();
+        return packed_tags::unpack(metadata).unwrap_or_default();
     };
     serde_json::from_str(text).unwrap_or_else(|_| input::list(text).map(str::to_owned).collect())
 }

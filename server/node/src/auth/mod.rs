@@ -23,6 +23,7 @@ mod jwt;
 mod oidc;
 mod passwords;
 mod saved_keys;
+mod seals;
 mod service_accounts;
 mod session_ends;
 mod token_cache;

@@ -177,6 +177,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         service_manager::notify(service_manager::STOPPING);
         tokio::spawn(signals.exit_at_next());
         drop(process);
+        crate::let_leave(&mut front_ends).await;
         front_ends.iter_mut().for_each(|one| one.stop());
         serving.drain("the server is stopping").await
     }));
@@ -283,6 +284,7 @@ fn serve(
         Arc::clone(directory),
         draining.clone(),
     ));
+    let upstream = |port| gate::upstream(&node, port, Arc::clone(&process.browsers));
     let mut host = Host {
         config,
         router: Router::before(
@@ -298,6 +300,7 @@ fn serve(
         routes: monitored.clone().into(),
         http: HttpApi::new(&browsers),
         port_routes: Vec::new(),
+        upstream: (!process.options.node.is_read_only).then_some(&upstream),
         consul_names: Arc::default(),
         addresses: Vec::new(),
         edge_user: node.user.clone(),

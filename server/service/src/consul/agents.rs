@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_proto::v1::HostAgent;
+use quorate_proto::v1::{AgentProbe, AgentProbeResult, HostAgent};
 use quorate_server_base::service_error::ServiceError;
 
 use crate::diagnosis::MAX_REPORT_AGE;
-use crate::{Caller, Permitted, list_edges};
+use crate::site::Site;
+use crate::{Caller, Permitted, Trusted, list_edges};
 
 /// The edge nodes that are connected to a member.
 pub struct Agents {
@@ -53,5 +54,24 @@ impl Permitted {
         let status = member.node().status();
         (status.is_leader && member.has_leader() && !member.catalog().is_standby())
             .then_some(status.term)
+    }
+}
+
+impl Trusted {
+    /// Seals what an edge node keeps of a user's registration.
+    pub fn seal(&self, user: &str, data: &[u8]) -> Vec<u8> {
+        self.auth.seal(user, data)
+    }
+
+    pub fn is_sealed(&self, user: &str, data: &[u8], seal: &[u8]) -> bool {
+        self.auth.is_sealed(user, data, seal)
+    }
+
+    /// Runs a probe at this edge node. It has no outcome at a member, or at the limit of concurrent probes.
+    pub async fn run_agent_probe(&self, probe: &AgentProbe) -> AgentProbeResult {
+        match &*self.site {
+            Site::Edge(edge, _) => edge.agent.run(probe).await,
+            Site::Member(..) => AgentProbeResult::default(),
+        }
     }
 }

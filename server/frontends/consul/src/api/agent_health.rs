@@ -1,10 +1,13 @@
 //! `agent/health/service/...`: the health of registrations as a status code, for load balancers.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
+use quorate_mapping::consul::folded;
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 
@@ -14,7 +17,7 @@ use super::error::Rejection;
 use super::json::{AgentService, Check, Listed};
 use super::request::{Listing, Query};
 use crate::record::{CheckStatus, Record};
-use crate::service::Subject;
+use crate::service::{ServiceView, Subject};
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -50,9 +53,16 @@ async fn respond(
     subject: Subject,
     id: Option<&str>,
 ) -> Result<Response, Error> {
-    let views = match query.is_anonymous {
-        true => Default::default(),
-        false => {
+    let views = match (query.is_anonymous, subject) {
+        (true, _) => Default::default(),
+        // An edge node has its host's registrations by namespace.
+        (false, Subject::Service(key)) if api.consul.is_edge() => {
+            let mut reader = api.consul.reader(&query.caller, query.all_services())?;
+            let all = Box::pin(reader.read_from(None)).await?;
+            let is_named = |view: &&Arc<ServiceView>| folded(view.key.name()) == folded(key.name());
+            all.iter().filter(is_named).cloned().collect()
+        }
+        (false, subject) => {
             let mut reader = api.consul.reader(&query.caller, subject)?;
             Box::pin(reader.read_from(query.origin.as_deref())).await?
         }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use quorate_types::Error;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -12,14 +12,18 @@ use super::{Api, left_out};
 
 const MAX_BODY: usize = 64 << 10;
 
-/// Reads JSON of any content type.
-pub(super) async fn read<T: DeserializeOwned>(api: &Api, body: Body) -> Result<T, Error> {
+pub(super) async fn bytes(body: Body) -> Result<Bytes, Error> {
     let bytes = axum::body::to_bytes(body, MAX_BODY).await;
-    let bytes = bytes.map_err(|error| {
+    bytes.map_err(|error| {
         invalid(format!(
             "cannot read the body, which may have 64 KiB: {error}"
         ))
-    })?;
+    })
+}
+
+/// Reads JSON of any content type.
+pub(super) async fn read<T: DeserializeOwned>(api: &Api, body: Body) -> Result<T, Error> {
+    let bytes = bytes(body).await?;
     let text = quorate_server_config::decode(&bytes).map_err(invalid)?;
     decode(api, serde_json::from_str(&text).map_err(bad_body)?)
 }

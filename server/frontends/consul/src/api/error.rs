@@ -1,5 +1,6 @@
 //! Errors as Consul's clients expect them: a status and one line of text.
 
+use axum::Extension;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -23,10 +24,16 @@ pub(super) async fn with_status_of_rules(
 ) -> Response {
     let is_direct = !request.headers().contains_key(FORWARDED_BY_EDGE);
     let uri = request.uri().clone();
-    let mut response = next.run(request).await;
+    let response = next.run(request).await;
+    match is_direct {
+        true => by_rules(&api, uri.path(), response),
+        false => response,
+    }
+}
+
+pub(super) fn by_rules(api: &Api, path: &str, mut response: Response) -> Response {
     if response.status() == StatusCode::SERVICE_UNAVAILABLE
-        && is_direct
-        && api.consul.rules().replaces_503_at(uri.path())
+        && api.consul.rules().replaces_503_at(path)
     {
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
     }
@@ -93,6 +100,7 @@ impl IntoResponse for Rejection {
         };
         (
             status,
+            Extension(code),
             retry_after(&self.error),
             format!("{}: {message}{words}\n", code.name()),
         )

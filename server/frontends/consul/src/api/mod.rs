@@ -5,10 +5,11 @@
 //! - `writes`: registration, maintenance mode and heartbeats; `body`, `registration`, `check`: their bodies;
 //! - `catalog`: the writes without an agent; `left_out`: the routes and features that are rejected;
 //! - `dns`: the datacenters and nodes, for the DNS front end;
-//! - `agent_health`: an instance's health as a status code.
+//! - `agent_health`: an instance's health as a status code; `at_edge`: the agent routes at an edge node.
 
 mod agent;
 mod agent_health;
+pub(crate) mod at_edge;
 mod blocking;
 mod body;
 mod catalog;
@@ -36,7 +37,7 @@ use quorate_server_api::Host;
 use quorate_server_api::http::for_browsers;
 use tonic::service::Routes;
 
-use crate::service::ConsulService;
+use crate::service::{AGENT_PATH, ConsulService};
 
 const WRONG_METHOD: &str =
     "invalid_argument: the method is not allowed; use PUT for changes, and GET for queries\n";
@@ -105,10 +106,15 @@ pub(crate) fn routes(consul: ConsulService, datacenter: &str, host: &Host<'_>) -
             put(writes::remove_check),
         )
         .route("/v1/agent/check/{verb}/{*id}", put(writes::heartbeat))
+        .route(AGENT_PATH, put(at_edge::serve_agent))
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(left_out::fallback)
         .layer(from_fn_with_state(api.clone(), error::with_status_of_rules))
-        .with_state(api);
-    for_browsers(router, &host.browsers).into()
+        .with_state(api.clone());
+    let router = for_browsers(router, &host.browsers);
+    match api.consul.keeper() {
+        Some(_) => router.layer(from_fn_with_state(api, at_edge::relay)).into(),
+        None => router.into(),
+    }
 }

@@ -1,5 +1,7 @@
 //! The caller and the query parameters of a request. Unknown parameters are ignored, as in Consul.
 
+use std::sync::Arc;
+
 use axum::extract::FromRequestParts;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
@@ -13,10 +15,11 @@ use quorate_types::origin::{LOCAL, REGION};
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 
 use super::Api;
+use super::at_edge::HasWaited;
 use super::error::{Rejection, invalid};
 use super::select::bad_filter;
 use crate::sender::Sender;
-use crate::service::{Name, Subject};
+use crate::service::{Name, Relayed, Subject};
 
 /// Ignoring one of these would return instances that the client has excluded.
 const UNSUPPORTED: [&str; 2] = ["peer", "sameness-group"];
@@ -33,6 +36,8 @@ pub(super) struct Query {
     pub(super) origin: Option<String>,
     pub(super) filter: Option<Filter>,
     parameters: Vec<(String, String)>,
+    /// Present if an edge node serves the request from its own record of its host.
+    relayed: Option<Arc<Relayed>>,
 }
 
 /// A query that may come without credentials. It then finds nothing, as in Consul with ACLs.
@@ -64,7 +69,12 @@ impl Query {
             origin: None,
             filter: None,
             parameters: pairs.into_owned().collect(),
+            relayed: parts.extensions.get().cloned(),
         };
+        if parts.extensions.get::<HasWaited>().is_some() {
+            query.ignore("index");
+            query.ignore("hash");
+        }
         let header = |name: &str| {
             let text = str::from_utf8(parts.headers.get(name)?.as_bytes()).ok();
             text.filter(|text| !text.is_empty())
@@ -75,6 +85,10 @@ impl Query {
             .or_else(|| header("x-consul-token"))
             .or_else(bearer);
         let mut caller = caller::from_headers(&parts.headers);
+        if query.relayed.is_some() {
+            // As at the member.
+            caller.is_source_reported = caller.source.is_some_and(|source| !source.is_loopback());
+        }
         let verb = parts.uri.path().strip_prefix("/v1/agent/check/");
         if verb.is_some_and(|verb| !verb.starts_with("register") && !verb.starts_with("deregister"))
         {
@@ -123,7 +137,10 @@ impl Query {
     }
 
     pub(super) fn sender(&self, api: &Api) -> Result<Sender<'_>, Error> {
-        api.consul.sender(&self.caller, &api.node_name)
+        match api.consul.keeper().zip(self.relayed.as_ref()) {
+            Some((keeper, relayed)) => keeper.sender(&self.caller, relayed),
+            None => api.consul.sender(&self.caller, &api.node_name),
+        }
     }
 
     fn check(&self, api: &Api, may_select: bool) -> Result<(), Error> {

@@ -9,10 +9,10 @@ use quorate_server_service::Permitted;
 use quorate_types::{Error, ErrorCode, Instance};
 
 use super::commit::Change;
-use super::edit::Edit;
+use super::edit::{Edit, not_ttl};
 use super::ownership::find;
 use super::{ConsulService, DefinedCheck, Name, Registration, probe_target};
-use crate::record::{CheckKind, CheckStatus};
+use crate::record::CheckStatus;
 use crate::sender::Sender;
 use crate::status::{CheckState, States};
 
@@ -36,13 +36,22 @@ impl ConsulService {
         let first = first_states(&checks);
         let mut checks = Vec::from_iter(checks.into_iter().map(|(check, _)| check));
         new.record.agent = sender.agent_for(&new.instance.address).cloned();
-        let right = probe_target::admit(&user, &new, &mut checks, sender).await?;
+        // The member admits the probes of a registration that an edge node keeps.
+        let right = match sender.relayed {
+            Some(_) => Register,
+            None => probe_target::admit(&user, &new, &mut checks, sender).await?,
+        };
         new.set_checks(checks)?;
         new.record.host.clone_from(&sender.host);
         if let Some(agent) = sender.local_agent() {
             new.record.host = Some(agent.source.clone());
         }
-        new.clone().settled()?;
+        let mut packed = new.clone();
+        packed.fit_tags(user.cluster_version());
+        let packed = packed.settled()?;
+        if let Some(keeper) = self.keeper() {
+            return keeper.register(sender, packed, first, replaces_checks);
+        }
         if address::is_local(&new.instance.address) {
             let Instance { id, address, .. } = &new.instance;
             self.service
@@ -57,6 +66,7 @@ impl ConsulService {
             require_version(&user, version::PROTOCOL_EXTENSIONS).await?;
         }
         Box::pin(self.place(&user, sender, &mut new)).await;
+        new.fit_tags(user.cluster_version());
         let is_old = user.cluster_version() < version::CONSUL_CHECKS;
         let old_form = is_old.then(|| new.for_version_4()).flatten();
         if old_form.is_none() {
@@ -135,6 +145,9 @@ impl ConsulService {
 
     pub(crate) async fn deregister(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
         let user = &self.service.permit(sender.caller)?;
+        if let Some(keeper) = self.keeper() {
+            return keeper.change(user, sender, id, Edit::Deregister, States::default());
+        }
         let _turn = self.state.id_turns.first(id).await;
         until_current(move || async move {
             let one = self.service_of(user, sender, id).await?;
@@ -152,6 +165,10 @@ impl ConsulService {
         reason: Option<String>,
     ) -> Result<(), Error> {
         let (user, reason) = (&self.service.permit(sender.caller)?, &reason);
+        if let Some(keeper) = self.keeper() {
+            let edit = Edit::Maintenance(reason.clone());
+            return keeper.change(user, sender, id, edit, States::default());
+        }
         until_current(move || async move {
             let one = self.service_of(user, sender, id).await?;
             let change = Change::of(one, user, Edit::Maintenance(reason.clone()));
@@ -168,6 +185,16 @@ impl ConsulService {
         new: NewCheck,
     ) -> Result<(), Error> {
         let (user, new) = (&self.service.permit(sender.caller)?, &new);
+        if let Some(keeper) = self.keeper() {
+            let edit = Edit::AddCheck(Box::new(new.0.clone()));
+            return keeper.change(
+                user,
+                sender,
+                service,
+                edit,
+                first_states(std::slice::from_ref(new)),
+            );
+        }
         require_version(user, version::CONSUL_CHECKS).await?;
         if new.0.needs_version_6() {
             require_version(user, version::PROTOCOL_EXTENSIONS).await?;
@@ -189,6 +216,11 @@ impl ConsulService {
 
     pub(crate) async fn remove_check(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
         let user = &self.service.permit(sender.caller)?;
+        if let Some(keeper) = self.keeper() {
+            let owner = keeper.owner_of_check(user, sender, id)?.name();
+            let edit = Edit::RemoveCheck(id.id.clone());
+            return keeper.change(user, sender, &owner, edit, States::default());
+        }
         until_current(move || async move {
             self.service.catch_up().await;
             let one = self.owner_of_check(user, sender, id)?;
@@ -207,17 +239,17 @@ impl ConsulService {
         state: CheckState,
     ) -> Result<(), Error> {
         let user = self.service.permit(sender.caller)?;
+        if let Some(keeper) = self.keeper() {
+            return keeper.heartbeat(&user, sender, id, state).await;
+        }
         let mut found = self.owner_of_check(&user, sender, id);
         // It may have been registered through another member a moment ago.
         if found.is_err() && self.service.catch_up().await {
             found = self.owner_of_check(&user, sender, id);
         }
         let one = found?;
-        if !(one.record.checks()).any(|check| check.id == id.id && check.kind == CheckKind::Ttl) {
-            let why = "this check is a probe; only a TTL check can be updated";
-            return Err(Error::new(ErrorCode::FailedPrecondition, why));
-        }
-        self.state.beat(&user, one, &id.id, state).await
+        one.ttl_of(&id.id).ok_or_else(not_ttl)?;
+        self.state.beat(&user, one, &id.id, state, None).await
     }
 
     /// Fails with `Unavailable` for an ID that only other members may know.

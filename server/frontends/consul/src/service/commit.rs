@@ -295,7 +295,7 @@ impl Change {
             author: catalog::CONSUL_AUTHOR,
             why: match self.edit {
                 Edit::Reap(_) => "critical for too long",
-                Edit::NodeFailures(..) | Edit::AgentLost(..) => "change of its node's health",
+                Edit::NodeFailures(..) | Edit::AgentPresence(..) => "change of its node's health",
                 Edit::AddCheck(_) | Edit::RemoveCheck(_) => "change of checks",
                 Edit::Maintenance(_) | Edit::Resume if keeps_owner => "change of maintenance mode",
                 _ => "",

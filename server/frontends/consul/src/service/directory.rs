@@ -1,6 +1,6 @@
 //! An index of the Consul registrations in the catalog, and of the changes that wait for a quorum on this member.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use quorate_mapping::consul::folded;
@@ -12,6 +12,7 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
 
 use super::Registration;
 use super::nodes::Nodes;
+use crate::record::Agent;
 
 /// The ID of a service instance or of a check. Consul's requests name no service beside it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -89,6 +90,8 @@ pub(super) struct Directory {
     pub(super) by_client_id: Users,
     pub(super) by_check: Users,
     pub(super) by_node: Users,
+    /// The instances' IDs by the source of their agent.
+    by_agent: HashMap<String, HashSet<Name>>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) spellings: HashMap<Name, BTreeSet<ServiceKey>>,
     /// The changes that are not stored yet. The maps above include them.
@@ -222,7 +225,16 @@ impl Directory {
         self.held.insert(name, held);
     }
 
-    fn insert(&mut self, new: Arc<Registration>) {
+    /// The registrations that an agent keeps.
+    pub(super) fn kept_by(&self, agent: &Agent) -> Vec<Arc<Registration>> {
+        let names = self.by_agent.get(&agent.source).into_iter().flatten();
+        let all = names.filter_map(|name| self.by_id.get(name));
+        all.filter(|found| agent.keeps(&found.record))
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn insert(&mut self, new: Arc<Registration>) {
         self.remove(&new.name());
         let of_service = self.by_service.entry(new.service.clone()).or_default();
         Arc::make_mut(of_service).insert_mut(new.instance.id.clone(), Arc::clone(&new));
@@ -238,16 +250,27 @@ impl Directory {
         for check in new.check_names() {
             self.by_check.add(check, &new);
         }
+        if let Some(agent) = &new.record.agent {
+            let names = self.by_agent.entry(agent.source.clone()).or_default();
+            names.insert(new.name());
+        }
         self.by_id.insert(new.name(), new);
     }
 
-    fn remove(&mut self, name: &Name) {
+    pub(super) fn remove(&mut self, name: &Name) {
         self.held.remove(name);
         self.shadowed.remove(name);
         let Some(old) = self.by_id.remove(name) else {
             return;
         };
         self.by_node.remove(&old.node_name(), &old);
+        if let Some(agent) = &old.record.agent
+            && let Some(names) = self.by_agent.get_mut(&agent.source)
+            && names.remove(name)
+            && names.is_empty()
+        {
+            self.by_agent.remove(&agent.source);
+        }
         if old.is_node() {
             Arc::make_mut(&mut self.nodes).remove(&old);
         }

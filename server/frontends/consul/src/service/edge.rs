@@ -1,13 +1,13 @@
-//! On an edge node, only queries for one service run. They are marked as stale while it is cut off.
+//! An edge node's background task. Its queries for one service are marked as stale while it is cut off.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::OptionFuture;
 use quorate_server_service::{Service, Trusted};
 use quorate_types::ServiceKey;
 
-use super::{ConsulService, Journal, State, batch};
-use crate::node::Node;
+use super::{ConsulService, Journal, Keeper, MemberSettings, State, batch};
 
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 /// Longer than an ordinary election, or a move to another member.
@@ -19,17 +19,19 @@ impl ConsulService {
         service: Service,
         server: Trusted,
         datacenter: String,
+        keeper: Option<Keeper>,
     ) -> (Self, impl Future<Output = ()>) {
         let state = State::new(
             service.clone(),
             server,
             Journal::default(),
             batch::Queue::new().0,
-            Node::default(),
+            MemberSettings::default(),
+            keeper,
         );
         *state.last_contact.lock() = Some(Instant::now());
         let observed = Arc::clone(&state);
-        let task = async move {
+        let observing = async move {
             let mut compared = None;
             loop {
                 let upstream = observed.server.upstream_consul_datacenter();
@@ -50,6 +52,11 @@ impl ConsulService {
                     *observed.last_contact.lock() = Some(Instant::now());
                 }
             }
+        };
+        let kept = Arc::clone(&state);
+        let task = async move {
+            let keeping = kept.keeper.as_ref().map(|keeper| keeper.run(&kept));
+            tokio::join!(observing, OptionFuture::from(keeping));
         };
         (Self { service, state }, task)
     }

@@ -17,6 +17,16 @@ const MAX_FORMER_HOSTS: usize = 16;
 /// `None` stands for no registration.
 pub(super) type Version = Option<Arc<Registration>>;
 
+/// The state of a registration's agent, under rules that follow edge nodes.
+#[derive(Clone, Copy)]
+pub(super) enum Presence {
+    Connected,
+    /// The registration is critical.
+    Lost,
+    /// The edge node with this ID has stopped in good order. Consul's clients do not see the registration.
+    Left(u64),
+}
+
 pub(super) enum Edit {
     /// Keeps the maintenance mode of the registration that it replaces. Unless it `replaces_checks`, it also keeps the
     /// checks that were added to its host's registration by themselves.
@@ -34,8 +44,8 @@ pub(super) enum Edit {
     Outlast(Arc<Registration>),
     /// Records the failures of these nodes, unless they have changed since.
     NodeFailures(Vec<Arc<Registration>>, Failures),
-    /// Records whether the agent of this registration is lost, unless the registration has changed since.
-    AgentLost(Arc<Registration>, bool),
+    /// Records where the agent of this registration is, unless the registration has changed since.
+    AgentPresence(Arc<Registration>, Presence),
     /// Stores the change that is held.
     Resume,
     /// Deregisters this registration, unless it has been replaced.
@@ -122,12 +132,16 @@ impl Edit {
                 new.record.node_failures.clone_from(failures);
                 at_ms = new.record.changed_at_ms;
             }
-            Self::AgentLost(one, is_lost) => {
+            Self::AgentPresence(one, presence) => {
                 if old != Some(one) {
                     return Ok(old.cloned());
                 }
                 new = existing()?;
-                new.record.is_agent_lost = *is_lost;
+                (new.record.is_agent_lost, new.record.left_with) = match presence {
+                    Presence::Connected => (false, None),
+                    Presence::Lost => (true, None),
+                    Presence::Left(edge) => (true, Some(*edge)),
+                };
                 at_ms = new.record.changed_at_ms;
             }
             Self::Resume => match (directory.held.get(name), directory.stored(name)) {
@@ -188,4 +202,9 @@ pub(super) fn unknown(kind: &str, name: &Name) -> Error {
     let why =
         format!("unknown {kind} ID {id:?}; pass an ID that was registered through Consul's API");
     Error::new(ErrorCode::NotFound, why)
+}
+
+pub(super) fn not_ttl() -> Error {
+    let why = "this check is a probe; only a TTL check can be updated";
+    Error::new(ErrorCode::FailedPrecondition, why)
 }

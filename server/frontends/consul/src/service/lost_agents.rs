@@ -19,8 +19,8 @@ use quorate_types::Error;
 use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
-use super::edit::Edit;
-use super::{ConsulService, Name, State};
+use super::edit::{Edit, Presence};
+use super::{ConsulService, Name, Registration, State};
 use crate::node::AGENT_CHECK;
 use crate::sender::Sender;
 
@@ -42,27 +42,30 @@ enum Dependent {
 type Absences = HashMap<Dependent, u32>;
 
 /// The connected agents by their address and by their source. Two agents of one host have at least one of them in common.
-struct Hosts<'a>(HashMap<&'a str, Vec<&'a HostAgent>>);
+struct Hosts<'a>(HashMap<&'a str, Vec<(u64, &'a HostAgent)>>);
 
 impl<'a> Hosts<'a> {
     fn new(agents: &'a Agents) -> Self {
         let mut all = Self(HashMap::new());
-        for agent in agents.by_edge.values() {
+        for (edge, agent) in &agents.by_edge {
             for address in [&agent.address, &agent.source] {
-                all.0.entry(address.as_str()).or_default().push(agent);
+                all.0
+                    .entry(address.as_str())
+                    .or_default()
+                    .push((*edge, agent));
             }
         }
         all
     }
 
-    /// Whether an agent's host has a connected agent that `fits`.
-    fn has(&self, agent: &HostAgent, fits: impl Fn(&HostAgent) -> bool) -> bool {
+    /// Whether an agent's host has a connected agent that `fits` by its edge node's ID and its identity.
+    fn has(&self, agent: &HostAgent, fits: impl Fn(u64, &HostAgent) -> bool) -> bool {
         let lists = [&agent.address, &agent.source].map(|address| self.0.get(address.as_str()));
         lists
             .into_iter()
             .flatten()
             .flatten()
-            .any(|one| is_same_host(one, agent) && fits(one))
+            .any(|(edge, found)| is_same_host(found, agent) && fits(*edge, found))
     }
 }
 
@@ -112,7 +115,7 @@ impl ConsulService {
 }
 
 impl State {
-    fn follows_agents(&self) -> bool {
+    pub(super) fn follows_agents(&self) -> bool {
         self.service.protocol_rules().follows_edge_nodes()
             && self.server.cluster_version() >= version::CONSUL_HOSTS
     }
@@ -131,6 +134,12 @@ impl State {
                 absences = counted.unwrap_or_default();
             }
         }
+    }
+
+    /// The next round corrects a change that fails.
+    pub(super) async fn set_presence(&self, registration: Arc<Registration>, presence: Presence) {
+        let edit = Edit::AgentPresence(Arc::clone(&registration), presence);
+        drop(Box::pin(self.change(Change::of(registration, &self.server, edit))).await);
     }
 
     /// Runs one round. The next repeats a change that fails. Under rules that follow no edge node, it only ends earlier losses.
@@ -172,7 +181,7 @@ impl State {
             let id = session.id.unwrap_or_default();
             // A move can change an edge node's addresses, and a restart changes its ID.
             let is_connected = agents.by_edge.contains_key(&session.edge_id)
-                || hosts.has(&agent, |one| one.name == agent.name);
+                || hosts.has(&agent, |_, found| found.name == agent.name);
             if !is_connected
                 && count_absence(Dependent::Session(id.lease))
                 && may_act()
@@ -187,13 +196,19 @@ impl State {
         for one in registrations {
             tokio::task::consume_budget().await;
             let (agent, was_lost) = (one.record.agent.as_ref(), one.record.is_agent_lost);
+            // An edge node that has left is still listed for a moment.
+            let stays = |edge, _: &HostAgent| Some(edge) != one.record.left_with;
             let is_lost = follows
-                && agent.is_some_and(|agent| !hosts.has(&HostAgent::from(agent), |_| true))
+                && agent.is_some_and(|agent| !hosts.has(&HostAgent::from(agent), stays))
                 && (was_lost
                     || count_absence(Dependent::Registration(one.name(), one.instance.revision)));
             if is_lost != was_lost && may_act() {
-                let edit = Edit::AgentLost(Arc::clone(&one), is_lost);
-                drop(Box::pin(self.change(Change::of(one, &self.server, edit))).await);
+                let presence = if is_lost {
+                    Presence::Lost
+                } else {
+                    Presence::Connected
+                };
+                self.set_presence(one, presence).await;
             }
         }
         agents.is_complete.then_some(absences)

@@ -15,7 +15,8 @@
 //! - `node_address`: a node's address, for DNS;
 //! - `spellings`: a service's name in other letter cases;
 //! - `lost_agents`: `serfHealth` of the edge nodes' hosts; `workers`: one entry for the processes at an address;
-//! - `edge`: the part that an edge node runs.
+//! - `saved_beats`: the TTL checks' states on a member's disk;
+//! - `edge`: the part that an edge node runs; `keeper`: its record of its host; `kept`: the members' side of that.
 
 mod agent;
 mod batch;
@@ -26,6 +27,8 @@ mod draft;
 mod edge;
 mod edit;
 mod journal;
+mod keeper;
+mod kept;
 mod lost_agents;
 mod monitor;
 mod node_address;
@@ -38,6 +41,7 @@ mod publish;
 mod reader;
 mod registration;
 mod repair;
+mod saved_beats;
 mod servers;
 mod session_checks;
 mod spellings;
@@ -48,6 +52,7 @@ mod workers;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_protocol_rules::Rules;
@@ -62,10 +67,13 @@ pub(crate) use self::catalog::{Object, Operation, Outcome, Verb};
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
 use self::journal::Journal;
+pub(crate) use self::keeper::{Keeper, Relayed, SharedLedger};
+pub(crate) use self::kept::AGENT_PATH;
 pub(crate) use self::monitor::upkeep_of;
 use self::overview::Overviews;
 pub(crate) use self::reader::Subject;
 pub(crate) use self::registration::{DefinedCheck, Registration};
+use self::saved_beats::SavedBeats;
 pub(crate) use self::upkeep::PENDING;
 pub(crate) use self::view::{Entry, ServiceView};
 use crate::node::Node;
@@ -76,6 +84,16 @@ use crate::sender::Sender;
 pub(crate) struct ConsulService {
     service: Service,
     state: Arc<State>,
+}
+
+/// The settings that only a member has.
+#[derive(Default)]
+pub(crate) struct MemberSettings {
+    /// The directories of the held changes, and of the TTL checks' states.
+    pub(crate) pending: PathBuf,
+    pub(crate) heartbeats: PathBuf,
+    pub(crate) node: Node,
+    pub(crate) reconnect_timeout: Duration,
 }
 
 struct State {
@@ -94,6 +112,11 @@ struct State {
     /// The heartbeats that are not confirmed yet.
     heartbeats: Mutex<publish::Heartbeats>,
     last_beats: Mutex<repair::LastBeats>,
+    saved_beats: SavedBeats,
+    /// How long the registrations of a lost host stay.
+    reconnect_timeout: Duration,
+    /// On an edge node that may write.
+    keeper: Option<Keeper>,
     /// These order this member's work on one client's ID, on one instance's definition, and on one live instance. Each is
     /// taken before the next.
     id_turns: Turns,
@@ -106,18 +129,18 @@ struct State {
 }
 
 impl ConsulService {
-    /// Resumes the changes that are saved in `pending`. Also returns whether the background task has work, and that
-    /// task, which runs until it is dropped. `node` has the settings of this member's node.
+    /// Resumes the changes that are saved. Also returns whether the background task has work, and that task, which runs
+    /// until it is dropped.
     pub(crate) fn open(
         service: Service,
         server: Trusted,
-        pending: PathBuf,
-        node: Node,
+        settings: MemberSettings,
     ) -> Result<(Self, bool, impl Future<Output = ()>), Failure> {
-        let (journal, changes) = Journal::open(pending, &server)?;
+        let (journal, changes) = Journal::open(settings.pending.clone(), &server)?;
         let (queue, jobs) = batch::Queue::new();
-        let mut has_work = !changes.is_empty() || node != Node::default();
-        let state = State::new(service.clone(), server, journal, queue, node);
+        let mut has_work = !changes.is_empty() || settings.node != Node::default();
+        let state = State::new(service.clone(), server, journal, queue, settings, None);
+        has_work |= state.saved_beats.load();
         has_work |= !state.directory().nodes.by_host.is_empty();
         for change in changes {
             state.directory().hold(change);
@@ -157,8 +180,21 @@ impl ConsulService {
             host,
             agent,
             is_adopted,
+            relayed: None,
             sees_all_hosts: !self.rules().lists_only_own_host(),
         })
+    }
+
+    /// The last work before an orderly stop.
+    pub(crate) async fn leave(self, ends_sessions: bool) {
+        match self.keeper() {
+            Some(keeper) => keeper.leave(&self.state, ends_sessions).await,
+            None => self.state.saved_beats.save().await,
+        }
+    }
+
+    pub(crate) fn keeper(&self) -> Option<&Keeper> {
+        self.state.keeper.as_ref()
     }
 
     pub(crate) fn rules(&self) -> Rules {
@@ -204,7 +240,8 @@ impl State {
         server: Trusted,
         journal: Journal,
         queue: batch::Queue,
-        node: Node,
+        settings: MemberSettings,
+        keeper: Option<Keeper>,
     ) -> Arc<Self> {
         Arc::new(Self {
             service,
@@ -212,7 +249,10 @@ impl State {
             directory: Mutex::default(),
             journal,
             overviews: Overviews::default(),
-            servers: servers::Servers::new(node),
+            servers: servers::Servers::new(settings.node),
+            saved_beats: SavedBeats::new(settings.heartbeats),
+            reconnect_timeout: settings.reconnect_timeout,
+            keeper,
             spellings: spellings::Listed::default(),
             node_turn: tokio::sync::Mutex::default(),
             queue,

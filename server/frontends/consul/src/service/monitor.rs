@@ -106,8 +106,11 @@ impl Checks {
             };
             let seen = timer.seen.filter(|(beats, _)| *beats == state.beats);
             let (_, since) = *timer.seen.insert(seen.unwrap_or((state.beats, now)));
-            if state.status != CheckStatus::Critical && now - since >= timer.ttl {
-                (state.status, state.output) = (CheckStatus::Critical, "TTL expired".to_owned());
+            if state.status != CheckStatus::Critical && now - since >= state.lifetime(timer.ttl) {
+                *state = CheckState {
+                    beats: state.beats,
+                    ..CheckState::expired()
+                };
             }
         }
         states
@@ -124,13 +127,7 @@ impl Monitor for Checks {
     }
 
     fn agent_probe(&self, probe: usize) -> Option<v1::AgentProbe> {
-        let DefinedCheck { check, probe } = &self.probes[probe].defined;
-        Some(v1::AgentProbe {
-            agent: Some(self.registration.record.agent.as_ref()?.into()),
-            edge_id: 0,
-            target: check.details.agent_target.clone()?,
-            check: probe.clone(),
-        })
+        self.registration.agent_probe(&self.probes[probe].defined)
     }
 
     /// Counts a probe's result. As in Consul, a warning counts as a success.

@@ -37,7 +37,9 @@ impl ConsulService {
         check.0.check.deregister_after_s = None;
         let node = self.host_node(sender, namespace).await?;
         Box::pin(self.register(sender, node, vec![check], false)).await?;
-        drop(self.state.spread_failures().await);
+        if !self.is_edge() {
+            drop(self.state.spread_failures().await);
+        }
         Ok(())
     }
 

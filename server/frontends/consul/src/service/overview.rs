@@ -55,6 +55,9 @@ impl Overviews {
 impl State {
     /// Includes every change before this call, unless a slightly older overview `may_do`.
     pub(super) async fn overview(&self, namespace: &str, may_do: bool) -> Result<Views, Error> {
+        if let Some(keeper) = &self.keeper {
+            return Ok(keeper.views(self, namespace).await);
+        }
         let (asked, shared) = (Instant::now(), self.overviews.of(namespace));
         let mut overview = shared.lock().await;
         let is_fresh = overview.refreshed.is_some_and(|(began, took)| {

@@ -41,7 +41,16 @@ impl State {
                         .extend(self.last_states(&one).unwrap_or_default().0.0),
                 }
             }
-            self.remember(&one, &states);
+            self.remember(&one, &states, one.instance.ttl.as_duration());
+            for (check, state) in first
+                .0
+                .iter()
+                .filter(|(check, state)| states.0.get(*check) == Some(state))
+            {
+                if let Some(ttl) = one.ttl_of(check) {
+                    self.saved_beats.note(&one, check, state, ttl);
+                }
+            }
             register(user, &one, &one.live(&states)).await;
             // A heartbeat at a member that has not received this write would drop the other checks' first states.
             if one.record.is_monitored() {
@@ -77,13 +86,14 @@ impl State {
         }
     }
 
-    /// Sets the state of a TTL check, and restarts its TTL.
+    /// Sets the state of a TTL check, and restarts its TTL. An earlier heartbeat has only some time `left` of that.
     pub(super) async fn beat(
         &self,
         user: &Permitted,
         one: Arc<Registration>,
         check: &str,
         mut state: CheckState,
+        left: Option<Duration>,
     ) -> Result<(), Error> {
         let name = one.name();
         let _turn = self.live_turns.first(&name).await;
@@ -98,9 +108,11 @@ impl State {
             state.beats = beats(&states, check).wrapping_add(1);
         }
         states.0.insert(check.to_owned(), state.clone());
-        let live = (&one.live(&states)).into();
+        let left = left.or_else(|| one.ttl_of(check)).unwrap_or_default();
+        let live = (&one.live_for(&states, left)).into();
         user.register_persistent(&one.service, live).await?;
-        self.remember(&one, &states);
+        self.remember(&one, &states, left);
+        self.saved_beats.note(&one, check, &state, left);
         if is_shared {
             let key = (name, check.to_owned());
             self.heartbeats.lock().insert(key, (one, state));

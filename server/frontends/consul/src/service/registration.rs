@@ -1,12 +1,14 @@
 //! A Consul registration, and the persistent and live instances that stand for it.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use quorate_mapping::consul;
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::{convert, v1};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::probe::checks::MAX_CHECKS;
-use quorate_server_base::{address, probe};
+use quorate_server_base::{address, probe, version};
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey, Ttl};
 
 use super::Name;
@@ -73,6 +75,15 @@ impl Registration {
         largest.validate()?;
         self.probe.iter().try_for_each(probe::check)?;
         Ok(self)
+    }
+
+    /// Packs the tags if the registration is too large otherwise, and the cluster knows that form.
+    pub(super) fn fit_tags(&mut self, cluster_version: u32) {
+        let mut stored = self.clone();
+        stored.record.changed_at_ms = now_ms();
+        if cluster_version >= version::CONSUL_AGENTS && stored.settled().is_err() {
+            consul::packed_tags::pack(&mut self.instance.metadata);
+        }
     }
 
     /// Whether it differs from a stored one only in its time, its revision and its former hosts.
@@ -312,26 +323,57 @@ impl Registration {
         }
     }
 
-    /// The live instance while its checks have these states. Outputs that do not fit in its metadata are left out.
+    /// The live instance while its checks have these states. Details that do not fit in its metadata are left out.
     pub(super) fn live(&self, states: &States) -> Instance {
+        self.live_for(states, self.instance.ttl.as_duration())
+    }
+
+    /// The same, where a sole TTL check has only so much time `left`.
+    pub(super) fn live_for(&self, states: &States, left: Duration) -> Instance {
         let mut instance = self.instance.clone();
+        states.write(&self.record, &mut instance.metadata);
+        let mut states = Cow::Borrowed(states);
+        if instance.validate().is_err() {
+            instance.metadata = self.instance.metadata.clone();
+            states = Cow::Owned(states.into_owned().shortened());
+            states.write(&self.record, &mut instance.metadata);
+        }
         set_health(&mut instance, &self.record, states.worst(&self.record));
         if self.is_node() {
             // A host in maintenance mode must not look like the outage of a service.
             instance.status = InstanceStatus::Up;
         }
-        instance.ttl = match (self.record.has_ttl(), self.record.is_monitored()) {
-            (true, false) => instance.ttl,
-            (true, true) => lease(LONG_LEASE),
-            (false, _) => lease(LEASE),
-        };
-        states.write(&self.record, &mut instance.metadata);
-        if instance.validate().is_err() {
-            instance.metadata = self.instance.metadata.clone();
-            let states = states.clone().without_outputs();
-            states.write(&self.record, &mut instance.metadata);
-        }
+        instance.ttl = lease(match (self.record.has_ttl(), self.record.is_monitored()) {
+            (true, false) => {
+                let state = self
+                    .record
+                    .checks()
+                    .find_map(|check| states.0.get(&check.id));
+                state.map_or(left, |state| state.lifetime(left))
+            }
+            (true, true) => LONG_LEASE,
+            (false, _) => LEASE,
+        });
         instance
+    }
+
+    /// The TTL of one of its checks. `None` for a probe.
+    pub(super) fn ttl_of(&self, check_id: &str) -> Option<Duration> {
+        let check = self.record.checks().find(|check| check.id == check_id)?;
+        (check.kind == CheckKind::Ttl).then(|| match self.record.is_monitored() {
+            true => Duration::from_millis(check.details.ttl_ms.into()),
+            false => self.instance.ttl.as_duration(),
+        })
+    }
+
+    /// The request that has its agent run a check's probe, if the agent may.
+    pub(super) fn agent_probe(&self, defined: &DefinedCheck) -> Option<v1::AgentProbe> {
+        Some(v1::AgentProbe {
+            agent: Some(self.record.agent.as_ref()?.into()),
+            edge_id: 0,
+            target: defined.check.details.agent_target.clone()?,
+            check: defined.probe.clone(),
+        })
     }
 
     /// Whether a live instance was derived from this very registration.
@@ -369,5 +411,6 @@ fn set_health(instance: &mut Instance, record: &Record, own: Option<CheckStatus>
 }
 
 fn lease(time: Duration) -> Ttl {
+    let time = time.clamp(Ttl::MIN.as_duration(), Ttl::MAX.as_duration());
     Ttl::from_duration(time).unwrap_or(Ttl::DEFAULT)
 }

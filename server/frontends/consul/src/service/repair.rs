@@ -15,13 +15,14 @@ use super::publish::register;
 use super::{Name, Registration, State};
 use crate::status::States;
 
-/// The check states that this member last published for each registration whose only check is a TTL, by its identity.
+/// The check states that this member last published for each registration whose only check is a TTL, by its identity,
+/// with the end of that TTL.
 pub(super) type LastBeats = HashMap<Name, (Arc<Registration>, States, Instant)>;
 
 impl State {
-    pub(super) fn remember(&self, one: &Arc<Registration>, states: &States) {
+    pub(super) fn remember(&self, one: &Arc<Registration>, states: &States, left: Duration) {
         if one.record.has_ttl() && !one.record.is_monitored() {
-            let beat = (Arc::clone(one), states.clone(), Instant::now());
+            let beat = (Arc::clone(one), states.clone(), Instant::now() + left);
             self.last_beats.lock().insert(one.identity(), beat);
         }
     }
@@ -29,9 +30,8 @@ impl State {
     /// The states of the last heartbeat through this member, and the rest of its TTL.
     pub(super) fn last_states(&self, one: &Registration) -> Option<(States, Duration)> {
         let beats = self.last_beats.lock();
-        let (known, states, at) = beats.get(&one.identity())?;
-        let ttl = Duration::from_millis(known.instance.ttl.as_millis().into());
-        let left = ttl.checked_sub(at.elapsed())?;
+        let (known, states, end) = beats.get(&one.identity())?;
+        let left = end.checked_duration_since(Instant::now())?;
         let is_same = known.service == one.service && known.record.check == one.record.check;
         (is_same && !one.record.is_monitored()).then(|| (states.clone(), left))
     }
@@ -86,11 +86,9 @@ impl State {
         if is_current
             && self.is_lost(one).await
             && let Some((states, left)) = self.last_states(one)
-            && let Ok(ttl) = Ttl::from_duration(Duration::from_secs(left.as_secs()))
+            && left >= Ttl::MIN.as_duration()
         {
-            let mut live = one.live(&states);
-            live.ttl = ttl;
-            register(&self.server, one, &live).await;
+            register(&self.server, one, &one.live_for(&states, left)).await;
         }
     }
 

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::commit::Change;
 use super::edit::Edit;
 use super::{Name, Registration, State, batch};
+use crate::node::AGENT_CHECK;
 use crate::record::CheckStatus;
 
 const HELD_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,6 +72,7 @@ pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::
         Box::pin(state.follow_agents()),
         Box::pin(state.reap_abandoned_nodes()),
         Box::pin(state.follow_session_checks()),
+        Box::pin(state.keep_beats()),
         Box::pin(repairing),
         Box::pin(batch::run(&state, jobs)),
         Box::pin(storing),
@@ -148,8 +150,9 @@ type Critical = HashMap<(Name, String), (Arc<Registration>, Instant)>;
 /// Every member with the Consul API counts for itself, since the Raft leader may not be one of them.
 async fn reap_critical(state: &State, before: Critical) -> Critical {
     let is_timed = |one: &&Arc<Registration>| {
-        one.record.maintenance.is_none()
-            && (one.record.checks()).any(|check| check.deregister_after_s.is_some())
+        one.record.is_agent_lost
+            || (one.record.maintenance.is_none()
+                && (one.record.checks()).any(|check| check.deregister_after_s.is_some()))
     };
     let watched = Vec::from_iter(state.directory().by_id.values().filter(is_timed).cloned());
     let mut critical = Critical::new();
@@ -159,17 +162,21 @@ async fn reap_critical(state: &State, before: Critical) -> Critical {
         let Some(states) = states.filter(|_| state.server.has_leader()) else {
             continue;
         };
+        // The checks of a lost host say nothing about its programs.
+        let limits = match one.record.is_agent_lost {
+            true => vec![(AGENT_CHECK, state.reconnect_timeout)],
+            false => Vec::from_iter(one.record.checks().filter_map(|check| {
+                let limit = Duration::from_secs(check.deregister_after_s?);
+                (states.status(&check.id) == CheckStatus::Critical).then_some((&*check.id, limit))
+            })),
+        };
         let mut is_over = false;
-        for check in one.record.checks() {
-            if let Some(limit) = check.deregister_after_s
-                && states.status(&check.id) == CheckStatus::Critical
-            {
-                let key = (one.name(), check.id.clone());
-                let known = before.get(&key).filter(|(known, _)| *known == one);
-                let since = known.map_or_else(Instant::now, |(_, since)| *since);
-                is_over |= since.elapsed() >= Duration::from_secs(limit);
-                critical.insert(key, (Arc::clone(&one), since));
-            }
+        for (check, limit) in limits {
+            let key = (one.name(), check.to_owned());
+            let known = before.get(&key).filter(|(known, _)| *known == one);
+            let since = known.map_or_else(Instant::now, |(_, since)| *since);
+            is_over |= since.elapsed() >= limit;
+            critical.insert(key, (Arc::clone(&one), since));
         }
         if is_over {
             let edit = Edit::Reap(Arc::clone(&one));

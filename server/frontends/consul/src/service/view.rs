@@ -173,6 +173,11 @@ impl ServiceView {
         all: impl Iterator<Item = (v1::Instance, Option<Record>)>,
         stamp: Stamp,
     ) -> Self {
+        let all = all.filter(|(_, record)| {
+            record
+                .as_ref()
+                .is_none_or(|record| record.left_with.is_none())
+        });
         let entries = Vec::from_iter(
             all.map(|(one, record)| Entry::of(one, record, key.namespace(), &stamp.nodes)),
         );

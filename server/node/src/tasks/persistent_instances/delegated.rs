@@ -93,7 +93,7 @@ impl Delegated<'_> {
                 _ => since,
             };
             self.absent_since = Some(since);
-            let may_return = address::is_local(&self.probe.target) && since.elapsed() < GRACE;
+            let may_return = since.elapsed() < self.grace();
             return match own? {
                 Outcome::Failed(_) if may_return => None,
                 Outcome::Failed(why) => Some(Outcome::Failed(format!(
@@ -114,6 +114,19 @@ impl Delegated<'_> {
                 .filter(|it| !matches!(it, Outcome::Failed(_)))
                 .unwrap_or(outcome),
         )
+    }
+
+    /// How long a member's failed probe does not count while the edge node gives no result.
+    fn grace(&self) -> Duration {
+        let member = &self.agents.member;
+        let has_hosts = member.options().cluster_version.get() >= version::CONSUL_HOSTS;
+        if has_hosts && member.protocol_rules().follows_edge_nodes() {
+            agent::UNSEEN_GRACE
+        } else if address::is_local(&self.probe.target) {
+            GRACE
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Tries the last upstream, and then all other members.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_auth::ServiceRight::{Discover, Register};
+use quorate_mapping::consul::packed_tags::PACKED_TAGS;
 use quorate_mapping::consul::{NODES, TAGS};
 use quorate_mapping::instance::{address, host_and_port};
 use quorate_mapping::invalid;
@@ -199,6 +200,7 @@ impl Draft<'_> {
             }
             let mut tagged = Registration::clone(old);
             tagged.instance.metadata.remove(TAGS);
+            tagged.instance.metadata.remove(PACKED_TAGS);
             tagged
                 .instance
                 .metadata

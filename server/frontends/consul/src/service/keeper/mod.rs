@@ -1,0 +1,280 @@
+//! An edge node as the authority for its host's registrations, like Consul's agent. It serves the agent routes while it is
+//! cut off, and brings the members up to date when it returns.
+//!
+//! - `ledger`: the registrations, writes and heartbeats; `sync`: the loop that compares them with the members'.
+
+mod ledger;
+mod sync;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use futures::future::join_all;
+use http::request::Parts;
+use parking_lot::Mutex;
+use quorate_proto::v1::agent_probe_result::Outcome;
+use quorate_server_api::forwarded::Upstream;
+use quorate_server_service::{Caller, Permitted};
+use quorate_types::{Error, ErrorCode};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
+
+use self::ledger::{CheckKey, Ledger, key_of};
+use super::directory::Users;
+use super::edit::{Edit, not_ttl};
+use super::kept::Call;
+use super::overview::Views;
+use super::ownership::find;
+use super::{Name, Registration, State};
+use crate::record::CheckStatus;
+use crate::sender::Sender;
+use crate::status::{CheckState, States};
+
+/// How long a heartbeat waits for its member. The background loop then repeats it.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum timeout of a probe that a query waits for.
+const MAX_PROBE_TIMEOUT_MS: u32 = 2_000;
+
+/// A ledger that several starts of the front end share.
+#[derive(Clone, Default)]
+pub(crate) struct SharedLedger(Arc<Mutex<Ledger>>);
+
+/// A client's request, in the form that a member gets.
+pub(crate) struct Relayed {
+    pub(crate) head: Parts,
+    pub(crate) body: Bytes,
+    /// Whether a member has accepted it.
+    pub(crate) is_delivered: bool,
+}
+
+pub(crate) struct Keeper {
+    pub(crate) upstream: Arc<dyn Upstream>,
+    ledger: Arc<Mutex<Ledger>>,
+    /// Starts the next round of the background loop.
+    wake: Notify,
+    /// The connection on which the last round has ended.
+    synced: watch::Sender<Option<String>>,
+    /// The results of the probes that queries have run, each with the end of its interval.
+    probed: tokio::sync::Mutex<HashMap<CheckKey, (CheckState, Instant)>>,
+}
+
+impl Relayed {
+    fn is_repeated_by(&self, other: &Self) -> bool {
+        (&self.head.uri, &self.head.headers, &self.body)
+            == (&other.head.uri, &other.head.headers, &other.body)
+    }
+}
+
+impl Keeper {
+    pub(crate) fn new(upstream: Arc<dyn Upstream>, ledger: SharedLedger) -> Self {
+        Self {
+            upstream,
+            ledger: ledger.0,
+            wake: Notify::new(),
+            synced: watch::Sender::default(),
+            probed: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Whether a member has listed the host's registrations.
+    pub(crate) fn knows_host(&self) -> bool {
+        self.ledger.lock().host.is_some()
+    }
+
+    /// The sender as a member would see it. Fails for a query whose result can include other hosts' registrations.
+    pub(crate) fn sender<'a>(
+        &self,
+        caller: &'a Caller,
+        relayed: &'a Arc<Relayed>,
+    ) -> Result<Sender<'a>, Error> {
+        let host = self.ledger.lock().host.clone().ok_or_else(not_kept)?;
+        let sender = Sender {
+            caller,
+            host: caller.source.map(|source| source.to_string()),
+            agent: Some(host.agent),
+            is_adopted: host.adopts_clients && caller.source.is_some(),
+            sees_all_hosts: false,
+            relayed: Some(relayed),
+        };
+        match relayed.head.method == http::Method::GET && sender.node_agent().is_none() {
+            true => Err(not_kept()),
+            false => Ok(sender),
+        }
+    }
+
+    pub(super) fn register(
+        &self,
+        sender: &Sender<'_>,
+        new: Registration,
+        first: States,
+        replaces_checks: bool,
+    ) -> Result<(), Error> {
+        if new.record.agent.is_none() {
+            return Err(not_kept());
+        }
+        let id = new.client_name();
+        let new = Box::new(new.renamed(&id.id));
+        self.write(
+            sender,
+            (
+                id,
+                Edit::Register {
+                    new,
+                    replaces_checks,
+                },
+                first,
+            ),
+        )
+    }
+
+    /// Changes the registration with a client's ID.
+    pub(super) fn change(
+        &self,
+        user: &Permitted,
+        sender: &Sender<'_>,
+        id: &Name,
+        edit: Edit,
+        first: States,
+    ) -> Result<(), Error> {
+        let found = self.find(
+            |ledger| &ledger.directory.by_client_id,
+            ("service", id),
+            user,
+            sender,
+        )?;
+        self.write(sender, (found.name(), edit, first))
+    }
+
+    fn write(&self, sender: &Sender<'_>, write: (Name, Edit, States)) -> Result<(), Error> {
+        let request = sender.relayed.ok_or_else(not_kept)?;
+        self.ledger.lock().write(write, request, Instant::now())?;
+        self.wake.notify_one();
+        Ok(())
+    }
+
+    /// Succeeds without a member. Fails if a member that is up to date does not know the check.
+    pub(super) async fn heartbeat(
+        &self,
+        user: &Permitted,
+        sender: &Sender<'_>,
+        id: &Name,
+        state: CheckState,
+    ) -> Result<(), Error> {
+        let owner = self.owner_of_check(user, sender, id)?;
+        let recorded = self
+            .ledger
+            .lock()
+            .beat(&owner, &id.id, state, Instant::now());
+        let (number, report) = recorded.ok_or_else(not_ttl)?;
+        if self.upstream.connection().is_none() {
+            return Ok(());
+        }
+        let is_in_step = self.is_in_step();
+        match timeout(REPORT_TIMEOUT, self.call(&Call::Report(report.clone()))).await {
+            Ok(Ok(_)) => self.ledger.lock().reported(number, &report),
+            Ok(Err(error)) if is_in_step && error.code() == ErrorCode::NotFound => {
+                self.ledger.lock().forget(&owner);
+                return Err(not_kept());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn owner_of_check(
+        &self,
+        user: &Permitted,
+        sender: &Sender<'_>,
+        id: &Name,
+    ) -> Result<Arc<Registration>, Error> {
+        self.find(
+            |ledger| &ledger.directory.by_check,
+            ("check", id),
+            user,
+            sender,
+        )
+    }
+
+    /// Only a member knows what an ID means to a client that is a host of its own.
+    fn find(
+        &self,
+        index: impl Fn(&Ledger) -> &Users,
+        id: (&str, &Name),
+        user: &Permitted,
+        sender: &Sender<'_>,
+    ) -> Result<Arc<Registration>, Error> {
+        let ledger = self.ledger.lock();
+        match find(&ledger.directory, index(&ledger), id, user, sender) {
+            Ok(found) if sender.owns(&found.record, &found.instance.address) => Ok(found),
+            Err(error) if sender.node_agent().is_some() => Err(error),
+            _ => Err(not_kept()),
+        }
+    }
+
+    /// The host's registrations in a namespace. No member requests probes at such a time, so this runs those that are due.
+    pub(super) async fn views(&self, state: &State, namespace: &str) -> Views {
+        let mut all = Vec::from_iter(self.ledger.lock().directory.by_id.values().cloned());
+        all.retain(|kept| kept.service.namespace() == namespace);
+        all.sort_by(|a, b| a.instance.id.cmp(&b.instance.id));
+        let mut probed = self.probed.lock().await;
+        probed.retain(|_, (_, due_at)| *due_at > Instant::now());
+        let mut running = Vec::new();
+        for kept in all.iter().filter(|kept| kept.record.maintenance.is_none()) {
+            for defined in kept.checks() {
+                let key = key_of(kept, &defined.check.id);
+                let probe = kept
+                    .agent_probe(&defined)
+                    .filter(|_| !probed.contains_key(&key));
+                running.extend(
+                    probe.map(|probe| async { Some((key, run_probe(state, probe).await?)) }),
+                );
+            }
+        }
+        probed.extend(join_all(running).await.into_iter().flatten());
+
+        let (ledger, mut services) = (self.ledger.lock(), BTreeMap::<_, Vec<_>>::new());
+        for kept in &all {
+            let mut states = ledger.states(kept, Instant::now());
+            for check in kept.record.checks() {
+                let result = probed.get(&key_of(kept, &check.id));
+                states
+                    .0
+                    .extend(result.map(|(state, _)| (check.id.clone(), state.clone())));
+            }
+            services
+                .entry(&kept.service)
+                .or_default()
+                .push((&**kept, states));
+        }
+        drop(ledger);
+        let views = services
+            .into_iter()
+            .map(|(key, all)| Arc::new(state.view_of(key, all)));
+        views.collect()
+    }
+}
+
+/// Returns the check's state, and when its next probe is due.
+async fn run_probe(
+    state: &State,
+    mut probe: quorate_proto::v1::AgentProbe,
+) -> Option<(CheckState, Instant)> {
+    let settings = probe.check.as_mut()?.probe.as_mut()?;
+    settings.timeout_ms = settings.timeout_ms.min(MAX_PROBE_TIMEOUT_MS);
+    let interval = Duration::from_millis(settings.interval_ms.into());
+    let result = match state.server.run_agent_probe(&probe).await.outcome? {
+        Outcome::Passed(_) => CheckState::new(CheckStatus::Passing, ""),
+        Outcome::Busy(output) => CheckState::new(CheckStatus::Warning, &output),
+        Outcome::Failed(output) => CheckState::new(CheckStatus::Critical, &output),
+    };
+    Some((result, Instant::now() + interval))
+}
+
+fn not_kept() -> Error {
+    Error::new(
+        ErrorCode::Unavailable,
+        "this request needs a member; try again",
+    )
+}
