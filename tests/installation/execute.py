@@ -7,6 +7,7 @@ import traceback
 from pathlib import Path
 
 import fault_steps as faults
+import host_faults
 import operation_steps as operations
 import partial_faults
 import procedures
@@ -14,7 +15,7 @@ from model import Violation
 from model_judge import Judge
 from world import World
 
-EVENTS = vars(faults) | vars(partial_faults) | vars(procedures)
+EVENTS = vars(faults) | vars(partial_faults) | vars(host_faults) | vars(procedures)
 
 
 def execute(plan, result):

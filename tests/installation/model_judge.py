@@ -155,7 +155,7 @@ class Judge:
     def same_agent(self, edge):
         listed = request(edge, CONSUL, "GET", "/v1/agent/services", source=edge.host).values()
         seen = {(one["Service"], one["Address"] or edge.host, one["Port"]) for one in listed}
-        own = [one for one in self.world.providers if (one.api, one.host) == ("consul", edge.host)]
+        own = [one for one in self.world.providers if one.api.startswith("consul") and one.host == edge.host]
         own = [one for one in own if one.address in self.model.local(HOME, one.service)]
         expect(seen == {(one.service, one.host, one.port) for one in own}, f"{edge.name} has {seen}")
 

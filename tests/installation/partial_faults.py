@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import os
-import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -13,6 +12,7 @@ import hosts
 import procedures
 from apis import CLIENT, CONSUL, PEER, PROBES, request, retry
 from fault_steps import FAULT_SECONDS, failing, find_member
+from host_faults import empty, repaired
 from model_judge import Judge
 from nodes import MEMBERS_NAME, MIB, SMALL_QUOTA, Edge, Member
 from promise import REQUESTS, Promise, promised
@@ -170,22 +170,10 @@ def dead_address(world: World, judge: Judge) -> None:
 
 def lose_disk(world: World, judge: Judge, target: str, part: str) -> None:
     """A member starts on an empty disk, or with garbage in `wal` or `store`. No operator helps it."""
-    home, member = world.home, find_member(world, target)
-    flags = ["--join", ",".join(one.peer for one in home.voters() if one is not member)]
-    if home.credentials and part == "all":
-        flags = home.join_flags(member)
-    if "--auto-repair" in home.offline("serve", "--help"):
-        flags.append("--auto-repair")
-    with promised(judge, member) as promise:
-        member.kill()
+    member = find_member(world, target)
+    with repaired(world, judge, member, needs_token=part == "all"):
         if part == "all":
-            for path in member.data.iterdir():
-                (shutil.rmtree if path.is_dir() else os.remove)(path)
+            empty(member.data)
         else:
             for path in (member.data / part).iterdir():
                 path.write_bytes(os.urandom(path.stat().st_size))
-        member.start(*flags)
-        _serve(promise)
-        judge.eventually([("member does not return", REQUESTS["write"], member)])
-        judge.eventually([("member does not return", home.has_joined, member)])
-        home.command("slots --wait")

@@ -31,6 +31,7 @@ def draw(seed, can_upgrade):
     rounds = [[*operations(rng, 4), event] for event in events]
     if partial is not upgrade:
         rng.choice(rounds).append(partial)
+    rng.choice(rounds).extend(host_fault(rng, seed))
     steps += sum(rounds, [])
     return {"seed": seed, "topology": topology, "steps": [*steps, {"do": "restart_dependents"}]}
 
@@ -95,6 +96,12 @@ def partial_fault(rng: random.Random, seed: int) -> tuple[dict[str, object], lis
         ("mixed_versions", versions, ["small_quota", "released"]),
     ][seed % 10]
     return {"do": name, **arguments}, needs
+
+
+def host_fault(rng: random.Random, seed: int) -> list[dict[str, object]]:
+    """Three of four seeds have one."""
+    late = {"do": "late_volume", "target": rng.choice(("leader", "follower", "upstream"))}
+    return [[{"do": "long_cut"}], [{"do": "repair_repeatedly"}], [late], []][seed % 4]
 
 
 def procedure(rng, topology):

@@ -60,7 +60,9 @@ class Consul(Provider):
     def register(self):
         self.app.call("set_health", self.id, True)
         check = {"HTTP": f"http://{self.app.health}:9000/{self.id}", "Status": "passing"}
-        check |= {"Interval": "1s", "Timeout": "5s"}
+        self.register_with(check | {"Interval": "1s", "Timeout": "5s"})
+
+    def register_with(self, check: dict[str, str]) -> None:
         body = {"ID": self.id, "Name": self.one.service, "Address": self.host, "Port": self.one.port, "Check": check}
         self.send(CONSUL, "PUT", "/v1/agent/service/register", body | {"Meta": {"zone": self.one.zone}})
 
@@ -92,6 +94,18 @@ class Leased(Provider):
     def stop(self):
         self.fall_silent()
         super().stop()
+
+
+class ConsulOnce(Leased, Consul):
+    """Registers once with a TTL check, as most of Consul's clients do. A critical minute removes it."""
+
+    def register(self) -> None:
+        check = {"TTL": "10s", "Status": "passing", "DeregisterCriticalServiceAfter": "1m"}
+        self.register_with(check)
+
+    def heartbeat(self) -> bool:
+        self.send(CONSUL, "PUT", f"/v1/agent/check/pass/service:{self.id}")
+        return True
 
 
 class Http(Leased):
@@ -144,4 +158,4 @@ class Eureka(Leased):
         self.call("DELETE", f"/{self.one.address}")
 
 
-PROVIDERS = {kind.__name__.lower(): kind for kind in (Persistent, Sdk, Consul, Http, Nacos, Eureka)}
+PROVIDERS = {kind.__name__.lower(): kind for kind in (Persistent, Sdk, Consul, ConsulOnce, Http, Nacos, Eureka)}

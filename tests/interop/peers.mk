@@ -38,7 +38,7 @@ peer.minio = $(call conda,minio-server=2025.01.20 age=1.3)
 peer.nginx = $(call conda,nginx=1.31.1)
 peer.opentofu = $(call conda,opentofu=1.11.5)
 # With a Python of its own: under root, the test runs Patroni as another user, who may not reach root's Python.
-peer.patroni = $(call conda,postgresql=17 python=3.12 pip); $(@D)/bin/python -m pip install -q 'patroni[etcd3,psycopg3]==4.1.5'
+peer.patroni = $(call conda,postgresql=17 python=3.12 pip); $(@D)/bin/python -m pip install -q 'patroni[consul,etcd3,psycopg3]==4.1.5'
 peer.prometheus = $(call conda,prometheus=2.34.0)
 peer.rabbitmq-3.10.8 = $(call conda,rabbitmq-server=3.10.8 erlang=25.3.2.21)
 peer.rabbitmq-4.2.5 = $(call conda,rabbitmq-server=4.2.5 erlang=27.3.4)

@@ -1,4 +1,4 @@
-"""Patroni runs two PostgreSQL servers on a cluster of three, through the JSON gateway and with authentication."""
+"""Patroni runs two PostgreSQL servers on a cluster of three: through the JSON gateway, and as a client of Consul."""
 
 import contextlib
 import json
@@ -6,9 +6,12 @@ import os
 import shutil
 import signal
 import tempfile
+import time
 from pathlib import Path
 
 import pytest
+from consul_support import Agent
+from edge_support import edge
 from gateway import b64, call, enable_auth
 from servers import TOOLS, fetch, run, until
 
@@ -29,16 +32,16 @@ def home():
 
 
 class Node:
-    def __init__(self, servers, home, name, cluster):
-        directory, as_owner = home
+    def __init__(self, servers, home, name, store, timeouts=(20, 9)):
+        (directory, as_owner), (ttl, retry) = home, timeouts
         self.name, self.api, self.address, self.data = name, servers.address(), servers.address(), directory / name
         self.configuration = directory / f"{name}.yml"
         settings = {
             "scope": "demo",
             "name": name,
             "restapi": {"listen": self.api, "connect_address": self.api},
-            "etcd3": {"hosts": [member.client for member in cluster], "username": "patroni", "password": "p"},
-            "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 9}, "initdb": ["no-sync"]},
+            **store,
+            "bootstrap": {"dcs": {"ttl": ttl, "loop_wait": 1, "retry_timeout": retry}, "initdb": ["no-sync"]},
             "postgresql": {
                 "listen": self.address,
                 "connect_address": self.address,
@@ -85,9 +88,10 @@ def test_patroni_survives_a_lost_member_and_fails_over(home, servers):
     call(cluster[0], "auth/user/grant", {"user": "patroni", "role": "patroni"})
     root = {"Authorization": enable_auth(cluster[0])}
 
-    first = Node(servers, home, "first", cluster)
+    store = {"etcd3": {"hosts": [member.client for member in cluster], "username": "patroni", "password": "p"}}
+    first = Node(servers, home, "first", store)
     first.becomes("primary")
-    second = Node(servers, home, "second", cluster)
+    second = Node(servers, home, "second", store)
     second.becomes("replica")
     assert first.sql("create table t as select 1 as n") == "SELECT 1"
 
@@ -110,3 +114,34 @@ def test_patroni_survives_a_lost_member_and_fails_over(home, servers):
     first.patroni.until("the old primary has caught up", lambda: first.sql("select sum(n) from t") == "7")
     members = json.loads(second.patronictl("list", "--format", "json"))
     assert {member["Member"]: member["Role"] for member in members} == {"first": "Replica", "second": "Leader"}
+
+
+@pytest.mark.parametrize("end", ["kill", "pause"])
+def test_no_write_fails_behind_edge_nodes_in_an_outage_shorter_than_the_retry_timeout(home, servers, end):
+    cluster, nodes = servers.cluster("serve", 3, "--protocol-rules", "exact"), []
+    for name, role in ("first", "primary"), ("second", "replica"):
+        agent = Agent(servers.address())
+        edge(servers, ",".join(member.url for member in cluster), "--listen-consul", agent.address)
+        store = {"consul": {"host": agent.address, "register_service": True, "service_check_interval": "1s"}}
+        nodes.append(Node(servers, home, name, store, timeouts=(60, 20)))
+        nodes[-1].becomes(role)
+    first, listed = nodes[0], {"demo/first": "passing", "demo/second": "passing"}
+    agent.until("demo", listed)
+    assert first.sql("create table t (n int)") == "CREATE TABLE"
+
+    def write_for(seconds):
+        end_at = time.monotonic() + seconds
+        while time.monotonic() < end_at:
+            assert first.sql("insert into t values (1)") == "INSERT 0 1"
+            assert agent.statuses("demo") in (None, listed)
+
+    for member in cluster:
+        getattr(member, end)()
+    write_for(8)
+    for member in cluster:
+        member.start() if end == "kill" else member.process.send_signal(signal.SIGCONT)
+    # Patroni's retries would have ended by then.
+    write_for(20)
+    assert "demot" not in first.patroni.output().lower()
+    assert agent.get("kv/service/demo/leader")[0]["Value"] == b64("first")
+    agent.until("demo", listed)
