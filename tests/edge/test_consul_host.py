@@ -7,7 +7,7 @@ import socketserver
 import threading
 
 import pytest
-from consul_support import Agent, Backend, Host
+from consul_support import Agent, Backend
 from edge_support import PASSWORD, as_root, edge, enable_auth
 from servers import until
 
@@ -103,8 +103,11 @@ def test_a_host_that_is_cut_off_is_served_and_the_members_catch_up(servers):
         backend.status = 500
         until("the probe fails", lambda: near.http("agent/health/service/id/probed")[0] == 503)
         backend.status = 200
-        # Only the members know the registrations of a client that is a host of its own.
-        assert Host(near, "127.0.0.2").http("agent/services", X_Forwarded_For="10.0.0.1")[0] == 503
+        near.put("maintenance?enable=true")
+        assert own_checks(near)["_node_maintenance"] == "critical"
+        near.put("maintenance?enable=false")
+        # Only the members know the registrations of a client behind a proxy.
+        assert near.http("agent/services", X_Forwarded_For="10.0.0.1")[0] == 503
     member.until("web", {"beating": "warning", "probed": "passing", "resting": "critical", "new": "passing"})
     assert member.checks("web", "Output")["service:beating"] == "busy"
 
@@ -200,6 +203,26 @@ def test_under_the_exact_rules_only_the_edge_node_ends_a_ttl(servers):
         until("a longer TTL ends", lambda: beat() or member.statuses("clock") == {"clock": "critical"})
         assert member.statuses("beating") == {"beating": "passing", "two": "passing"}
     member.until("beating", {"beating": "critical", "two": "critical"})
+
+
+def test_under_the_exact_rules_a_ttl_ends_after_a_restart_of_its_edge_node(servers):
+    member, near, _ = start(servers, *EXACT)
+    near.register({"Name": "web", "Check": {"TTL": "2s"}})
+    near.put("check/pass/service:web")
+    restart(near)
+    # The members' own lapse has no output.
+    until("its TTL ends", lambda: member.checks("web", "Output") == {"service:web": "TTL expired"})
+
+
+def test_an_edge_node_that_leaves_lists_its_host_until_its_end(servers):
+    _, near, _ = start(servers, *EXACT)
+    near.put("maintenance?enable=true")
+    for _ in range(3):
+        near.server.process.terminate()
+        while near.server.process.poll() is None:
+            status, text = near.http("agent/checks")
+            assert status != 200 or "_node_maintenance" in text
+        near.server.start().wait()
 
 
 @pytest.mark.parametrize("ends_sessions", [False, True])

@@ -49,7 +49,8 @@ impl Route {
                 Some(Self::Query)
             }
             ("PUT", "service" | "check", Some("register" | "deregister"))
-            | ("PUT", "service", Some("maintenance")) => Some(Self::Write),
+            | ("PUT", "service", Some("maintenance"))
+            | ("PUT", "maintenance", None) => Some(Self::Write),
             ("PUT", "check", Some("pass" | "warn" | "fail" | "update")) => Some(Self::Heartbeat),
             _ => None,
         }
@@ -145,7 +146,9 @@ impl Exchange<'_> {
             Ok(remote) => (Ok(remote), false),
             Err(error) => (Err(error), true),
         };
-        if !is_unavailable {
+        // The members stop listing a host that leaves.
+        let is_unlisted = route == Route::Query && self.keeper.is_leaving();
+        if !is_unavailable && !is_unlisted {
             return remote;
         }
         self.head.extensions.insert(HasWaited);

@@ -125,8 +125,9 @@ impl State {
         let mut is_current = self.service.catch_up().await;
         // The leader would do this only in its next round.
         let mut returned = self.directory().kept_by(&host.agent);
-        returned
-            .retain(|kept| is_current && kept.record.left_with.is_some_and(|left| left != edge));
+        returned.retain(|kept| {
+            is_current && kept.record.is_agent_lost && kept.record.left_with != Some(edge)
+        });
         self.set_presence_of_all(returned, Presence::Connected)
             .await;
 

@@ -37,9 +37,7 @@ impl ConsulService {
         check.0.check.deregister_after_s = None;
         let node = self.host_node(sender, namespace).await?;
         Box::pin(self.register(sender, node, vec![check], false)).await?;
-        if !self.is_edge() {
-            drop(self.state.spread_failures().await);
-        }
+        self.spread_at_once().await;
         Ok(())
     }
 
@@ -63,8 +61,15 @@ impl ConsulService {
                 ended => ended?,
             }
         }
-        drop(self.state.spread_failures().await);
+        self.spread_at_once().await;
         Ok(())
+    }
+
+    /// The background loop repeats what fails. An edge node leaves this to its member.
+    async fn spread_at_once(&self) {
+        if !self.is_edge() {
+            drop(self.state.spread_failures().await);
+        }
     }
 
     async fn host_node(&self, sender: &Sender<'_>, namespace: &str) -> Result<Registration, Error> {

@@ -174,7 +174,9 @@ impl State {
                 .by_node
                 .of(&Name::of_node(namespace, &agent.name)))
             .any(|one| {
-                one.record.agent.is_some() && !agent.has(&one.record, &one.instance.address)
+                one.record.agent.is_some()
+                    && one.record.left_with.is_none()
+                    && !agent.has(&one.record, &one.instance.address)
             });
         (!is_taken).then(|| Node::new(&agent.name, &agent.address))
     }

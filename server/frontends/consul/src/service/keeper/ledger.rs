@@ -260,7 +260,7 @@ impl Ledger {
 
     /// Takes a listing that was requested at the count `since`. What it lacks was removed on purpose, unless the edge
     /// node `was_away`.
-    pub(super) fn take(&mut self, listing: Listing, since: u64, was_away: bool) {
+    pub(super) fn take(&mut self, listing: Listing, (since, was_away): (u64, bool), now: Instant) {
         let mut listed =
             Vec::from_iter(listing.kept.into_iter().filter_map(|(receipt, states)| {
                 let read = receipt.registration()?;
@@ -272,18 +272,17 @@ impl Ledger {
                     is_missing: false,
                 })
             }));
-        // The members lose the states when all replicas restart.
         for found in &listed {
-            for check in found
-                .registration
-                .record
-                .checks()
-                .filter(|check| !found.states.contains_key(&check.id))
-            {
-                if let Some(beat) = self.beats.get_mut(&key_of(&found.registration, &check.id))
-                    && beat.sent == Sent::Heartbeat
-                {
-                    beat.sent = Sent::Nothing;
+            for check in found.registration.record.checks() {
+                let beat = self.beats.get_mut(&key_of(&found.registration, &check.id));
+                match (beat, found.states.get(&check.id)) {
+                    // The members lose the states when all replicas restart.
+                    (Some(beat), None) if beat.sent == Sent::Heartbeat => beat.sent = Sent::Nothing,
+                    // The members rely on an earlier run of this edge node to end the TTL, so that starts again.
+                    (None, Some(state)) if was_away && state.timed_by.is_some() => {
+                        self.beat(&found.registration, &check.id, state.clone(), now);
+                    }
+                    _ => {}
                 }
             }
         }

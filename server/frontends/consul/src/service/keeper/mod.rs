@@ -8,6 +8,7 @@ mod sync;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -56,6 +57,7 @@ pub(crate) struct Keeper {
     wake: Notify,
     /// The connection on which the last round has ended.
     synced: watch::Sender<Option<String>>,
+    is_leaving: AtomicBool,
     /// The results of the probes that queries have run, each with the end of its interval.
     probed: tokio::sync::Mutex<HashMap<CheckKey, (CheckState, Instant)>>,
 }
@@ -74,6 +76,7 @@ impl Keeper {
             ledger: ledger.0,
             wake: Notify::new(),
             synced: watch::Sender::default(),
+            is_leaving: AtomicBool::new(false),
             probed: tokio::sync::Mutex::default(),
         }
     }
@@ -81,6 +84,10 @@ impl Keeper {
     /// Whether a member has listed the host's registrations.
     pub(crate) fn knows_host(&self) -> bool {
         self.ledger.lock().host.is_some()
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::SeqCst)
     }
 
     /// The sender as a member would see it. Fails for a query whose result can include other hosts' registrations.

@@ -4,6 +4,7 @@
 //! reports heartbeats and expiries. A new connection counts as a time away, in which the members may have dropped anything.
 
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
@@ -101,6 +102,7 @@ impl Keeper {
             && state.service.protocol_rules().follows_edge_nodes()
             && self.upstream.connection().is_some()
         {
+            self.is_leaving.store(true, Ordering::SeqCst);
             drop(self.call(&Call::Leave { ends_sessions }).await);
         }
     }
@@ -168,7 +170,9 @@ impl Keeper {
             return false;
         };
         let is_current = listing.is_current;
-        self.ledger.lock().take(listing, since, was_away);
+        self.ledger
+            .lock()
+            .take(listing, (since, was_away), Instant::now());
         is_current
     }
 
