@@ -1,11 +1,14 @@
 //! Weighted draws in constant time: the alias method (Walker 1977, built as in Vose 1991).
 
 use fastrand::Rng;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A table of columns of equal width. A column belongs to one member up to its threshold, and to another above.
 #[derive(Debug)]
 pub(crate) struct AliasTable {
     columns: Box<[Column]>,
+    /// Added to the bits of one draw in turn, it gives those of the next.
+    step: u64,
 }
 
 #[derive(Debug)]
@@ -30,7 +33,7 @@ impl AliasTable {
             })
             .collect();
         if members.iter().all(|m| m.1 == members[0].1) {
-            return Self { columns };
+            return Self::of(columns);
         }
         let total: f64 = members.iter().map(|m| m.1).sum();
         let mut heights: Vec<f64> = members
@@ -48,13 +51,34 @@ impl AliasTable {
                 small.push(rich);
             }
         }
-        Self { columns }
+        Self::of(columns)
     }
 
-    /// One member, with the chance of its weight. Takes 64 random bits: half chooses the column, half is the coin.
+    /// A step goes to the next column. In a whole round, a column's coin moves by the golden ratio, which spreads its
+    /// values most evenly. The whole turns in between keep the coins of neighbours apart.
+    fn of(columns: Box<[Column]>) -> Self {
+        const GOLDEN: f64 = 0.618_033_988_749_895;
+        let (count, whole) = (columns.len() as f64, 2.0_f64.powi(32));
+        let coin = (GOLDEN + (count * GOLDEN).floor()) / count;
+        let step = ((whole / count) as u64) << 32 | (coin * whole) as u64;
+        Self { columns, step }
+    }
+
+    /// The next member in turn: round robin if the weights are equal, and evenly spaced otherwise.
+    #[inline]
+    pub(crate) fn draw_in_turn(&self, sequence: &AtomicU64) -> u32 {
+        self.at(sequence.fetch_add(self.step, Ordering::Relaxed))
+    }
+
+    /// One member, with the chance of its weight.
     #[inline]
     pub(crate) fn draw(&self, rng: &mut Rng) -> u32 {
-        let bits = rng.u64(..);
+        self.at(rng.u64(..))
+    }
+
+    /// The upper half of the bits chooses the column, and the lower half is the coin.
+    #[inline]
+    fn at(&self, bits: u64) -> u32 {
         let column = &self.columns[(((bits >> 32) * self.columns.len() as u64) >> 32) as usize];
         std::hint::select_unpredictable((bits as u32) < column.threshold, column.own, column.alias)
     }

@@ -6,10 +6,26 @@
 
 use crate::alias::AliasTable;
 use crate::chooser::Chooser;
-use crate::history::{TIMED_OUT, slow_above};
+use crate::latency::{FAR_BEHIND, SLOW};
+use crate::slow_row::TIMED_OUT;
 use fastrand::Rng;
 
 const PANEL: usize = 12;
+/// The parts of the panel's weight that set the limit of latency, and that make it certain.
+const HALF: f32 = 0.5;
+const MAJORITY: f32 = 0.6;
+/// The part of its weight that the slower of two halves keeps, which is a quarter of the calls. Either may be the broken one.
+const SLOWER_HALF: f32 = 1.0 / 3.0;
+/// A share falls from all at the limit of latency to nothing at this multiple: a barely slow endpoint may have had a queue.
+const NO_SHARE_AT: f32 = 2.0;
+/// A silent endpoint is avoided if its backlog is above this multiple of the panel's least.
+const BACKLOG_FACTOR: f32 = 2.0;
+/// The latency of a less reliable endpoint sets no standard.
+const MIN_RELIABILITY: f32 = 0.1;
+/// Calls are of one period if so many rounds over the endpoints lie between them at most.
+const PERIOD_ROUNDS: u64 = 16;
+/// Calls are alike if one takes at least this part of the other's time.
+const ALIKE: f32 = 0.5;
 
 /// An endpoint that could take the call. Latencies are in milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,8 +35,14 @@ struct Candidate {
     reliability: f32,
     /// The latency of its successes, if it is known and worth having.
     usual: Option<f32>,
-    /// The lowest latency among its latest calls.
+    /// The lowest latency among its latest calls, if all were slow; otherwise 0.
     delay: f32,
+    /// The pick number and the latency of its latest slow success.
+    last_slow: (u64, f32),
+    /// Whether its latest call was quick.
+    is_quick: bool,
+    /// Whether it is new, and may still be filling its caches.
+    is_cold: bool,
     /// For how long its latest calls have all had no response.
     silence: f32,
     /// The calls in flight and the latest slow ones, per weight.
@@ -28,17 +50,20 @@ struct Candidate {
 }
 
 /// The limits beyond which a candidate is slow.
-struct Limits {
-    /// The latency limit that half of the panel's weight sets. `certain_latency` is the one that 60% sets.
+struct Limits<'a> {
+    panel: &'a [Candidate],
+    /// The picks in a period.
+    period: u64,
+    /// The latency limit that `HALF` of the panel's weight sets, and the one that its `MAJORITY` sets.
     latency: f32,
     certain_latency: f32,
     backlog: f32,
 }
 
-impl Limits {
+impl<'a> Limits<'a> {
     /// Most of the weight sets the standard. A faster minority overrules it only by a wide margin: that may be a
     /// canary that responds to everything with 404.
-    fn of(panel: &[Candidate]) -> Self {
+    fn of(panel: &'a [Candidate], endpoints: usize) -> Self {
         let known = || {
             panel
                 .iter()
@@ -54,9 +79,9 @@ impl Limits {
             let enough = part * weight_up_to(f32::INFINITY);
             let by = |(usual, _)| {
                 if weight_up_to(usual) >= enough {
-                    slow_above(usual)
+                    SLOW.above(usual)
                 } else {
-                    6.0 * usual + 150.0
+                    FAR_BEHIND.above(usual)
                 }
             };
             known().map(by).fold(f32::INFINITY, f32::min)
@@ -66,9 +91,11 @@ impl Limits {
             .map(|one| one.backlog)
             .fold(f32::INFINITY, f32::min);
         Self {
-            latency: limit(0.5),
-            certain_latency: limit(0.6),
-            backlog: 2.0 * least_backlog,
+            panel,
+            period: PERIOD_ROUNDS * endpoints as u64,
+            latency: limit(HALF),
+            certain_latency: limit(MAJORITY),
+            backlog: BACKLOG_FACTOR * least_backlog,
         }
     }
 
@@ -77,10 +104,21 @@ impl Limits {
         if one.delay == TIMED_OUT || (one.silence > self.latency && one.backlog > self.backlog) {
             return 0.0;
         }
-        // The share falls from the limit to twice the limit: an endpoint that is barely slow may only have had a queue.
-        let share = |limit: f32| (2.0 - one.delay / limit).clamp(0.0, 1.0).powi(2);
-        // Of two halves, either may be the broken one, so the slower keeps a quarter of the calls.
-        one.reliability * share(self.latency).max(share(self.certain_latency) / 3.0)
+        if one.delay == 0.0 || one.is_cold || self.has_like_calls(one) {
+            return one.reliability;
+        }
+        let share = |limit: f32| (NO_SHARE_AT - one.delay / limit).clamp(0.0, 1.0).powi(2);
+        one.reliability * share(self.latency).max(SLOWER_HALF * share(self.certain_latency))
+    }
+
+    /// Whether an endpoint that is quick now took about as long in the same period. Then the calls were slow, as in a batch.
+    fn has_like_calls(&self, slow: &Candidate) -> bool {
+        self.panel.iter().any(|peer| {
+            let (pick, latency) = peer.last_slow;
+            peer.is_quick
+                && latency >= ALIKE * slow.delay
+                && pick.abs_diff(slow.last_slow.0) <= self.period
+        })
     }
 }
 
@@ -107,7 +145,7 @@ impl<P> Chooser<'_, P> {
                 count += 1;
             }
         }
-        let limits = Limits::of(&panel[..count]);
+        let limits = Limits::of(&panel[..count], all);
         let (mut sum, mut substitute) = (0.0, drawn);
         for one in &panel[..count] {
             let weight = one.weight * limits.fitness(one);
@@ -130,20 +168,19 @@ impl<P> Chooser<'_, P> {
     fn candidate(&self, index: usize, weight: f32) -> Candidate {
         let stats = &self.pool.members[index].stats;
         let (history, reliability) = (&stats.history, stats.history.reliability());
-        let delay = f32::from(history.slow_calls().min().unwrap_or(0));
-        let slow_calls = history.slow_calls().filter(|latency| *latency > 0).count();
+        let row = history.slow_row();
+        let usual = history.mean().filter(|_| reliability > MIN_RELIABILITY);
         Candidate {
-            usual: history
-                .mean()
-                .filter(|_| reliability > 0.1)
-                .map(|mean| mean.max(delay)),
-            silence: history.silence(self.ctx.now).unwrap_or(0.0),
-            backlog: (stats.outstanding() as f32 + slow_calls as f32)
-                * self.pool.shares[index].unit,
+            usual: usual.map(|mean| mean.max(row.lowest())),
+            delay: row.lowest(),
+            last_slow: history.last_slow(),
+            is_quick: row.is_empty(),
+            is_cold: history.is_cold(self.ctx.now),
+            silence: history.waiting.silence(self.ctx.now).unwrap_or(0.0),
+            backlog: (stats.outstanding() as f32 + row.len() as f32) * self.pool.shares[index].unit,
             index,
             weight,
             reliability,
-            delay,
         }
     }
 }

@@ -102,6 +102,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
         route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
     ) {
         let mut writer = self.writer();
+        writer.roster.is_in_use = self.picks() > 0;
         let members = writer.roster.update(endpoints, now).into();
         self.rebuild(&mut writer, Layout::routed(config, members, route), now);
     }
@@ -115,6 +116,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
         route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
     ) {
         let mut writer = self.writer();
+        writer.roster.is_in_use = self.picks() > 0;
         let members = writer
             .roster
             .change(&self.current.load().all.members, changes, now)
@@ -303,6 +305,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
             latency,
             now,
             probe: ticket.probe,
+            turn: ticket.turn,
             is_typical: matches!(status, None | Some(0 | 100..400)),
             number: handle.number(picks),
             picks,
@@ -435,10 +438,11 @@ impl<P: Send + Sync, R: Clone> Routed<'_, P, R> {
         let (index, why) = chooser.choose(rng)?;
         let member = &pool.members[index];
         // Before the ticket: as long as there is one, the count is not 0, and the slot is not given away.
-        member.stats.begin(ctx.now);
+        let turn = member.stats.begin(ctx.now);
         let (handle, abandoned) = balancer.tickets.issue(Ticket {
             slot: member.slot,
             probe: why == Why::Probe,
+            turn,
         });
         if let Some(ticket) = abandoned {
             balancer.settle(

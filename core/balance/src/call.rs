@@ -56,7 +56,7 @@ pub enum Why {
     ExcludedFallback,
     /// Too few endpoints are healthy, so health was ignored.
     Panic,
-    /// Its breaker is on probation, and this is the one request that decides.
+    /// It has been failing or slow, and this is the one request that shows whether it has recovered.
     Probe,
 }
 

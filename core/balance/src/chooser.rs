@@ -5,9 +5,9 @@ use crate::call::{PickContext, Why};
 use crate::config::BalancerConfig;
 use crate::gate::{Admission, Event};
 use crate::history::ServiceHistory;
-use crate::p2c;
 use crate::pool::{Member, Pool, Table};
 use crate::ticket::Tickets;
+use crate::{p2c, probes};
 use fastrand::Rng;
 use quorate_types::worker;
 
@@ -35,6 +35,13 @@ pub(crate) struct Shared<'a> {
 
 /// A member, and how it came to be picked.
 type Choice = (usize, Why);
+
+/// What becomes of a draw that has hit a doubtful member.
+enum Screening {
+    Probe,
+    /// That member, or its substitute.
+    Use(usize),
+}
 
 /// The state of one pick in progress.
 pub(crate) struct Chooser<'a, P> {
@@ -168,7 +175,8 @@ impl<P> Chooser<'_, P> {
         }
     }
 
-    /// Two draws, with replacement: when neither is less busy, the first counts, and the weights hold exactly.
+    /// The member whose turn it is, unless it is to be avoided, or calls wait there and a random rival is less busy.
+    /// Among healthy members that keep up, this is weighted round robin.
     #[inline(always)]
     fn better_of_two(
         &self,
@@ -176,11 +184,11 @@ impl<P> Chooser<'_, P> {
         avoids_overload: bool,
         rng: &mut Rng,
     ) -> Option<Choice> {
-        let (first, second) = (alias.draw(rng) as usize, alias.draw(rng) as usize);
-        if self.is_sound(first) && self.is_sound(second) {
-            return Some(self.less_busy(first, second, rng));
+        let first = alias.draw_in_turn(&self.pool.sequence) as usize;
+        if !self.is_sound(first) {
+            return self.replace_doubtful(first, alias, avoids_overload, rng);
         }
-        self.better_of_doubtful([first, second], alias, avoids_overload, rng)
+        Some(self.less_busy(first, alias, rng))
     }
 
     #[inline(always)]
@@ -193,60 +201,83 @@ impl<P> Chooser<'_, P> {
                 .is_suspect(self.shared.history, self.ctx.now)
     }
 
-    /// Replaces the draws that are to be avoided. A trial or a probe is sent without a comparison.
+    /// A probe is sent without a rival.
     #[cold]
-    fn better_of_doubtful(
+    fn replace_doubtful(
         &self,
-        mut drawn: [usize; 2],
+        drawn: usize,
         alias: &AliasTable,
         avoids_overload: bool,
         rng: &mut Rng,
     ) -> Option<Choice> {
-        let (members, now) = (&self.pool.members, self.ctx.now);
-        // A panic threshold protects the healthy few from exactly these calls.
-        let spreads = self.panic && self.pool.available(&[]) > 0;
-        for index in drawn
-            .iter_mut()
-            .filter(|index| !spreads && !self.is_sound(**index))
-        {
-            let (member, comparison) = (&members[*index], self.compare(*index, alias, rng));
-            let is_due =
-                member.stats.gate.admission(now) == Admission::Due && !self.excluded(member);
-            let is_candidate = self.is_candidate(member);
-            // A slow endpoint's probe would cost a caller its whole timeout, so it waits for the trial.
-            let is_probe = is_due && comparison.fitness > 0.0;
-            if is_probe || !is_candidate || rng.f32() >= comparison.fitness {
-                let may_try = (is_due || is_candidate) && !member.stats.gate.has_overload(now);
-                if is_probe
-                    || may_try
-                        && member.stats.history.claim_trial(
-                            self.shared.history,
-                            self.shared.tickets.issued(),
-                            now,
-                        )
-                {
-                    return self.examine(*index, false);
-                }
-                *index = comparison.substitute;
-            }
-        }
-        let [first, second] = drawn;
-        let choice = self.examine(first, avoids_overload)?;
-        let is_rival =
-            self.is_candidate(&members[second]) && !members[second].stats.gate.has_overload(now);
-        Some(if is_rival && choice.1 != Why::Probe {
-            self.less_busy(first, second, rng)
-        } else {
-            choice
+        let choice = match self.screen(drawn, alias, rng) {
+            Screening::Probe => return self.examine(drawn, false).map(|_| (drawn, Why::Probe)),
+            Screening::Use(index) => self.examine(index, avoids_overload)?,
+        };
+        Some(match choice.1 {
+            Why::Probe => choice,
+            _ => self.less_busy(choice.0, alias, rng),
         })
     }
 
+    /// Compares a doubtful member with the others.
+    fn screen(&self, drawn: usize, alias: &AliasTable, rng: &mut Rng) -> Screening {
+        // A panic threshold protects the healthy few from exactly these calls.
+        if self.panic && self.pool.available(&[]) > 0 {
+            return Screening::Use(drawn);
+        }
+        let (member, now) = (&self.pool.members[drawn], self.ctx.now);
+        let (comparison, history) = (self.compare(drawn, alias, rng), &member.stats.history);
+        let is_due = member.stats.gate.admission(now) == Admission::Due && !self.excluded(member);
+        // The breaker's backoff is too short for a slow endpoint.
+        if is_due && comparison.fitness > 0.0 {
+            return Screening::Probe;
+        }
+        let is_candidate = self.is_candidate(member);
+        if is_candidate && rng.f32() < comparison.fitness {
+            return Screening::Use(drawn);
+        }
+        // Until they end, the calls in flight are its probe.
+        let may_probe = (is_due || is_candidate)
+            && !member.stats.gate.has_overload(now)
+            && (history.is_flagged() || history.waiting.silence(now) >= Some(probes::MAX_WAIT));
+        let (service, pick) = (&self.shared.history.probes, self.shared.tickets.issued());
+        let is_slow = history.slow_row().is_full() && !history.slow_row().is_hung();
+        match may_probe && history.probes.claim(service, is_slow, pick, now) {
+            true => Screening::Probe,
+            false => Screening::Use(comparison.substitute),
+        }
+    }
+
+    /// A random member that may take a call from a busy one.
     #[inline(always)]
-    fn less_busy(&self, first: usize, second: usize, rng: &mut Rng) -> Choice {
-        let lean = p2c::lean(self.load(first), self.load(second), || self.queue());
-        // No coin where there is no lean: it would change no share, and the processor guess wrong every other time.
-        let keep = lean == 0.0 || rng.f32() * 2.0 - 1.0 < lean;
-        let index = if keep { first } else { second };
+    fn rival(&self, alias: &AliasTable, rng: &mut Rng) -> Option<usize> {
+        let drawn = alias.draw(rng) as usize;
+        match self.is_sound(drawn) {
+            true => Some(drawn),
+            false => self.doubtful_rival(drawn, alias, rng),
+        }
+    }
+
+    #[cold]
+    fn doubtful_rival(&self, drawn: usize, alias: &AliasTable, rng: &mut Rng) -> Option<usize> {
+        let comparison = self.compare(drawn, alias, rng);
+        let is_fit = self.is_candidate(&self.pool.members[drawn]) && rng.f32() < comparison.fitness;
+        let index = if is_fit { drawn } else { comparison.substitute };
+        let member = &self.pool.members[index];
+        (self.is_candidate(member) && !member.stats.gate.has_overload(self.ctx.now))
+            .then_some(index)
+    }
+
+    #[inline(always)]
+    fn less_busy(&self, first: usize, alias: &AliasTable, rng: &mut Rng) -> Choice {
+        let (mut index, load) = (first, self.load(first));
+        if load.waiting > 0.0
+            && let Some(second) = self.rival(alias, rng)
+            && rng.f32() < p2c::chance_to_yield(load, self.load(second), self.queue())
+        {
+            index = second;
+        }
         (index, self.reason(index))
     }
 
@@ -260,6 +291,7 @@ impl<P> Chooser<'_, P> {
         let stats = &self.pool.members[index].stats;
         p2c::Load {
             outstanding: stats.outstanding() as f32,
+            waiting: stats.waiting() as f32,
             unit: self.pool.shares[index].unit,
         }
     }

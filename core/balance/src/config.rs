@@ -13,7 +13,7 @@ pub enum Algorithm {
     WeightedRandom,
     /// `weighted_round_robin`: the static stride scheduler of gRPC (gRFC A58): evenly spaced, no chance involved.
     WeightedRoundRobin,
-    /// `p2c`: the less busy of two weighted draws, passing over endpoints that are slow or failing.
+    /// `p2c`: endpoints in turn, but a busy one yields to a random rival, and slow or failing ones are passed over.
     #[default]
     P2c,
     /// `maglev`: the same hash gives the same endpoint, on every client (Eisenbud et al., NSDI 2016).

@@ -26,6 +26,18 @@
 //!
 //! No lock, no allocation, under 100 ns with 1,000 endpoints (`cargo bench -p quorate-balance`).
 //!
+//! # An endpoint's states
+//! ```text
+//!             slow, silent or failing beside others (p2c only)
+//!  Serving ───────────────────────────────────────────────▶ Avoided ──┐ its schedule is due
+//!   │ │ ▲                                                             ▼
+//!   │ │ └──────────────────── a quick success ────────────────── one probe ── otherwise: back, and a longer wait
+//!   │ └─ failures in a row, or a rate of them ─▶ Tripped ─────────────▲ its backoff has ended
+//!   └─ an outlier, here or in the fleet ─▶ Ejected ─▶ Serving, when the ejection ends
+//! ```
+//! `gate` stores Tripped and Ejected, which hold for every pick. Avoided is relative, so `avoidance` derives it at each
+//! pick: it also ends when the others become as slow.
+//!
 //! # The parts
 //! | module | its job |
 //! |---|---|
@@ -34,11 +46,12 @@
 //! | `snapshot`, `pool` | what a pick reads: all endpoints, and the groups of a router |
 //! | `chooser` | the pick from one pool |
 //! | `alias`, `stride`, `maglev`, `p2c` | the algorithms |
-//! | `avoidance` | how `p2c` passes over a slow or failing endpoint |
+//! | `avoidance`, `probes` | how `p2c` passes over a slow or failing endpoint; when it tests that again |
 //! | `slow_start` | the weight of an endpoint that warms up |
 //! | `gate`, `breaker`, `outlier` | who is let through; when one endpoint trips; who stands out from the others |
 //! | `fleet` | ejections that the servers decided |
-//! | `stats`, `history`, `window` | what is known about one endpoint: atomics only |
+//! | `latency` | the limits beyond which a call is slow or overdue |
+//! | `stats`, `history`, `slow_row`, `waiting`, `window` | what is known about one endpoint: atomics only |
 //! | `ticket` | which picks are under way |
 //! | `config`, `setting` | what it can be told, by field and by name |
 //! | `retry_budget` | how many retries the service can afford |
@@ -55,19 +68,23 @@ mod endpoint;
 mod fleet;
 mod gate;
 mod history;
+mod latency;
 mod maglev;
 mod moment;
 mod outlier;
 mod p2c;
 mod pool;
+mod probes;
 mod retry_budget;
 mod roster;
 mod setting;
+mod slow_row;
 mod slow_start;
 mod snapshot;
 mod stats;
 mod stride;
 mod ticket;
+mod waiting;
 mod window;
 
 pub use balancer::{Balancer, Routed};

@@ -1,8 +1,8 @@
-//! The less busy of two weighted draws.
+//! The less busy of the member whose turn it is and a random rival.
 //!
 //! With weights, the obvious cost (requests in flight + 1) / weight is wrong: the draws follow the weights already,
-//! and dividing by them counts them twice (3:1 becomes 15:1 when idle). So the comparison gives a *lean*, the chance
-//! with which the first draw is kept; no lean keeps it, and the weights hold exactly.
+//! and dividing by them counts them twice (3:1 becomes 15:1 when idle). So the comparison gives a *lean*. A negative
+//! one is the chance with which the rival gets the call.
 //!
 //! Requests in flight per weight are equal on average when shares follow weights. The lean is linear in their
 //! difference, because then chance cancels out: the mean of a difference is the difference of the means. The scale is
@@ -20,21 +20,29 @@ const SHARP: f32 = 0.05;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) outstanding: f32,
+    /// The requests among them that are no long polls or streams.
+    pub(crate) waiting: f32,
     /// The mean weight divided by its own.
     pub(crate) unit: f32,
 }
 
-/// How much the first is to be preferred: −1 (never) to 1 (always); 0 keeps it, too, as often as the weights ask.
-/// `queue` gives the mean number of requests under way per endpoint; it is asked only if these two have any, because
-/// all threads write the counts behind it.
+/// The chance that the rival gets the first one's call. A heavy member's turns follow each other closely, so it is often
+/// busy at its turn. It yields only to a rival that is less busy even with half a call more.
 #[inline]
-pub(crate) fn lean(first: Load, second: Load, queue: impl FnOnce() -> f32) -> f32 {
-    if first.outstanding == 0.0 && second.outstanding == 0.0 {
-        return 0.0;
+pub(crate) fn chance_to_yield(first: Load, rival: Load, queue: f32) -> f32 {
+    match (rival.waiting + 0.5) * rival.unit < first.waiting * first.unit {
+        true => -lean(first, rival, queue),
+        false => 0.0,
     }
+}
+
+/// How much the first is to be preferred: −1 to 1.
+/// `queue` is the mean number of requests under way per endpoint.
+#[inline]
+fn lean(first: Load, second: Load, queue: f32) -> f32 {
     let units = first.unit + second.unit;
     let apart = (first.unit - second.unit).abs() / units;
-    let scale = (queue() + units) * (apart * APART).clamp(SHARP, 1.0);
+    let scale = (queue + units) * (apart * APART).clamp(SHARP, 1.0);
     ((second.outstanding * second.unit - first.outstanding * first.unit) / scale).clamp(-1.0, 1.0)
 }
 
@@ -43,12 +51,16 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn load(outstanding: f32, unit: f32) -> Load {
-        Load { outstanding, unit }
+    fn load(waiting: f32, unit: f32) -> Load {
+        Load {
+            outstanding: waiting,
+            waiting,
+            unit,
+        }
     }
 
     fn at_once(first: Load, second: Load) -> f32 {
-        lean(first, second, || 1.0)
+        lean(first, second, 1.0)
     }
 
     #[test]
@@ -78,9 +90,9 @@ mod tests {
     proptest! {
         #[test]
         fn swapping_the_two_swaps_the_lean(a in any_load(), b in any_load(), queue in 0f32..1e9) {
-            let there = lean(a, b, || queue);
+            let there = lean(a, b, queue);
             prop_assert!((-1.0..=1.0).contains(&there));
-            prop_assert_eq!(there, -lean(b, a, || queue));
+            prop_assert_eq!(there, -lean(b, a, queue));
         }
     }
 }

@@ -164,8 +164,8 @@ impl<P> Pool<P> {
             _ => OnceLock::new(),
         };
         let sequence = previous.map_or_else(
-            // Clients that start together should not start with the same endpoint. Far from wrapping.
-            || Arc::new(AtomicU64::new(Rng::with_seed(config.seed).u64(..) >> 16)),
+            // Clients that start together should not start with the same endpoint.
+            || Arc::new(AtomicU64::new(Rng::with_seed(config.seed).u64(..))),
             |previous| previous.sequence.clone(),
         );
         let is_warming = shares.iter().any(|share| share.warmth < 1.0);

@@ -17,6 +17,9 @@ const KEEP_MOST: usize = 4096;
 /// Dropping them reads every endpoint, which a small change should not.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// For how long after its start a new endpoint may be slow, because its caches fill only with calls.
+const WARM_UP: Duration = Duration::from_secs(300);
+
 /// An id at an address: another address is another process, with nothing in common.
 type Name = (Arc<str>, Arc<str>);
 
@@ -28,6 +31,8 @@ pub(crate) struct Roster {
     free: Vec<u32>,
     known: HashMap<Name, Known>,
     swept: Moment,
+    /// Whether the service has had calls, so that a new endpoint joins others that are warm.
+    pub(crate) is_in_use: bool,
 }
 
 #[derive(Debug)]
@@ -112,7 +117,12 @@ impl Roster {
         }
         let known = self.known.get_mut(&name)?;
         known.left = None;
-        let age = spec.age.unwrap_or(now.since(known.first_seen));
+        let seen_for = now.since(known.first_seen);
+        let age = spec.age.unwrap_or(seen_for);
+        if self.is_in_use && seen_for.is_zero() {
+            let history = &self.slots[known.slot as usize].history;
+            history.allow_warm_up(now.after(WARM_UP.saturating_sub(age)));
+        }
         Some(Member {
             stats: self.slots[known.slot as usize].clone(),
             slot: known.slot,

@@ -8,7 +8,7 @@ use crate::gate::{AtomicGate, Event, Gate};
 use crate::history::{History, ServiceHistory};
 use crate::moment::{Moment, saturating_nanos};
 use crate::window::{Count, Window};
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The time for which an overloaded endpoint is avoided if it names none, and the longest that it can ask for.
@@ -32,10 +32,10 @@ pub(crate) struct EndpointStats {
     with_status: AtomicU32,
     /// Failures in a row.
     row: AtomicU32,
-    /// How often the breaker tripped since it last closed: each wait is longer.
-    trips: AtomicU32,
     /// How often the sweep ejected it lately: each ejection is longer.
     ejections: AtomicU16,
+    /// How often the breaker tripped since it last closed: each wait is longer.
+    trips: AtomicU8,
     /// Whether the latest failure was a report of overload.
     overloaded: AtomicBool,
     pub(crate) window: Window,
@@ -58,6 +58,7 @@ pub(crate) struct Report<'a> {
     pub(crate) now: Moment,
     /// Whether this request was the probe.
     pub(crate) probe: bool,
+    pub(crate) turn: u16,
     /// Whether its latency shows how fast the endpoint works.
     pub(crate) is_typical: bool,
     /// The number of its pick, and of the service's latest one.
@@ -78,11 +79,22 @@ impl EndpointStats {
         self.overloaded.load(Ordering::Relaxed) && self.window.totals(now).1 > 0
     }
 
-    /// A request begins.
+    /// The requests under way, without those that a quick one has overtaken.
     #[inline]
-    pub(crate) fn begin(&self, now: Moment) {
-        self.history.begin(now);
+    pub(crate) fn waiting(&self) -> u32 {
+        match self.outstanding() {
+            all @ 1.. if self.history.slow_row().is_empty() => {
+                all.min(self.history.waiting.count().into())
+            }
+            all => all,
+        }
+    }
+
+    /// A request begins. Returns its turn.
+    #[inline]
+    pub(crate) fn begin(&self, now: Moment) -> u16 {
         self.requests.fetch_add(1, Ordering::Relaxed);
+        self.history.waiting.begin(now)
     }
 
     /// A request ends.
@@ -140,7 +152,7 @@ impl EndpointStats {
         chance: impl Fn() -> f64,
     ) -> Option<Shift> {
         if outcome == Outcome::Cancelled {
-            self.history.withdraw();
+            self.history.withdraw(report);
             if report.probe {
                 self.gate.apply(Event::Cancelled {
                     now: report.now.as_millis(),
@@ -197,23 +209,23 @@ impl EndpointStats {
                 .saturating_add(step),
             None => self.row.load(Ordering::Relaxed),
         };
-        if !report.probe
-            && (self.gate.load() != Gate::Closed
-                || !breaker::trips(config, row, self.window.totals(report.now)))
-        {
-            return None;
-        }
-        let wait = breaker::backoff(config, self.trips.load(Ordering::Relaxed), chance());
+        let was_open = match self.gate.load() {
+            Gate::Probing { .. } if report.probe => true,
+            Gate::Closed if breaker::trips(config, row, self.window.totals(report.now)) => false,
+            _ => return None,
+        };
+        let trips = self.trips.load(Ordering::Relaxed);
+        let wait = breaker::backoff(config, trips.into(), chance());
         let until = report.now.after(wait).as_millis();
-        let event = if report.probe {
+        let event = if was_open {
             Event::Failed { until }
         } else {
             Event::Trip { until }
         };
         self.gate.apply(event)?;
-        self.trips.fetch_add(1, Ordering::Relaxed);
+        self.trips.store(trips.saturating_add(1), Ordering::Relaxed);
         self.row.store(0, Ordering::Relaxed);
-        (!report.probe).then_some(Shift::Shut)
+        (!was_open).then_some(Shift::Shut)
     }
 
     /// Shuts an outlier; for how long depends on how often that happened. Whether it was open before.
@@ -257,6 +269,7 @@ mod tests {
             latency: Duration::from_millis(2),
             now: Moment::from_millis(millis),
             probe,
+            turn: 0,
             number: 0,
             is_typical: true,
             picks: 0,

@@ -5,14 +5,17 @@
 //! a late one, or a made-up one finds something else and is ignored. When the ring is full, a pick takes the place of
 //! an old one, and that one counts as cancelled: callers that never report leak nothing.
 
+use crate::waiting::TURNS;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bits of the slot in a word, lowest first; then one for the probe; the rest is the number of the pick.
+/// Bits of the slot in a word, lowest first; then one for the probe, and the turn; the rest is the number of the pick.
 const SLOT_BITS: u32 = 24;
 /// The most endpoints a balancer can keep statistics of.
 pub(crate) const MAX_SLOTS: usize = 1 << SLOT_BITS;
 const PROBE: u64 = 1 << SLOT_BITS;
+const TURN_SHIFT: u32 = SLOT_BITS + 1;
+const NUMBER_SHIFT: u32 = TURN_SHIFT + TURNS.trailing_zeros();
 /// Places tried before an old pick is pushed out.
 const TRIES: u64 = 4;
 
@@ -33,7 +36,7 @@ impl PickHandle {
     /// The number of its pick, given the number of the latest one: the word has only its low bits.
     #[inline]
     pub(crate) const fn number(self, latest: u64) -> u64 {
-        let shift = SLOT_BITS + 1;
+        let shift = NUMBER_SHIFT;
         latest.wrapping_sub(latest.wrapping_sub(self.word >> shift) & (u64::MAX >> shift))
     }
 
@@ -52,6 +55,7 @@ impl PickHandle {
 pub(crate) struct Ticket {
     pub(crate) slot: u32,
     pub(crate) probe: bool,
+    pub(crate) turn: u16,
 }
 
 /// The ring.
@@ -86,7 +90,8 @@ impl Tickets {
     #[inline]
     pub(crate) fn issue(&self, ticket: Ticket) -> (PickHandle, Option<Ticket>) {
         let number = self.issued.0.fetch_add(1, Ordering::Relaxed) + 1;
-        let word = number << (SLOT_BITS + 1)
+        let word = number << NUMBER_SHIFT
+            | u64::from(ticket.turn) << TURN_SHIFT
             | if ticket.probe { PROBE } else { 0 }
             | u64::from(ticket.slot);
         let places = self.places.get_or_init(|| self.make_places());
@@ -168,6 +173,7 @@ impl Tickets {
             Ticket {
                 slot: (word & (PROBE - 1)) as u32,
                 probe: word & PROBE != 0,
+                turn: (word >> TURN_SHIFT) as u16 % TURNS,
             }
         })
     }
@@ -181,6 +187,7 @@ mod tests {
         Ticket {
             slot,
             probe: slot % 2 == 1,
+            turn: slot as u16,
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! `BALANCING_SEEDS` is a range such as `0..200`. The balancer's constants were tuned on seeds below 5,000.
 
+mod healthy;
 mod scenario;
 mod world;
 
@@ -236,7 +237,11 @@ fn survivors_that_queue_come_through_an_outage() {
             .rng
             .choice([State::Dead, State::Hung, State::Failing(1.0)])
             .unwrap();
-        scenario = scenario.with_load(instances, Capacity::OneAndQueue, 5.0 * instances as f64);
+        scenario = scenario.with_load(
+            instances,
+            Capacity::Queueing { workers: 1 },
+            5.0 * instances as f64,
+        );
         (scenario.mean_time, scenario.timeout) = (0.1, 5.0);
         (scenario.fault, scenario.end) = (10.0..70.0, 130.0);
         let [most, all] = [instances / 5, 0].map(|survivors| {
@@ -273,7 +278,7 @@ fn queues_stay_short() {
                 ..Scenario::new(seed, 5)
             };
             let calls = run(
-                &scenario.with_load(10, Capacity::OneAndQueue, 80.0),
+                &scenario.with_load(10, Capacity::Queueing { workers: 1 }, 80.0),
                 chooser,
             );
             let mut times = Vec::from_iter(calls.iter().map(|call| call.end - call.start));

@@ -41,8 +41,51 @@ impl Work {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Capacity {
     Ample,
-    OneAndQueue,
-    Rejecting { beyond: usize, status: u16 },
+    /// Further calls wait for one of so many workers.
+    Queueing {
+        workers: usize,
+    },
+    Rejecting {
+        beyond: usize,
+        status: u16,
+    },
+}
+
+/// A healthy instance's differences from the others.
+#[derive(Clone, Debug)]
+pub(crate) struct Host {
+    /// The factor of its service times.
+    pub(crate) slowness: f64,
+    /// When it is registered. One that begins at 0 has been up for long.
+    pub(crate) life: std::ops::Range<f64>,
+    /// Its first call misses a cache and takes `miss_cost` times as long. Misses fall by the factor e in so many calls.
+    pub(crate) cold_calls: f64,
+    pub(crate) miss_cost: f64,
+}
+
+impl Default for Host {
+    fn default() -> Self {
+        Self {
+            slowness: 1.0,
+            life: 0.0..f64::MAX,
+            cold_calls: 0.0,
+            miss_cost: 1.0,
+        }
+    }
+}
+
+/// A call that a scenario has planned.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Request {
+    pub(crate) process: usize,
+    pub(crate) start: f64,
+    /// Its service time. Without one, each attempt draws it.
+    pub(crate) time: Option<f64>,
+    /// Whether it only waits for an event, and so takes no worker.
+    pub(crate) is_poll: bool,
+    pub(crate) is_impatient: bool,
+    /// Calls that are sent together have one number.
+    pub(crate) batch: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +93,8 @@ pub(crate) struct Scenario {
     pub(crate) rng: Rng,
     pub(crate) weights: Vec<u16>,
     pub(crate) states: Vec<State>,
+    /// Empty if all are equal.
+    pub(crate) hosts: Vec<Host>,
     pub(crate) capacity: Capacity,
     pub(crate) work: Work,
     pub(crate) mean_time: f64,
@@ -91,6 +136,7 @@ impl Scenario {
                 .map(|_| spread(&mut rng, lightest, 100.0) as u16)
                 .collect(),
             states: vec![State::Healthy; instances],
+            hosts: Vec::new(),
             capacity: Capacity::Ample,
             work: rng
                 .choice([Work::Even, Work::Exponential, Work::Mixed])
@@ -124,6 +170,25 @@ impl Scenario {
         self.end = 30_000.0 / rate;
         self.fault = self.end / 10.0..self.end;
         self
+    }
+
+    pub(crate) fn host(&self, instance: usize) -> Host {
+        self.hosts.get(instance).cloned().unwrap_or_default()
+    }
+
+    /// Independent calls at the scenario's rate.
+    pub(crate) fn requests(&self, rng: &mut Rng) -> Vec<Request> {
+        let (mut all, mut start) = (Vec::new(), 0.0);
+        while start < self.end {
+            all.push(Request {
+                is_impatient: rng.f64() < self.impatient,
+                process: rng.usize(..self.processes),
+                start,
+                ..Request::default()
+            });
+            start += Work::Exponential.draw(rng) / self.rate;
+        }
+        all
     }
 
     /// The share of the calls that an instance's weight asks for.

@@ -529,7 +529,14 @@ fn quick_rejections_do_not_make_the_other_endpoint_slow() {
 
 #[test]
 fn users_who_abandon_a_slow_route_starve_no_endpoint() {
+    let starved = (0..10).map(calls_in_long_runs).sum::<usize>() / 10;
+    assert!(starved < 300, "{starved} of 10,000 calls");
+}
+
+/// Of 10,000 calls, two fifths of which are abandoned. A single seed gives anything from 0 to 1,000.
+fn calls_in_long_runs(seed: u64) -> usize {
     let mut f = Fixture::new(config(Algorithm::P2c), &[1, 1]);
+    f.rng = Rng::with_seed(seed);
     let call = |_| {
         let picked = f.pick();
         let (outcome, millis) = if f.rng.u8(..5) < 2 {
@@ -549,9 +556,9 @@ fn users_who_abandon_a_slow_route_starve_no_endpoint() {
         .map(<[_]>::len)
         .filter(|run| *run > 20)
         .sum();
-    assert!(starved < 300, "{starved} of 10,000 calls");
     assert!(
         calls_to_first(&mut f, Outcome::Cancelled, 1000) < 30,
         "a hang is still noticed"
     );
+    starved
 }

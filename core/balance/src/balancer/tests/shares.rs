@@ -115,7 +115,7 @@ fn p2c_keeps_queues_short() {
 
 #[test]
 fn a_fast_failure_draws_no_traffic() {
-    // Endpoint 0 fails at once, every third time, so that its breaker stays closed; the others take 50 ms.
+    // Endpoint 0 fails at once, a third of the time, so that its breaker stays closed; the others take 50 ms.
     let breaker = BreakerConfig {
         failure_rate: 2.0,
         ..BreakerConfig::default()
@@ -128,11 +128,11 @@ fn a_fast_failure_draws_no_traffic() {
         &[1, 1, 1],
     );
     let mut failing = 0;
-    for call in 0..3000 {
+    for _ in 0..3000 {
         let picked = f.pick();
         let index = picked.endpoint.payload;
         failing += u32::from(index == 0);
-        let (outcome, took) = if index == 0 && call % 3 == 0 {
+        let (outcome, took) = if index == 0 && f.rng.u8(..3) == 0 {
             (Outcome::Fail, 0)
         } else {
             (Outcome::Ok, 50)
