@@ -4,8 +4,10 @@ use std::ffi::c_char;
 use std::time::Duration;
 
 use quorate::Outcome;
+use quorate::exchange::GrpcStatus;
 
 use crate::arguments::{optional_text, write_optional};
+use crate::call::lossy;
 use crate::error::plain;
 use crate::route::rounded_up;
 
@@ -56,6 +58,30 @@ pub unsafe extern "C" fn quorate_grpc_outcome(
         classify(pushback, retry_after_ms, |trailer| {
             let pushback = trailer.and_then(|text| text.parse().ok());
             Outcome::of_grpc(code, pushback.map(Duration::from_millis))
+        })
+    }
+}
+
+/// As quorate_grpc_outcome(), with the status message: a message over a size limit is no overload. `may_retry` is set to
+/// false if the server forbids a retry. All pointers may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_grpc_status_outcome(
+    code: i32,
+    message: *const c_char,
+    pushback: *const c_char,
+    retry_after_ms: *mut i64,
+    may_retry: *mut bool,
+) -> i32 {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        classify(pushback, retry_after_ms, |pushback| {
+            let status = GrpcStatus {
+                code,
+                message: &lossy(message),
+                pushback,
+            };
+            write_optional(may_retry, !status.forbids_retry());
+            status.outcome()
         })
     }
 }

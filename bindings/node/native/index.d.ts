@@ -572,8 +572,16 @@ export interface Freshness {
   complete: boolean
 }
 
-/** The same for a gRPC status and its trailer `grpc-retry-pushback-ms`. */
-export declare function grpcOutcome(code: number, pushback?: string | undefined | null): HttpOutcome
+/** Judges a gRPC status and its trailer `grpc-retry-pushback-ms`. */
+export declare function grpcOutcome(code: number, message: string, pushback?: string | undefined | null): GrpcOutcome
+
+/** What a gRPC status says of the instance that gave it. */
+export interface GrpcOutcome {
+  /** The outcome, as for HTTP. */
+  report: HttpOutcome
+  /** Whether the server forbids a retry. */
+  forbidsRetry: boolean
+}
 
 /**
  * What an HTTP status and `Retry-After` say of an instance: the same for the adapters of all

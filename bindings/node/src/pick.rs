@@ -11,7 +11,6 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
 use napi::{Env, sys};
@@ -96,11 +95,27 @@ pub fn http_outcome(status: u32, retry_after: Option<String>) -> HttpOutcome {
     Outcome::of_http(status, retry_after.as_deref()).into()
 }
 
-/// The same for a gRPC status and its trailer `grpc-retry-pushback-ms`.
+/// What a gRPC status says of the instance that gave it.
+#[napi(object, object_from_js = false)]
+pub struct GrpcOutcome {
+    /// The outcome, as for HTTP.
+    pub report: HttpOutcome,
+    /// Whether the server forbids a retry.
+    pub forbids_retry: bool,
+}
+
+/// Judges a gRPC status and its trailer `grpc-retry-pushback-ms`.
 #[napi]
-pub fn grpc_outcome(code: i32, pushback: Option<String>) -> HttpOutcome {
-    let pushback = pushback.and_then(|text| text.parse().ok());
-    Outcome::of_grpc(code, pushback.map(Duration::from_millis)).into()
+pub fn grpc_outcome(code: i32, message: String, pushback: Option<String>) -> GrpcOutcome {
+    let status = quorate::exchange::GrpcStatus {
+        code,
+        message: &message,
+        pushback: pushback.as_deref(),
+    };
+    GrpcOutcome {
+        report: status.outcome().into(),
+        forbids_retry: status.forbids_retry(),
+    }
 }
 
 impl From<Outcome> for HttpOutcome {

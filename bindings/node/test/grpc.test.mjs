@@ -94,6 +94,26 @@ test('idempotent calls are retried with their request, unless they stream it or 
   assert.deepEqual([await list(), requests.length], [['item'], 3]);
 });
 
+test('a call that no other instance can do better is not retried', async () => {
+  const service = name();
+  const metadata = new grpc.Metadata();
+  metadata.set('grpc-retry-pushback-ms', '-1');
+  const failures = [
+    { code: UNAVAILABLE, metadata },
+    { code: grpc.status.RESOURCE_EXHAUSTED, details: 'Received message larger than max (9 vs 8)' },
+  ];
+  let runs = 0;
+  for (const id of ['a', 'b']) {
+    await grpcInstance(service, { report: replying(id), get: (_, reply) => reply(failures[runs++]) });
+  }
+  const shop = stub(service, { idempotent: true });
+  await warm(shop, 2);
+  for (const [index, { code }] of failures.entries()) {
+    await assert.rejects(unary(shop), { code });
+    assert.equal(runs, index + 1);
+  }
+});
+
 test("try_timeout is retried, and the caller's deadline is not", async () => {
   const service = name();
   for (const id of ['a', 'b']) await grpcInstance(service, { report: replying(id), get() {} });

@@ -33,12 +33,18 @@ pub(crate) fn http_outcome(status: u16, retry_after: Option<&str>) -> (u8, Optio
     (outcome.number(), retry_after.map(|time| time.as_secs_f64()))
 }
 
-/// As [`http_outcome`], for a gRPC code and the trailer `grpc-retry-pushback-ms`.
+/// As [`http_outcome`], for a gRPC status and the trailer `grpc-retry-pushback-ms`. Also returns whether the server
+/// forbids a retry.
 #[pyfunction]
-pub(crate) fn grpc_outcome(code: i32, pushback: &str) -> (u8, Option<f64>) {
-    let outcome = Outcome::of_grpc(code, pushback.parse().ok().map(Duration::from_millis));
-    let retry_after = outcome.retry_after();
-    (outcome.number(), retry_after.map(|time| time.as_secs_f64()))
+pub(crate) fn grpc_outcome(code: i32, message: &str, pushback: &str) -> (u8, Option<f64>, bool) {
+    let status = quorate::exchange::GrpcStatus {
+        code,
+        message,
+        pushback: Some(pushback),
+    };
+    let outcome = status.outcome();
+    let retry_after = outcome.retry_after().map(|time| time.as_secs_f64());
+    (outcome.number(), retry_after, status.forbids_retry())
 }
 
 pub(crate) fn outcome_of(number: u8, retry_after: Option<Duration>) -> PyResult<Outcome> {

@@ -270,6 +270,7 @@ def test_calls_pass_over_instances_without_a_connection(side, provide, client, n
         ("unary_unary", "UNAVAILABLE", lambda path: path == "/t.T/unary_unary", 2),
         ("unary_unary", "head INTERNAL", True, 1),
         ("unary_unary", "quorate-refused=limited RESOURCE_EXHAUSTED", True, 1),
+        ("unary_unary", "grpc-retry-pushback-ms=-1 UNAVAILABLE", True, 1),
         ("unary_stream", "RESOURCE_EXHAUSTED", True, 2),
         ("unary_stream", "a INTERNAL", True, 1),
         ("stream_unary", "INTERNAL", True, 1),
@@ -279,6 +280,13 @@ def test_only_safe_calls_are_retried(side, provide, kind, script, idempotent, at
     providers, channel = [provide() for _ in range(3)], side.channel(idempotent=idempotent, retries=1)
     assert side.call(channel, kind, script, metadata=[("x", "1")])[-1] == script.split()[-1]
     assert sum(len(provider.received) for provider in providers) == attempts
+
+
+def test_a_response_over_the_size_limit_is_not_requested_again(side, provide):
+    providers = [provide() for _ in range(3)]
+    channel = side.channel(idempotent=True, options=[("grpc.max_receive_message_length", 4)])
+    assert side.call(channel, "unary_unary", "lengthy")[-1] == "RESOURCE_EXHAUSTED"
+    assert sum(len(provider.received) for provider in providers) == 1
 
 
 @pytest.mark.parametrize(

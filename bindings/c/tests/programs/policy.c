@@ -191,6 +191,9 @@ static void headers(void) {
   CHECK(quorate_http_outcome(503, "2", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 2000);
   CHECK(quorate_http_outcome(503, "\xff", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == -1);
   CHECK(quorate_http_outcome(503, NULL, NULL) == QUORATE_OUTCOME_FAIL);
+  bool may_retry = true;
+  CHECK(quorate_grpc_status_outcome(14, "", "-1", NULL, &may_retry) == QUORATE_OUTCOME_FAIL && !may_retry);
+  CHECK(quorate_grpc_status_outcome(8, "message larger than max", NULL, NULL, NULL) == QUORATE_OUTCOME_OK);
   CHECK(quorate_grpc_outcome(8, "250", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 250);
   OK(quorate_certificate_caller(TEXT("no certificate"), &text, &error));
   CHECK(was(&text, NULL));

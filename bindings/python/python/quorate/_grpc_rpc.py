@@ -270,11 +270,11 @@ class Rpc:
                 yield self._pause(POLL)
                 return (yield from self._first())
             return other
-        verdict, latency = self._judge(status)
+        verdict, latency, forbids_retry = self._judge(status)
         if self._context.refusals and verdict.is_marked and _quorate.refusal_mark(status.code.value[0]):
             self._context.refusals.seen = True
         self._finish(verdict, latency, status.code)
-        if is_final or self.is_cancelled:
+        if is_final or forbids_retry or self.is_cancelled:
             return None
         self._resends += 1
         self._skipped.clear()
@@ -287,16 +287,17 @@ class Rpc:
         state = yield from self._state(exact=True)
         return state is State.TRANSIENT_FAILURE or f":{address}: " in status.details
 
-    def _judge(self, status: Status) -> tuple[Verdict, float]:
-        """Also returns the latency."""
+    def _judge(self, status: Status) -> tuple[Verdict, float, bool]:
+        """Also returns the latency, and whether the server forbids a retry."""
         code, trailers = status.code.value[0], status.trailing_metadata or ()
-        number, retry_after = _quorate.grpc_outcome(code, _text(trailers, "grpc-retry-pushback-ms"))
+        pushback = _text(trailers, "grpc-retry-pushback-ms")
+        number, retry_after, forbids_retry = _quorate.grpc_outcome(code, status.details, pushback)
         outcome = Outcome(number)
         # A deadline is a usual way to leave a stream.
         has_left = outcome is Outcome.CANCELLED or (outcome is Outcome.TIMEOUT and self._deadline.expired())
         if (has_left and self._was_streaming()) or status.details in _CALLERS_FAULTS:
-            return Verdict(Outcome.CANCELLED), 0
-        return Verdict(outcome, retry_after, code, bool(_text(trailers, REFUSED))), self._latency()
+            return Verdict(Outcome.CANCELLED), 0, True
+        return Verdict(outcome, retry_after, code, bool(_text(trailers, REFUSED))), self._latency(), forbids_retry
 
     def _latency(self) -> float:
         return (self.head_at or time.monotonic()) - self._began

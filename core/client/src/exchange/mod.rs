@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | caller | [`Attempts`] | where each attempt of a request goes, its time limits, and whether another follows |
 //! | caller | [`Verdict`] | what the end of an attempt is evidence of |
+//! | caller | [`GrpcStatus`] | a gRPC call's outcome, and whether its server forbids a retry |
 //! | caller | [`json_rpc`] | the method of a request, and whether a response is a failure |
 //! | provider | [`Incoming`] | who the caller is, and which headers go on to the next hop |
 //! | provider | [`Rejection`] | the response to a request that is not admitted |
@@ -13,7 +14,7 @@
 //! | both | [`header_text`] | the spelling of a header's value, for the policy and for the next hop |
 
 mod attempts;
-
+mod grpc_status;
 mod incoming;
 pub mod json_rpc;
 mod rejection;
@@ -21,6 +22,7 @@ mod served;
 mod verdict;
 
 pub use attempts::{Attempts, Retry, is_idempotent};
+pub use grpc_status::GrpcStatus;
 pub use incoming::{Incoming, Received};
 pub use quorate_policy::{header_text, latin1_header_text};
 pub use rejection::{Rejected, Rejection};

@@ -20,6 +20,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 pub(crate) struct Behaviour {
     /// 0 answers well.
     pub(crate) http: AtomicU16,
+    /// `DataLoss` also forbids a retry.
     pub(crate) grpc: AtomicI32,
     /// Marks a gRPC error as a refusal.
     pub(crate) refuses: AtomicBool,
@@ -168,6 +169,11 @@ impl Service {
                     status
                         .metadata_mut()
                         .insert(quorate::REFUSED_HEADER, "limited".parse().unwrap());
+                }
+                if code == Code::DataLoss {
+                    status
+                        .metadata_mut()
+                        .insert("grpc-retry-pushback-ms", (-1).into());
                 }
                 Err(status)
             }

@@ -150,6 +150,23 @@ async fn a_failed_call_is_repeated_only_where_that_is_allowed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_server_can_forbid_a_retry() {
+    let server = Server::start().await;
+    let (provider, consumer) = (server.client(), server.client());
+    let first = Provider::start(&provider, "grpc", Speaks::Grpc).await;
+    let second = Provider::start(&provider, "grpc", Speaks::Grpc).await;
+    for instance in [&first, &second] {
+        instance
+            .behaviour
+            .grpc
+            .store(Code::DataLoss as i32, Ordering::SeqCst);
+    }
+    let mut client = HealthClient::new(channel(&consumer, "grpc").unwrap().idempotent());
+    assert_eq!(check(&mut client).await.unwrap_err().code(), Code::DataLoss);
+    assert_eq!(first.hits() + second.hits(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_status_at_the_end_of_a_stream_counts() {
     let server = Server::start().await;
     let (provider, consumer) = (server.client(), server.client());

@@ -96,7 +96,7 @@ function filter(call: ChannelCall): experimental.Filter {
 
 /** One attempt of a gRPC call. */
 export class ChannelCall {
-  /** The pick and its verdict, once the call has ended on an instance. */
+  /** The pick and its verdict, once the call has ended on an instance that allows a retry. */
   result: { pick: Pick; verdict: native.Verdict } | undefined;
   /** Whether the instance has sent a response message. */
   hasMessage = false;
@@ -207,12 +207,13 @@ export class ChannelCall {
     this.#attempt?.responded();
   }
 
-  end({ code, metadata }: StatusObject): void {
+  end({ code, details, metadata }: StatusObject): void {
     const pick = this.#ended ? null : (this.#pick ?? this.#unreachable);
     this.#ended = true;
     if (pick === null) return;
     const isMarked = textOf(metadata, REFUSED_HEADER) !== undefined;
-    const verdict = { ...native.grpcOutcome(code, textOf(metadata, PUSHBACK)), status: code, isMarked };
+    const { report, forbidsRetry } = native.grpcOutcome(code, details ?? '', textOf(metadata, PUSHBACK));
+    const verdict = { ...report, status: code, isMarked };
     // A deadline is a usual way to leave a stream. That of the policy can fire a little early.
     const hasTimeLeft = (this.#attempts.remainingMs ?? Number.POSITIVE_INFINITY) > 5;
     if (verdict.outcome === 'timeout' && this.hasMessage && hasTimeLeft) verdict.outcome = 'cancelled';
@@ -222,7 +223,7 @@ export class ChannelCall {
     // Without an attempt, the call has waited for a connection since its pick.
     if (this.#attempt === undefined) pick.finish(verdict);
     (this.#attempt ?? this.#begin(pick)).end(verdict, errorType, { 'rpc.status_code': status });
-    if (pick === this.#pick) this.result = { pick, verdict };
+    if (pick === this.#pick && !forbidsRetry) this.result = { pick, verdict };
   }
 
   #begin(pick: Pick): Attempt {

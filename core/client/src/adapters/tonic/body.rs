@@ -202,7 +202,7 @@ impl HttpBody for Reported {
         };
         match &frame {
             Some(Ok(frame)) => {
-                if let Some(verdict) = frame.trailers_ref().and_then(status_in) {
+                if let Some((verdict, _)) = frame.trailers_ref().and_then(status_in) {
                     self.finish(verdict);
                 }
             }

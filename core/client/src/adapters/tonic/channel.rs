@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -25,7 +24,7 @@ use crate::adapters::endpoints::Endpoints;
 use crate::adapters::failure::outcome_of;
 use crate::adapters::outgoing::{Outgoing, Protocol};
 use crate::discovery::ServiceHandle;
-use crate::exchange::{PUSHBACK_TRAILER, Retry, Verdict};
+use crate::exchange::{GrpcStatus, PUSHBACK_TRAILER, Retry, Verdict};
 
 /// What makes the endpoint of an instance.
 type Connect = dyn Fn(&Instance) -> Result<Endpoint, tonic::transport::Error> + Send + Sync;
@@ -115,15 +114,16 @@ impl ServiceChannel {
             let result = within(attempt.limit, self.send(attempt.pick.instance(), request)).await;
             let result = result.unwrap_or_else(|| Err(tonic::TimeoutExpired(()).into()));
             let latency = attempt.started.elapsed();
-            let verdict = match result.as_ref().map(|answer| status_in(answer.headers())) {
-                Ok(Some(verdict)) => verdict,
-                // The status comes in the trailers.
-                Ok(None) => {
-                    let reported = |body| Body::new(Reported::new(body, attempt, latency, end));
-                    return result.map(|answer| answer.map(reported));
-                }
-                Err(error) => outcome_of(&**error).into(),
-            };
+            let (verdict, is_final) =
+                match result.as_ref().map(|answer| status_in(answer.headers())) {
+                    Ok(Some(ended)) => ended,
+                    // The status comes in the trailers.
+                    Ok(None) => {
+                        let reported = |body| Body::new(Reported::new(body, attempt, latency, end));
+                        return result.map(|answer| answer.map(reported));
+                    }
+                    Err(error) => (outcome_of(&**error).into(), false),
+                };
             // The provider's timer or tonic's may have fired first, and both say `CANCELLED`.
             let has_expired = attempt.has_expired(verdict.outcome);
             let (result, verdict) = if has_expired {
@@ -134,7 +134,7 @@ impl ServiceChannel {
             };
             let instance = Arc::clone(attempt.pick.instance());
             attempt.finish(verdict, Some(latency));
-            if !body.can_be_sent_again() {
+            if is_final || !body.can_be_sent_again() {
                 return result;
             }
             let last = Retry {
@@ -163,16 +163,25 @@ impl ServiceChannel {
     }
 }
 
-/// The end of the call, if these headers or trailers hold a status.
-pub(super) fn status_in(headers: &HeaderMap) -> Option<Verdict> {
+/// The end of the call, if these headers or trailers hold a status. Also returns whether the server forbids a retry.
+pub(super) fn status_in(headers: &HeaderMap) -> Option<(Verdict, bool)> {
     let code = Code::from_bytes(headers.get("grpc-status")?.as_bytes());
+    // Decoding copies the headers, and only this code's message matters.
+    let decoded = (code == Code::ResourceExhausted)
+        .then(|| Status::from_header_map(headers))
+        .flatten();
     let pushback = headers.get(PUSHBACK_TRAILER);
-    let pushback = pushback.and_then(|value| value.to_str().ok()?.parse().ok());
-    Some(Verdict {
-        outcome: Outcome::of_grpc(code as i32, pushback.map(Duration::from_millis)),
+    let status = GrpcStatus {
+        code: code as i32,
+        message: decoded.as_ref().map_or("", Status::message),
+        pushback: pushback.and_then(|value| value.to_str().ok()),
+    };
+    let verdict = Verdict {
+        outcome: status.outcome(),
         status: Some(code as u16),
         is_marked: headers.contains_key(REFUSED_HEADER),
-    })
+    };
+    Some((verdict, status.forbids_retry()))
 }
 
 impl Service<http::Request<Body>> for ServiceChannel {
