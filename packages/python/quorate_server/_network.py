@@ -1,15 +1,12 @@
-"""The sockets of a sandbox: the relay in front of its server, and the HTTP servers of stubs."""
+"""The relay in front of a sandbox's server."""
 
 from __future__ import annotations
 
 import socket
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from socketserver import BaseRequestHandler, TCPServer, ThreadingMixIn, ThreadingTCPServer
-from wsgiref.simple_server import WSGIRequestHandler, WSGIServer, make_server
-
-Application = Callable[..., Iterable[bytes]]
+from socketserver import BaseRequestHandler, TCPServer, ThreadingTCPServer
 
 
 @contextmanager
@@ -21,24 +18,6 @@ def serving(server: TCPServer) -> Iterator[str]:
             yield f"127.0.0.1:{server.server_address[1]}"
         finally:
             server.shutdown()
-
-
-class _StubServer(ThreadingMixIn, WSGIServer):
-    daemon_threads = True
-    request_queue_size = socket.SOMAXCONN
-
-
-class _StubRequest(WSGIRequestHandler):
-    def handle(self) -> None:
-        super().handle()
-        # Closing with an unread body would reset the connection.
-        with suppress(OSError):
-            self.request.shutdown(socket.SHUT_WR)
-            self.rfile.read()
-
-
-def stub_server(application: Application) -> TCPServer:
-    return make_server("127.0.0.1", 0, application, _StubServer, _StubRequest)
 
 
 class Relay(ThreadingTCPServer):

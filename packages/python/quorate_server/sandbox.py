@@ -16,7 +16,8 @@ from quorate._handles import Fenced, Registered
 
 from . import Server
 from ._hook import Hook, reject_open_clients
-from ._network import Application, Relay, serving, stub_server
+from ._network import Relay, serving
+from ._stubs import Application, stub_server
 
 __all__ = ["Sandbox"]
 
@@ -57,7 +58,8 @@ class Sandbox:
     ) -> None:
         """Lists `target` as an instance of `service`, in place of an earlier stub, in each client's namespace.
 
-        `target` is `HOST:PORT`, a port on 127.0.0.1, or a WSGI application, which then runs on a free port.
+        `target` is `HOST:PORT`, a port on 127.0.0.1, or a WSGI or ASGI application, which then runs on a free port.
+        An ASGI application needs uvicorn.
         """
         self._reject_cut()
         self._remove_stub(service)
@@ -65,7 +67,7 @@ class Sandbox:
         id = f"stub-{uuid.uuid4()}"
         with ExitStack() as resources:
             if callable(target):
-                address = resources.enter_context(serving(stub_server(target)))
+                address = resources.enter_context(stub_server(target, self.timeout))
             else:
                 address = f"127.0.0.1:{target}" if isinstance(target, int) else target
             for namespace in self._hook.namespaces.copy():
