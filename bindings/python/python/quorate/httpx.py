@@ -24,10 +24,9 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import anyio
-import httpx
 
 from quorate import _http
 from quorate._async import AsyncClient
@@ -40,6 +39,12 @@ from quorate._httpx_transports import Transports
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
 from quorate._values import Labels, Outcome
+
+# `quorate.httpx2` runs this file again, for that library.
+if TYPE_CHECKING or __name__ != "quorate.httpx2":
+    import httpx
+else:
+    import httpx2 as httpx
 
 __all__ = ["AsyncTransport", "Transport"]
 
@@ -75,7 +80,7 @@ class Transport(httpx.BaseTransport):
         ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
         failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
         self._client = client
-        self._transports = Transports(httpx.Client, httpx.HTTPTransport, wrapped, trust_env)
+        self._transports = Transports(httpx, httpx.Client, httpx.HTTPTransport, wrapped, trust_env)
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify)
         self._owner = _http.PoolOwner()
@@ -148,7 +153,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
     ) -> None:
         """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
-        self._transports = Transports(httpx.AsyncClient, httpx.AsyncHTTPTransport, wrapped, trust_env)
+        self._transports = Transports(httpx, httpx.AsyncClient, httpx.AsyncHTTPTransport, wrapped, trust_env)
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify)
 
@@ -392,9 +397,11 @@ def _is_instrumented(transport: object) -> bool:
     if module is None:
         return False
     if isinstance(transport, (httpx.HTTPTransport, httpx.AsyncHTTPTransport)):
-        return bool(module.HTTPXClientInstrumentor().is_instrumented_by_opentelemetry)
+        instrumentor = getattr(module, f"{httpx.__name__.upper()}ClientInstrumentor", None)
+        return bool(instrumentor and instrumentor().is_instrumented_by_opentelemetry)
+    suffix = "" if httpx.__name__ == "httpx" else "Httpx2"
     return isinstance(
-        transport, (module.SyncOpenTelemetryTransport, module.AsyncOpenTelemetryTransport)
+        transport, tuple(getattr(module, f"{kind}OpenTelemetryTransport{suffix}", ()) for kind in ("Sync", "Async"))
     )
 
 

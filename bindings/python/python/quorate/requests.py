@@ -21,7 +21,9 @@ service's name in any letter case; it is an error if several services match.
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, cast
 from urllib.parse import urlsplit, urlunsplit
@@ -51,6 +53,11 @@ from quorate._values import Labels, Outcome
 
 __all__ = ["Adapter"]
 
+#: urllib3 has a pool for each address, and by default keeps only 10.
+_MAX_POOLS = 256
+#: Seconds without a call after which an instance's pool is closed, because the instance may be gone.
+_IDLE = 60.0
+
 
 class Adapter(HTTPAdapter):
     """For ``requests.Session.mount("http://", …)``."""
@@ -70,7 +77,11 @@ class Adapter(HTTPAdapter):
         or a function that returns a request's. ``options``: those of ``HTTPAdapter``.
         ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
         failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
+        options.setdefault("pool_connections", _MAX_POOLS)
         super().__init__(**options)
+        #: When each instance was last called, and when the pools of the others are closed.
+        self._used: dict[str, float] = {}
+        self._sweep_at = 0.0
         self._client = client
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify)
@@ -104,6 +115,7 @@ class Adapter(HTTPAdapter):
         except QuorateError as error:
             raise requests.ConnectionError(error, request=request) from error
         while True:
+            self._note_use(attempt.address)
             # `request.copy()` would also copy every cookie of the session.
             directed, response = requests.PreparedRequest(), None
             vars(directed).update(vars(request), headers=request.headers.copy())
@@ -146,6 +158,20 @@ class Adapter(HTTPAdapter):
                 if retry is None:
                     raise
             attempt = retry
+
+    def _note_use(self, address: str) -> None:
+        now = self._used[address] = time.monotonic()
+        if now < self._sweep_at:
+            return
+        self._sweep_at = now + _IDLE
+        idle = [address for address, used in self._used.copy().items() if now - used >= _IDLE]
+        for address in idle:
+            self._used.pop(address, None)
+        unused, pools = set(map(_http.host_and_port, idle)), self.poolmanager.pools
+        for key in pools.keys():
+            if (key.key_host, key.key_port) in unused:
+                with suppress(KeyError):
+                    del pools[key]
 
 
 def _described(request: requests.PreparedRequest, path: str) -> Request:
