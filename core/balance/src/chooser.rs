@@ -184,7 +184,11 @@ impl<P> Chooser<'_, P> {
         avoids_overload: bool,
         rng: &mut Rng,
     ) -> Option<Choice> {
-        let first = alias.draw_in_turn(&self.pool.sequence) as usize;
+        // If a re-pick took a turn, calls that each re-pick once would all begin at the same one of two members.
+        let first = match self.ctx.exclude.is_empty() {
+            true => alias.draw_in_turn(&self.pool.sequence),
+            false => alias.draw(rng),
+        } as usize;
         if !self.is_sound(first) {
             return self.replace_doubtful(first, alias, avoids_overload, rng);
         }
