@@ -19,18 +19,27 @@ type Verdict struct {
 	retryAfter        time.Duration
 	status            int
 	responded, marked bool
+	forbidsRetry      bool
 }
 
 // HTTPVerdict returns the verdict on a response. header returns one of its headers, or "".
 func HTTPVerdict(status int, header func(name string) string) Verdict {
 	outcome, retryAfter := HTTPOutcome(status, header("retry-after"))
-	return Verdict{outcome, retryAfter, status, true, header(RefusedHeader) != ""}
+	return Verdict{outcome, retryAfter, status, true, header(RefusedHeader) != "", false}
 }
 
 // GRPCVerdict returns the verdict on a call that ended with this code. trailer returns one of its trailers, or "".
 func GRPCVerdict(code int, trailer func(name string) string) Verdict {
-	outcome, retryAfter := GRPCOutcome(code, trailer("grpc-retry-pushback-ms"))
-	return Verdict{outcome, retryAfter, code, true, trailer(RefusedHeader) != ""}
+	return GRPCStatusVerdict(code, "", trailer)
+}
+
+// GRPCStatusVerdict is like [GRPCVerdict], with the status message: a message over a size limit is no overload.
+func GRPCStatusVerdict(code int, message string, trailer func(name string) string) Verdict {
+	var mayRetry C.bool
+	outcome, retryAfter := classify(trailer("grpc-retry-pushback-ms"), func(k *call, pushback *C.char, wait *C.int64_t) C.int32_t {
+		return C.quorate_grpc_status_outcome(C.int32_t(code), k.optionalText(requestText(message)), pushback, wait, &mayRetry)
+	})
+	return Verdict{outcome, retryAfter, code, true, trailer(RefusedHeader) != "", !bool(mayRetry)}
 }
 
 // IsRefusal reports whether the provider rejected this caller or key, which says nothing about the instance.
@@ -135,6 +144,9 @@ func (a *Attempts) Other(skipped []string) *Pick {
 // Retry picks the instance for the attempt after last, or returns nil unless the rules and the retry budget allow
 // one. expired says that the policy's try_timeout ended that attempt; any other timeout ends the request.
 func (a *Attempts) Retry(last *Pick, verdict Verdict, idempotent, expired bool) *Pick {
+	if verdict.forbidsRetry {
+		return nil
+	}
 	pick, _ := a.next(func(k *call, ticket, choice *C.uint64_t) C.quorate_code_t {
 		return C.quorate_attempts_retry(a.handle.in(k), a.service.handle.in(k), k.text(last.ID()), verdict.native(),
 			C.bool(idempotent), C.bool(expired), ticket, choice, k.err)

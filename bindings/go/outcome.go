@@ -40,7 +40,7 @@ func (o Outcome) native() C.int32_t {
 // HTTPOutcome returns the outcome of a response with this status and Retry-After header, and the value for
 // [ReportOptions.RetryAfter].
 func HTTPOutcome(status int, retryAfter string) (Outcome, time.Duration) {
-	return classify(retryAfter, func(header *C.char, wait *C.int64_t) C.int32_t {
+	return classify(retryAfter, func(_ *call, header *C.char, wait *C.int64_t) C.int32_t {
 		return C.quorate_http_outcome(C.int32_t(status), header, wait)
 	})
 }
@@ -48,17 +48,17 @@ func HTTPOutcome(status int, retryAfter string) (Outcome, time.Duration) {
 // GRPCOutcome returns the outcome of a call with this status code and grpc-retry-pushback-ms trailer, and the
 // value for [ReportOptions.RetryAfter].
 func GRPCOutcome(code int, pushback string) (Outcome, time.Duration) {
-	return classify(pushback, func(trailer *C.char, wait *C.int64_t) C.int32_t {
+	return classify(pushback, func(_ *call, trailer *C.char, wait *C.int64_t) C.int32_t {
 		return C.quorate_grpc_outcome(C.int32_t(code), trailer, wait)
 	})
 }
 
-func classify(header string, native func(*C.char, *C.int64_t) C.int32_t) (Outcome, time.Duration) {
+func classify(header string, native func(*call, *C.char, *C.int64_t) C.int32_t) (Outcome, time.Duration) {
 	var number C.int32_t
 	var wait C.int64_t
 	// Nothing in it can fail.
 	_ = invoke(func(k *call) C.quorate_code_t {
-		number = native(k.optionalText(requestText(header)), &wait)
+		number = native(k, k.optionalText(requestText(header)), &wait)
 		return C.QUORATE_OK
 	})
 	if wait < 0 {

@@ -125,7 +125,7 @@ func (a *attempt) end(err error, trailer metadata.MD, mayRetry bool) (*quorate.P
 		adapter.Release(pick)
 		return nil, err
 	}
-	verdict := quorate.GRPCVerdict(int(status.Code(err)), headers(trailer).Get)
+	verdict := quorate.GRPCStatusVerdict(int(status.Code(err)), status.Convert(err).Message(), headers(trailer).Get)
 	if verdict.Outcome == quorate.OutcomeTimeout && a.latency > 0 && adapter.Expired(a.caller) {
 		// A deadline is a usual way to leave a stream.
 		verdict.Outcome = quorate.OutcomeCancelled

@@ -203,6 +203,28 @@ func TestRetries(t *testing.T) {
 	}
 }
 
+func TestHopelessCallsAreNotRetried(t *testing.T) {
+	for name, fail := range map[string]handler{
+		"oversized": func(context.Context) error {
+			return status.Error(codes.ResourceExhausted, "grpc: received message larger than max (9 vs. 8)")
+		},
+		"forbidden": func(ctx context.Context) error {
+			grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", "-1"))
+			return status.Error(codes.Unavailable, "do not retry")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := kit.NewService(t)
+			var calls atomic.Int32
+			for range 2 {
+				s.Add(serve(t, func(ctx context.Context) error { calls.Add(1); return fail(ctx) }), nil)
+			}
+			kit.Equal(t, "failed", unary(t.Context(), dial(t, s, idempotent)) != nil, true)
+			kit.Equal(t, "calls", calls.Load(), 1)
+		})
+	}
+}
+
 func TestStreamedRequestsAreNotRetried(t *testing.T) {
 	s := kit.NewService(t)
 	var calls atomic.Int32

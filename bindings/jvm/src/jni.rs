@@ -8,9 +8,9 @@
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::null_mut;
-use std::time::Duration;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong, jsize};
+use quorate::exchange::GrpcStatus;
 use quorate::{Error, Outcome, baggage};
 use quorate_bridge::defect;
 
@@ -224,11 +224,33 @@ extern "system" fn http_outcome(env: Env, _: jclass, status: jint, retry_after: 
 }
 
 #[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeGrpcOutcome")]
-extern "system" fn grpc_outcome(env: Env, _: jclass, code: jint, pushback: Array) -> jlong {
+extern "system" fn grpc_outcome(
+    env: Env,
+    _: jclass,
+    code: jint,
+    message: Array,
+    pushback: Array,
+) -> jlong {
     packed(guarded(Outcome::Cancelled, || {
-        let pushback = env.text(pushback).parse().ok();
-        Outcome::of_grpc(code, pushback.map(Duration::from_millis))
+        let status = GrpcStatus {
+            code,
+            message: &env.text(message),
+            pushback: Some(&env.text(pushback)),
+        };
+        status.outcome()
     }))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeGrpcForbidsRetry")]
+extern "system" fn grpc_forbids_retry(env: Env, _: jclass, code: jint, pushback: Array) -> jint {
+    guarded(0, || {
+        let status = GrpcStatus {
+            code,
+            message: "",
+            pushback: Some(&env.text(pushback)),
+        };
+        status.forbids_retry().into()
+    })
 }
 
 #[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeLaneOf")]

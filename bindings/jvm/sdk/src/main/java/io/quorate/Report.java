@@ -22,7 +22,7 @@ public record Report(Outcome outcome, Optional<Duration> retryAfter) {
     return decode(Jni.grpcOutcome(code, pushback));
   }
 
-  private static Report decode(long encoded) {
+  static Report decode(long encoded) {
     long nanos = (encoded >> 8) - 1;
     return new Report(
         Outcome.ofNumber((int) (encoded & 0xff)),

@@ -1,5 +1,6 @@
 package io.quorate;
 
+import io.quorate.internal.Jni;
 import java.util.Optional;
 import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
@@ -15,6 +16,8 @@ public record Verdict(Report report, int status, boolean marked) {
   /** Marks the rejection of a caller or key, as opposed to overload. */
   public static final String REFUSED_HEADER = "quorate-refused";
 
+  private static final String PUSHBACK = "grpc-retry-pushback-ms";
+
   /** The verdict on an attempt that got no response. */
   public static Verdict of(Outcome outcome) {
     return new Verdict(new Report(outcome, Optional.empty()), -1, false);
@@ -28,7 +31,18 @@ public record Verdict(Report report, int status, boolean marked) {
 
   /** The verdict on a gRPC call with these trailers. */
   public static Verdict ofGrpc(int code, Function<String, @Nullable String> trailer) {
-    Report report = Report.ofGrpc(code, trailer.apply("grpc-retry-pushback-ms"));
+    return ofGrpc(code, null, trailer);
+  }
+
+  /** The same with the status message: a message over a size limit is no overload. */
+  public static Verdict ofGrpc(
+      int code, @Nullable String message, Function<String, @Nullable String> trailer) {
+    Report report = Report.decode(Jni.grpcOutcome(code, message, trailer.apply(PUSHBACK)));
     return new Verdict(report, code, trailer.apply(REFUSED_HEADER) != null);
+  }
+
+  /** Whether the trailers of a gRPC call forbid a retry. */
+  public static boolean forbidsGrpcRetry(int code, Function<String, @Nullable String> trailer) {
+    return Jni.grpcForbidsRetry(code, trailer.apply(PUSHBACK));
   }
 }

@@ -26,6 +26,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -160,14 +161,18 @@ final class Route extends ClientStreamTracer.Factory {
     if (pick == null) {
       return Optional.empty();
     }
-    Verdict verdict = Verdict.ofGrpc(status.getCode().value(), name -> trailers.get(Keys.of(name)));
+    int number = status.getCode().value();
+    Function<String, @Nullable String> trailer = name -> trailers.get(Keys.of(name));
+    Verdict verdict = Verdict.ofGrpc(number, status.getDescription(), trailer);
     if (leftStream && status.getCode() == Status.Code.DEADLINE_EXCEEDED) {
       verdict = Verdict.of(Outcome.CANCELLED);
     }
     String code = status.getCode().name();
     (attempt == null ? begin(pick) : attempt)
         .end(verdict, status.isOk() ? null : code, Map.of("rpc.status_code", code));
-    return mayRetry ? attempts.retry(pick, verdict, idempotent, timedOut) : Optional.empty();
+    return mayRetry && !Verdict.forbidsGrpcRetry(number, trailer)
+        ? attempts.retry(pick, verdict, idempotent, timedOut)
+        : Optional.empty();
   }
 
   private synchronized void send(Metadata headers) {

@@ -185,6 +185,23 @@ class GrpcTest {
   }
 
   @Test
+  void aCallThatNoOtherInstanceCanDoBetterIsNotRetried() throws Exception {
+    var trailers = new Metadata();
+    trailers.put(Keys.of("grpc-retry-pushback-ms"), "-1");
+    var oversized = Status.RESOURCE_EXHAUSTED.withDescription("gRPC message exceeds maximum size");
+    var errors = List.of(oversized.asException(), Status.UNAVAILABLE.asException(trailers));
+    AtomicInteger calls = new AtomicInteger();
+    for (int i = 0; i < 2; i++) {
+      serve("1", reply -> reply.onError(errors.get(calls.getAndIncrement() % 2)));
+    }
+    ManagedChannel channel = open(new QuorateChannel(client, service).idempotent(method -> true));
+    for (int made = 1; made <= 2; made++) {
+      failure(channel);
+      assertEquals(made, calls.get());
+    }
+  }
+
+  @Test
   void reportedFailuresOpenTheBreaker() throws Exception {
     serve("1", reply -> respond(reply, "good"));
     serve("1", reply -> reply.onError(Status.INTERNAL.asException()));

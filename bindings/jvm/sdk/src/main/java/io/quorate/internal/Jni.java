@@ -77,7 +77,17 @@ public final class Jni {
 
   /** As {@link #httpOutcome}, for a gRPC status and its {@code grpc-retry-pushback-ms}. */
   public static long grpcOutcome(int code, @Nullable String pushback) {
-    return nativeGrpcOutcome(code, utf8(pushback));
+    return grpcOutcome(code, null, pushback);
+  }
+
+  /** The same with the status message. */
+  public static long grpcOutcome(int code, @Nullable String message, @Nullable String pushback) {
+    return nativeGrpcOutcome(code, utf8(message), utf8(pushback));
+  }
+
+  /** Whether a gRPC status with this {@code grpc-retry-pushback-ms} must not be retried. */
+  public static boolean grpcForbidsRetry(int code, @Nullable String pushback) {
+    return nativeGrpcForbidsRetry(code, utf8(pushback)) != 0;
   }
 
   /** The lane in a {@code baggage} header. */
@@ -161,7 +171,10 @@ public final class Jni {
 
   private static native long nativeHttpOutcome(int status, byte @Nullable [] retryAfter);
 
-  private static native long nativeGrpcOutcome(int code, byte @Nullable [] pushback);
+  private static native long nativeGrpcOutcome(
+      int code, byte @Nullable [] message, byte @Nullable [] pushback);
+
+  private static native int nativeGrpcForbidsRetry(int code, byte @Nullable [] pushback);
 
   private static native byte @Nullable [] nativeLaneOf(byte[] baggage);
 
