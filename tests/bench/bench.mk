@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding huge load page) bench page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page) bench page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -48,10 +48,10 @@ bench-bridge: server python $(RNACOS)
 # CALLS has more arguments for the runner, such as --scenarios one-hung --seed 2, or --help.
 CALLS_PROXIES := $(call peers,haproxy nginx envoy)
 
-bench-calls: $(if $(filter file,$(origin QUORATE)),server) python node $(CALLS_PROXIES)
+bench-calls bench-hedging: $(if $(filter file,$(origin QUORATE)),server) python node $(CALLS_PROXIES)
 	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
 	QUORATE_BINARY=$${QUORATE_BINARY:-$(abspath $(QUORATE))} PYTHONPATH=tests/harness$${PYTHONPATH:+:$$PYTHONPATH} \
-		$(DIRECT) $(VENV_PYTHON) tests/bench/calls/run.py $(CALLS)
+		$(DIRECT) $(VENV_PYTHON) tests/bench/calls/$(if $(filter bench-calls,$@),run,hedging).py $(CALLS)
 
 # EMBEDDING has the programs to run, such as calls.py; all by default.
 # Not in .venv, because aetcd needs a newer protobuf than the tests do.

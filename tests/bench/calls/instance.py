@@ -1,31 +1,50 @@
 """An HTTP instance whose responses state its condition. SIGUSR1 makes it slow, and SIGUSR2 makes it return 503.
+After SIGALRM, its latencies have a heavy tail. After SIGHUP, it is overloaded, and works on one request at a time.
 
-Arguments: HOST:PORT, and the seconds per request when healthy and when slow. A fault also affects health checks.
+Arguments: HOST:PORT, and the seconds per request when healthy, slow and overloaded. A fault also affects health checks.
+The path /count returns the number of requests since the signal.
 """
 
 import asyncio
 import contextlib
+import random
 import signal
 import sys
 
 
-async def main(address, healthy, slow):
-    response = "200 OK", "healthy", float(healthy)
+async def main(address, healthy, slow, overloaded):
+    loop, generator = asyncio.get_running_loop(), random.Random(address)
+    response, count, busy_until = ("200 OK", "healthy", lambda: float(healthy)), 0, 0
 
     def respond_with(*changed):
-        nonlocal response
-        response = changed
+        nonlocal response, count
+        response, count = changed, 0
+
+    def queued():
+        """An abandoned request keeps its place in the queue, as in most servers."""
+        nonlocal busy_until
+        busy_until = max(busy_until, loop.time()) + float(overloaded)
+        return busy_until - loop.time()
 
     async def serve(reader, writer):
+        nonlocal count
         with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
-            while await reader.readuntil(b"\r\n\r\n"):
+            while request := await reader.readuntil(b"\r\n\r\n"):
                 status, body, delay = response
-                await asyncio.sleep(delay)
+                if request.startswith(b"GET /count "):
+                    body = str(count)
+                else:
+                    count += 1
+                    await asyncio.sleep(delay())
                 writer.write(f"HTTP/1.1 {status}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
-    loop = asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGUSR1, respond_with, "200 OK", "slow", float(slow))
-    loop.add_signal_handler(signal.SIGUSR2, respond_with, "503 Service Unavailable", "failing", 0)
+    for number, *changed in [
+        (signal.SIGUSR1, "200 OK", "slow", lambda: float(slow)),
+        (signal.SIGUSR2, "503 Service Unavailable", "failing", lambda: 0),
+        (signal.SIGALRM, "200 OK", "healthy", lambda: float(healthy) * generator.paretovariate(1.5)),
+        (signal.SIGHUP, "200 OK", "healthy", queued),
+    ]:
+        loop.add_signal_handler(number, respond_with, *changed)
     # While the process is stopped, the kernel must go on accepting: a connect timeout is a different fault.
     server = await asyncio.start_server(serve, *address.split(":"), backlog=4096)
     await server.serve_forever()

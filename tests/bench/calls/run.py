@@ -3,7 +3,8 @@
 Each contender has three instances of its own. Calls arrive as a Poisson process, whether or not earlier ones have
 ended. After a warm-up, one instance is slow or hung, or two are dead or return 503; all stay registered. Calls count
 from then on. The adapters have default settings, except that python-policy has the proxies' timeout per attempt as
-its `try_timeout`. All programs run in a new network namespace.
+its `try_timeout`, and those named *-hedge have a policy with `hedge`.
+All programs run in a new network namespace.
 
 To measure another build, give absolute paths in these variables:
   QUORATE_BINARY        the server
@@ -38,7 +39,7 @@ SCENARIOS = {
     "two-503": (2, signal.SIGUSR2),
 }
 ADAPTERS = {"python": [sys.executable, HERE / "caller.py"], "node": ["node", HERE / "caller.mjs"]}
-ADAPTERS["python-policy"] = ADAPTERS["python"]
+ADAPTERS |= {name: ADAPTERS[name.split("-")[0]] for name in ("python-policy", "python-hedge", "node-hedge")}
 
 Proxy = collections.namedtuple("Proxy", "command config_flag version_flag template method", defaults=[None])
 HAPROXY_LIBRARIES = os.pathsep.join(map(str, (TOOLS / "haproxy/usr/lib").glob("*-linux-*")))
@@ -53,9 +54,9 @@ PROXIES = {
 }
 
 
-def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for flag, names in ("--scenarios", [*SCENARIOS]), ("--contenders", [*ADAPTERS, *PROXIES]):
+def parse_options(description=__doc__, scenarios=SCENARIOS, contenders=(*ADAPTERS, *PROXIES)):
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for flag, names in ("--scenarios", [*scenarios]), ("--contenders", [*contenders]):
         parser.add_argument(flag, nargs="+", choices=names, default=names, metavar="NAME", help="any of %(choices)s")
     parser.add_argument("--seed", type=int, default=1, help="selects the schedule and faulty instances (default: 1)")
 
@@ -99,8 +100,9 @@ class Contender:
         self.servers, self.name, self.options = servers, name, options
         self.results = servers.directory / f"{name}.json"
         self.addresses = [servers.address() for _ in range(3)]
+        times = HEALTHY_SECONDS, options.slow, 1.5 * len(self.addresses) / options.rate
         self.instances = [
-            servers.spawn(f"{name}-{n}", sys.executable, HERE / "instance.py", address, HEALTHY_SECONDS, options.slow)
+            servers.spawn(f"{name}-{n}", sys.executable, HERE / "instance.py", address, *times)
             for n, address in enumerate(self.addresses)
         ]
 
@@ -120,8 +122,9 @@ class Contender:
             path, body = f"/v1/services/shop/instances/{address}", json.dumps({"address": address, "ttl": "1h"})
             status, text = server.http(path, body, method="PUT", headers={"Content-Type": "application/json"})
             assert status in (200, 201), text
-        if self.name == "python-policy":
-            policy = {"service": "shop", "call": {"try_timeout": f"{round(self.options.try_timeout * 1000)}ms"}}
+        calls = {"policy": {"try_timeout": f"{round(self.options.try_timeout * 1000)}ms"}, "hedge": {"hedge": True}}
+        if call := calls.get(self.name.partition("-")[2]):
+            policy = {"service": "shop", "call": call}
             status, text = server.http("/v1/policies", json.dumps(policy), headers={"Content-Type": "application/json"})
             assert status in (200, 201), text
         return server.client
@@ -149,9 +152,9 @@ class Contender:
         return calls[warm_up_calls:]
 
 
-def measure(scenario, options):
-    """Runs all contenders at the same time, and returns their calls by name."""
-    generator, (count, fault) = random.Random(options.seed), SCENARIOS[scenario]
+def measure(scenario, options, result=Contender.calls):
+    """Runs all contenders at the same time, and returns the `result` of each by name."""
+    generator, (count, fault) = random.Random(options.seed), scenario
     warm_up = arrivals(generator, options.rate, 0, options.warm_up)
     counted = arrivals(generator, options.rate, options.warm_up, options.duration)
     faulty = generator.sample(range(3), count)
@@ -169,7 +172,7 @@ def measure(scenario, options):
         for contender in contenders:
             for index in faulty:
                 contender.instances[index].process.send_signal(fault)
-        return {contender.name: contender.calls(len(warm_up)) for contender in contenders}
+        return {contender.name: result(contender, len(warm_up)) for contender in contenders}
 
 
 def p99_ms(seconds):
@@ -198,7 +201,7 @@ def main():
     print_row(*["---"] * len(columns))
     lag = 0
     for scenario in options.scenarios:
-        for name, calls in measure(scenario, options).items():
+        for name, calls in measure(SCENARIOS[scenario], options).items():
             results, durations, delays = zip(*calls, strict=True)
             missed = len(calls) - results.count("healthy")
             causes = map(results.count, ["slow", "error", "timeout"])
