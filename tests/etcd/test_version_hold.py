@@ -61,3 +61,11 @@ def test_the_variable_holds_the_version_while_its_member_is_replaced(servers):
         assert {row["cluster_version"] for row in versions(first)} == {6}
     restart_without_variable(pinned)
     first.wait()
+
+
+def test_a_policy_with_newer_fields_waits_for_their_version(servers):
+    member = servers.member("serve", env={"QUORATE_MAX_CLUSTER_VERSION": "7"}).start().wait(version=7)
+    for fields in {"call": {"hedge": True}}, {"balance": {"hash": "headers.x-user"}}:
+        document = json.dumps({"service": "shop", **fields})
+        status, text = member.http("/v1/policies", document, headers={"content-type": "application/json"})
+        assert status >= 400 and "version 8" in text, text

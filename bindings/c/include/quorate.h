@@ -2508,6 +2508,34 @@ quorate_code_t quorate_attempts_retry(const struct quorate_attempts_t *attempts,
                                       struct quorate_error_t **error);
 
 /**
+ * Declares, before the first pick, that the program can run two attempts of this call at once. The
+ * call is hedged if it is `idempotent` and the policy's `hedge` is set, or else `by_default`.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_offer_hedge(const struct quorate_attempts_t *attempts,
+                                            bool idempotent,
+                                            bool by_default,
+                                            struct quorate_error_t **error);
+
+/**
+ * How long after the first pick a call without a result is late, or QUORATE_NO_LIMIT if it is not hedged.
+ */
+int64_t quorate_attempts_hedge_delay_ms(const struct quorate_attempts_t *attempts);
+
+/**
+ * The instance for the one copy of a late call. The ticket is 0 unless the rules and the budgets
+ * allow it. Use the first good response, cancel the other attempt, and report that as cancelled.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_attempts_hedge(const struct quorate_attempts_t *attempts,
+                                      const struct quorate_service_t *service,
+                                      uint64_t *ticket,
+                                      uint64_t *choice,
+                                      struct quorate_error_t **error);
+
+/**
  * The time left of the policy's timeout for all attempts together, or QUORATE_NO_LIMIT.
  */
 int64_t quorate_attempts_remaining_ms(const struct quorate_attempts_t *attempts);
@@ -3765,6 +3793,16 @@ int32_t quorate_http_outcome(int32_t status,
 int32_t quorate_grpc_outcome(int32_t code,
                              const char *pushback,
                              int64_t *retry_after_ms);
+
+/**
+ * As quorate_grpc_outcome(), with the status message: a message over a size limit is no overload. `may_retry` is set to
+ * false if the server forbids a retry. All pointers may be NULL.
+ */
+int32_t quorate_grpc_status_outcome(int32_t code,
+                                    const char *message,
+                                    const char *pushback,
+                                    int64_t *retry_after_ms,
+                                    bool *may_retry);
 
 /**
  * Declares that the lock will be unlocked, completed or freed as soon as its work has ended. After a

@@ -4,7 +4,7 @@ use std::ffi::c_char;
 
 use antidote::Mutex;
 use quorate::Error;
-use quorate::exchange::{self, Attempts, Retry, Verdict};
+use quorate::exchange::{self, Attempts, HedgeOffer, Retry, Verdict};
 use quorate_bridge::Inherited;
 
 use crate::arguments::{place, text, texts};
@@ -174,6 +174,60 @@ pub unsafe extern "C" fn quorate_attempts_retry(
                 is_idempotent: idempotent,
                 has_expired: expired,
             }))
+        })
+    }
+}
+
+/// Declares, before the first pick, that the program can run two attempts of this call at once. The
+/// call is hedged if it is `idempotent` and the policy's `hedge` is set, or else `by_default`.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_attempts_offer_hedge(
+    attempts: *const quorate_attempts_t,
+    idempotent: bool,
+    by_default: bool,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let offer = HedgeOffer {
+        is_idempotent: idempotent,
+        by_default,
+    };
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            borrow(attempts)?.get()?.lock().offer_hedge(offer);
+            Ok(())
+        })
+    }
+}
+
+/// How long after the first pick a call without a result is late, or QUORATE_NO_LIMIT if it is not hedged.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_attempts_hedge_delay_ms(
+    attempts: *const quorate_attempts_t,
+) -> i64 {
+    // SAFETY: the crate's contract for callers.
+    let attempts = unsafe { peek(attempts) };
+    rounded_up(plain(None, || attempts?.get().ok()?.lock().hedge_delay()))
+}
+
+/// The instance for the one copy of a late call. The ticket is 0 unless the rules and the budgets
+/// allow it. Use the first good response, cancel the other attempt, and report that as cancelled.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_attempts_hedge(
+    attempts: *const quorate_attempts_t,
+    service: *const quorate_service_t,
+    ticket: *mut u64,
+    choice: *mut u64,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        ticket_entry(service, [ticket, choice], error, |_| {
+            Ok(borrow(attempts)?.get()?.lock().hedge())
         })
     }
 }

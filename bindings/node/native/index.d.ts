@@ -50,6 +50,12 @@ export declare class Attempts {
   another(skipped: Array<string>): number | null
   /** The instance for the next attempt, if the rules and the retry budget allow one. */
   retry(instance: string, verdict: Verdict, isIdempotent: boolean, hasExpired: boolean): number | null
+  /** Declares, before the first pick, that the adapter can run two attempts at once. */
+  offerHedge(isIdempotent: boolean, byDefault: boolean): void
+  /** How long after the first pick the request is late, if it is hedged. */
+  hedgeDelayMs(): number | null
+  /** The instance for the copy of a late request, if the rules and the budgets allow one. */
+  hedge(): number | null
   /** The time left of the policy's `timeout`. */
   remainingMs(): number | null
 }

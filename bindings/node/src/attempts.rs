@@ -2,7 +2,7 @@
 
 use napi_derive::napi;
 use quorate::Pick;
-use quorate::exchange::{self, Retry};
+use quorate::exchange::{self, HedgeOffer, Retry};
 
 use crate::arguments::{milliseconds, outcome};
 use crate::errors::{Result, raise};
@@ -84,6 +84,28 @@ impl Attempts {
             has_expired,
         });
         Ok(self.noted(pick))
+    }
+
+    /// Declares, before the first pick, that the adapter can run two attempts at once.
+    #[napi]
+    pub fn offer_hedge(&mut self, is_idempotent: bool, by_default: bool) {
+        self.attempts.offer_hedge(HedgeOffer {
+            is_idempotent,
+            by_default,
+        });
+    }
+
+    /// How long after the first pick the request is late, if it is hedged.
+    #[napi]
+    pub fn hedge_delay_ms(&self) -> Option<f64> {
+        self.attempts.hedge_delay().map(values::milliseconds)
+    }
+
+    /// The instance for the copy of a late request, if the rules and the budgets allow one.
+    #[napi]
+    pub fn hedge(&mut self) -> Option<f64> {
+        let pick = self.attempts.hedge();
+        self.noted(pick)
     }
 
     /// The time left of the policy's `timeout`.

@@ -177,3 +177,18 @@ test("the policy's timeout starts at the first pick", async (t) => {
     assert.equal((await adapter({ labels })(url)).text, 'fine');
   }
 });
+
+for (const [way, adapter] of Object.entries(adapters)) {
+  test(`${way}: the policy's hash key keeps a user at the instance of a pick by that key`, async () => {
+    const { service, url, ports } = await counted({ balance: { hash: 'headers.X-User' } }, (response) =>
+      response.end(),
+    );
+    const call = adapter();
+    for (let user = 0; user < 12; user++) {
+      await call(url, { headers: { 'x-user': `user-${user}` } });
+      const pick = client.pick(service, { hash: `user-${user}` });
+      pick.report('ok');
+      assert.equal(`127.0.0.1:${ports.at(-1)}`, pick.address);
+    }
+  });
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate::exchange::{self, Retry};
+use quorate::exchange::{self, HedgeOffer, Retry};
 use quorate_bridge::Inherited;
 
 use crate::arguments::{duration, ids};
@@ -60,6 +60,26 @@ impl Attempts {
         };
         let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
         Ok(attempts.retry(last).map(Pick::from))
+    }
+
+    fn offer_hedge(&mut self, by_default: bool) -> PyResult<()> {
+        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        attempts.offer_hedge(HedgeOffer {
+            is_idempotent: self.is_idempotent,
+            by_default,
+        });
+        Ok(())
+    }
+
+    /// In seconds.
+    fn hedge_delay(&self) -> PyResult<Option<f64>> {
+        let attempts = self.attempts.get().map_err(|error| raise(&error))?;
+        Ok(attempts.hedge_delay().map(|delay| delay.as_secs_f64()))
+    }
+
+    fn hedge(&mut self) -> PyResult<Option<Pick>> {
+        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        Ok(attempts.hedge().map(Pick::from))
     }
 
     /// In seconds: the limit of an attempt that starts now, and that of the whole request.

@@ -55,6 +55,7 @@
 //! | `ticket` | which picks are under way |
 //! | `config`, `setting` | what it can be told, by field and by name |
 //! | `retry_budget` | how many retries the service can afford |
+//! | `hedges` | when a late call gets a copy, and how many copies the service can afford |
 
 mod alias;
 mod answer;
@@ -67,6 +68,7 @@ mod config;
 mod endpoint;
 mod fleet;
 mod gate;
+mod hedges;
 mod history;
 mod latency;
 mod maglev;
@@ -95,6 +97,7 @@ pub use config::{
     UnknownAlgorithm,
 };
 pub use endpoint::{CallCounts, Endpoint, EndpointSpec, EndpointState, EndpointView};
+pub use hedges::{CallKind, Hedges};
 pub use moment::Moment;
 pub use pool::Pool;
 pub use setting::{Setting, SettingError};

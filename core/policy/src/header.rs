@@ -59,6 +59,7 @@ pub struct HeaderNames {
 impl HeaderNames {
     pub(crate) fn new<'a>(
         routes: &'a [Route],
+        hash: Option<&'a Attribute>,
         limits: &'a [Limit],
         propagated: impl Iterator<Item = &'a str>,
     ) -> Self {
@@ -66,7 +67,7 @@ impl HeaderNames {
             let names: BTreeSet<_> = names.collect();
             names.into_iter().map(str::to_owned).collect()
         }
-        let routes = routes.iter().flat_map(Route::attributes);
+        let routes = routes.iter().flat_map(Route::attributes).chain(hash);
         let limits = limits.iter().flat_map(Limit::attributes);
         Self {
             routes: sorted(routes.filter_map(Attribute::header)),

@@ -8,19 +8,33 @@ use serde_json::Value;
 use crate::{Attribute, Document, Policy};
 
 /// The version of the policy language that this crate reads. An SDK declares it when it opens a session.
-pub const LEVEL: u32 = 1;
+pub const LEVEL: u32 = 2;
+/// The first level that reads request headers.
+const HEADERS: u32 = 1;
+/// The first level with `call.hedge` and `balance.hash`.
+const HEDGING: u32 = 2;
 
 impl Policy {
     /// The fields that a caller's SDK of this level does not obey.
     #[must_use]
     pub fn ignored_by_caller(&self, level: u32) -> Vec<String> {
         let mut fields = Vec::new();
-        for route in self.routes.iter().filter(|_| level < LEVEL) {
+        for route in self.routes.iter().filter(|_| level < HEADERS) {
             if has_header(route.condition.attributes()) {
                 fields.push(format!("routes.{}", route.name));
             } else if has_header(route.sticky.iter()) {
                 fields.push(format!("routes.{}.sticky", route.name));
             }
+        }
+        if level < HEDGING && self.hash.is_some() {
+            fields.push("balance.hash".to_owned());
+        }
+        let is_ignored = |hedge| level < HEDGING && hedge == Some(true);
+        if is_ignored(self.call.hedge) {
+            fields.push("call.hedge".to_owned());
+        } else {
+            let routes = (self.routes.iter()).filter(|route| is_ignored(route.call.hedge));
+            fields.extend(routes.map(|route| format!("routes.{}.call.hedge", route.name)));
         }
         fields
     }
@@ -28,7 +42,7 @@ impl Policy {
     /// The fields that a provider's SDK of this level does not obey.
     #[must_use]
     pub fn ignored_by_provider(&self, level: u32) -> Vec<String> {
-        if level >= LEVEL {
+        if level >= HEADERS {
             return Vec::new();
         }
         let limits = self.limits.iter().filter(|it| has_header(it.attributes()));
@@ -74,7 +88,14 @@ impl Document {
         ];
         let has = |field: &str| field.split('.').try_fold(document, Value::get).is_some();
         let others = others.map(|field| (has(field), field));
-        let newest = ["alerts.success_rate"].map(|field| (has(field), field));
+        let newest = [
+            (
+                has("call.hedge") || in_rule("routes", "/call/hedge"),
+                "call.hedge",
+            ),
+            (has("balance.hash"), "balance.hash"),
+            (has("alerts.success_rate"), "alerts.success_rate"),
+        ];
         let mut all = newest.into_iter().chain(of_rules).chain(others);
         all.find_map(|(is_used, field)| is_used.then_some(field))
     }

@@ -17,6 +17,8 @@ use crate::overlay::BalancerOverlay;
 pub struct Policy {
     /// `balance`, `breaker`, `outlier` and `retry_budget`.
     pub balancer: BalancerOverlay,
+    /// `balance.hash`: calls with the same value go to the same instance.
+    pub hash: Option<Attribute>,
     /// Whether an instance that fails for many callers is ejected for all of them.
     pub fleet_ejection: bool,
     /// The subsets, sorted by name.
@@ -49,6 +51,7 @@ impl Default for Policy {
     fn default() -> Self {
         Self {
             balancer: BalancerOverlay::default(),
+            hash: None,
             fleet_ejection: true,
             subsets: Vec::new(),
             lanes: None,
@@ -145,6 +148,8 @@ pub struct CallSettings {
     pub attempts: Option<u32>,
     /// The outcomes that are retried.
     pub retry_on: Option<RetryOn>,
+    /// Whether a late call that may run twice is also sent to another instance.
+    pub hedge: Option<bool>,
 }
 
 /// A set of outcomes.

@@ -77,6 +77,8 @@ pub const RELEASE_GROUPS: u32 = 7;
 pub const CONSUL_HOSTS: u32 = 7;
 /// The first version in which an edge node times its host's TTL checks and can leave, and Consul's tags can be packed.
 pub const CONSUL_AGENTS: u32 = 8;
+/// The first version whose members know a policy's `call.hedge` and `balance.hash`.
+pub const HEDGING: u32 = 8;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 8;
 

@@ -131,6 +131,34 @@ static void tickets(quorate_client_t *client) {
   quorate_pick_free(&described);
 }
 
+/* The client ignores the policy, so it has three instances. */
+static void hedging(quorate_client_t *client) {
+  quorate_service_t *service = NULL;
+  OK(quorate_service_open(client, "governed", &service, &error));
+  quorate_call_t call = call_of("GET", "/cart", NULL);
+  quorate_verdict_t good = {QUORATE_OUTCOME_OK, 200, -1, false};
+  for (int made = 0; made <= 16; made++) {
+    quorate_attempts_t *attempts = NULL;
+    uint64_t first = 0, copy = 0, third = 0, choice = 0, other = 0;
+    OK(quorate_attempts_open(service, &call, -1, &attempts, &error));
+    OK(quorate_attempts_offer_hedge(attempts, true, true, &error));
+    OK(quorate_attempts_pick(attempts, service, &first, &choice, &error));
+    int64_t delay = quorate_attempts_hedge_delay_ms(attempts);
+    /* Twice the median and 25 ms, once the route has had 16 calls. */
+    CHECK(made < 16 ? delay == QUORATE_NO_LIMIT : delay == 45 || delay == 46);
+    if (made == 16) {
+      OK(quorate_attempts_hedge(attempts, service, &copy, &other, &error));
+      CHECK(copy > 0 && other != choice);
+      OK(quorate_attempts_hedge(attempts, service, &third, &other, &error));
+      CHECK(third == 0);
+      OK(quorate_ticket_report(service, copy, QUORATE_OUTCOME_CANCELLED, -1, -1, &error));
+    }
+    OK(quorate_ticket_finish(service, first, good, 10000, NULL, &error));
+    quorate_attempts_free(&attempts);
+  }
+  quorate_service_free(&service);
+}
+
 /* With a new client, whose first admission has to wait for the policy. */
 static void admission(const char *server) {
   quorate_client_t *client = open_client(server);
@@ -192,8 +220,10 @@ static void headers(void) {
   CHECK(quorate_http_outcome(503, "\xff", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == -1);
   CHECK(quorate_http_outcome(503, NULL, NULL) == QUORATE_OUTCOME_FAIL);
   bool may_retry = true;
-  CHECK(quorate_grpc_status_outcome(14, "", "-1", NULL, &may_retry) == QUORATE_OUTCOME_FAIL && !may_retry);
-  CHECK(quorate_grpc_status_outcome(8, "message larger than max", NULL, NULL, NULL) == QUORATE_OUTCOME_OK);
+  CHECK(quorate_grpc_status_outcome(14, "", "-1", NULL, &may_retry) == QUORATE_OUTCOME_FAIL &&
+        !may_retry);
+  CHECK(quorate_grpc_status_outcome(8, "message larger than max", NULL, NULL, NULL) ==
+        QUORATE_OUTCOME_OK);
   CHECK(quorate_grpc_outcome(8, "250", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 250);
   OK(quorate_certificate_caller(TEXT("no certificate"), &text, &error));
   CHECK(was(&text, NULL));
@@ -223,6 +253,7 @@ int main(int argc, char **argv) {
   CHECK(quorate_pick_should_retry_or(pick, QUORATE_OUTCOME_FAIL, 9, 0, true, 9) &&
         !quorate_pick_should_retry_or(pick, QUORATE_OUTCOME_FAIL, 1, 0, true, 0));
   quorate_pick_free(&pick);
+  hedging(client);
   close_client(&client);
 
   admission(argv[1]);

@@ -39,6 +39,8 @@ export interface Traits {
   repeatable: boolean;
   /** The adapter runs in the caller's context, so the request inherits its baggage, labels and trace. */
   inherits: boolean;
+  /** Whether to hedge unless the policy decides; `undefined` if the adapter cannot. */
+  hedge?: boolean;
 }
 
 /** Throws unless `retries` is a count. */
@@ -60,6 +62,7 @@ export class Attempts {
   readonly request: OutgoingRequest;
   readonly idempotent: boolean;
   readonly #repeatable: boolean;
+  readonly #hedge: boolean | undefined;
   readonly #retries: number | undefined;
   #labels: Record<string, string> | undefined;
   readonly #propagated: Propagated;
@@ -80,6 +83,7 @@ export class Attempts {
     this.request = request;
     this.idempotent = traits.idempotent;
     this.#repeatable = traits.repeatable;
+    this.#hedge = traits.hedge;
     // The addon takes 32 bits.
     this.#retries = options.retries && Math.min(options.retries, 2 ** 31);
     const context = traits.inherits ? current() : EMPTY;
@@ -140,13 +144,27 @@ export class Attempts {
     return pick;
   }
 
+  /** How long after the first pick the request is late; `null` if it is not hedged. */
+  hedgeDelayMs(): number | null {
+    return (this.#repeatable && this.#core?.hedgeDelayMs()) || null;
+  }
+
+  /** The instance for the copy of a late request, if the core allows one. */
+  hedge(): Pick | null {
+    const pick = this.#read(this.#core?.hedge() ?? null);
+    if (pick !== null) this.#retried += 1;
+    return pick;
+  }
+
   #open(name: string): native.Attempts {
     this.#service = name;
     const { method, path } = this.request;
     const inherited = this.#inherited ?? {};
     const header = (key: string) => this.request.header(key) ?? (Object.hasOwn(inherited, key) ? inherited[key] : '');
     const { baggage } = this.#propagated;
-    return call(() => this.picks.attempts(name, method, path, this.#labels, header, baggage, this.#retries));
+    const core = call(() => this.picks.attempts(name, method, path, this.#labels, header, baggage, this.#retries));
+    if (this.#hedge !== undefined) core.offerHedge(this.idempotent, this.#hedge);
+    return core;
   }
 
   #read(number: number | null): Pick | null {

@@ -5,11 +5,12 @@ import { outcomeOfAbort, type Pick } from '../pick.js';
 import type { Attempt } from './attempts.js';
 import type { Head } from './classify.js';
 import { type Ending, endWithError, endWithStatus, type HttpAttempts, type Verdict } from './http.js';
+import { Race } from './race.js';
 import { Timeouts } from './timeouts.js';
 
 /** One attempt, in the terms of a library whose responses are of type `R`. */
 export interface Transfer<R> {
-  /** `expiry` is aborted by the policy's timeouts, if it has any. */
+  /** `expiry` is aborted by the policy's timeouts, or when a hedged request no longer needs the attempt. */
   send(expiry: AbortSignal | undefined): Promise<R>;
   /** The meaning of an error of `send` or `peek`. */
   outcome(error: unknown): Ending;
@@ -24,18 +25,59 @@ export interface Transfer<R> {
   finish?(response: R): Promise<R>;
 }
 
+type CallersSignal = { aborted: boolean; reason?: unknown } | null | undefined;
+type Prepare<R> = (pick: Pick, added: Attempt['headers']) => Transfer<R>;
+
+/** The part of a request or its copy in their race. */
+interface Heat {
+  /** Aborted once the other has ended the request. */
+  lost: AbortSignal;
+  /** Whether the caller gets the result that has this verdict. */
+  decides(verdict: Verdict | undefined): boolean;
+}
+
 /** Sends a request to `first` and then to other instances, until a result is final. `signal` is the caller's. */
-export async function exchange<R>(
+export function exchange<R>(
   attempts: HttpAttempts,
   first: Pick,
-  signal: { aborted: boolean; reason?: unknown } | null | undefined,
-  prepare: (pick: Pick, added: Attempt['headers']) => Transfer<R>,
+  signal: CallersSignal,
+  prepare: Prepare<R>,
+): Promise<R> {
+  let start: (pick: Pick) => void;
+  const race = Race.of(attempts, (pick) => start(pick));
+  if (race === undefined) return run(attempts, first, signal, prepare);
+  return new Promise((resolve, reject) => {
+    start = (pick) => {
+      const lost = new AbortController();
+      const runner = { lose: (reason: Error) => lost.abort(reason) };
+      let hasWon = false;
+      const decides = (verdict: Verdict | undefined): boolean => {
+        hasWon ||= race.decides(runner, verdict);
+        return hasWon;
+      };
+      race.enter(runner);
+      run(attempts, pick, signal, prepare, { lost: lost.signal, decides }).then(resolve, (error) => {
+        if (decides(undefined)) reject(error);
+      });
+    };
+    start(first);
+  });
+}
+
+/** Runs an attempt and its retries. Rejects if its result does not decide the race. */
+async function run<R>(
+  attempts: HttpAttempts,
+  first: Pick,
+  signal: CallersSignal,
+  prepare: Prepare<R>,
+  heat?: Heat,
 ): Promise<R> {
   for (let pick = first; ; ) {
     const attempt = attempts.send(pick);
     const transfer = prepare(pick, attempt.headers);
     const timeouts: Timeouts = new Timeouts(attempts, (error) => expiry?.abort(error));
-    const expiry = timeouts.running ? new AbortController() : undefined;
+    const expiry = timeouts.running || heat ? new AbortController() : undefined;
+    heat?.lost.addEventListener('abort', () => expiry?.abort(heat.lost.reason));
     let received: { response: R; head: Head } | undefined;
     let body: Buffer | undefined;
     let verdict: Verdict | undefined;
@@ -49,6 +91,7 @@ export async function exchange<R>(
       if (attempts.classifier.needsBody(received.head)) body = await transfer.peek(response, received.head);
     } catch (error) {
       let ending = timeouts.expired ? 'timeout' : transfer.outcome(error);
+      if (heat?.lost.aborted) ending = 'cancelled';
       if (signal?.aborted) ending = isUnsent ? 'excused' : outcomeOfAbort(signal.reason);
       if (ending === 'cancelled' && transfer.hadHead?.(error)) ending = 'excused';
       verdict = endWithError(attempt, ending, error, received?.head.status);
@@ -61,9 +104,10 @@ export async function exchange<R>(
         verdict = attempts.judge(attempt, received.head, body);
         endWithStatus(attempt, received.head.status, verdict);
       }
-      const next = verdict && !signal?.aborted ? attempts.retry(verdict, pick, timeouts.tryExpired) : null;
+      const isOver = signal?.aborted || heat?.lost.aborted;
+      const next = verdict && !isOver ? attempts.retry(verdict, pick, timeouts.tryExpired) : null;
       if (next === null) {
-        if (!received) throw failure;
+        if (heat?.decides(verdict) === false || !received) throw failure;
         const response = transfer.finish ? await transfer.finish(received.response) : received.response;
         const stream = timeouts.running && transfer.stream(response);
         if (stream) finished(stream as never, () => timeouts.stop());

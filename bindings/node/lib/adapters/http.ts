@@ -25,10 +25,12 @@ export interface HttpOptions extends AdapterOptions, ClassifyOptions {
   /** Which hosts are services. By default those without a dot that are neither `localhost` nor an IP
    * address. */
   isService?: ((host: string) => boolean) | undefined;
+  /** Also send a late idempotent request to another instance, unless the policy sets `hedge`. Off by default. */
+  hedge?: boolean | undefined;
 }
 
 /** The names of {@link HttpOptions}. */
-export const HTTP_OPTIONS = ['retries', 'labels', 'isService', 'jsonRpc', 'classify'] as const;
+export const HTTP_OPTIONS = ['retries', 'labels', 'isService', 'jsonRpc', 'classify', 'hedge'] as const;
 
 /** What an answer, or the lack of one, says of the instance. */
 export type Verdict = native.Verdict;
@@ -73,7 +75,7 @@ function isService(host: string): boolean {
 /** The rules of one adapter. */
 export class Rules {
   readonly #client: Client;
-  readonly #options: AdapterOptions;
+  readonly #options: HttpOptions;
   readonly #classifier: Classifier;
   readonly #isService: (host: string) => boolean;
 
@@ -109,11 +111,12 @@ export class HttpAttempts extends Attempts {
     client: Client,
     origin: URL,
     request: OutgoingRequest,
-    options: AdapterOptions,
+    options: HttpOptions,
     repeatable: boolean,
     classifier: Classifier,
   ) {
-    super(client, request, options, { idempotent: isIdempotent(request.method), repeatable, inherits: true });
+    const hedge = Boolean(options.hedge);
+    super(client, request, options, { idempotent: isIdempotent(request.method), repeatable, inherits: true, hedge });
     this.#origin = origin;
     this.classifier = classifier;
   }

@@ -3,7 +3,7 @@
 import type { Attempts } from './attempts.js';
 
 /** `setTimeout` fires at once for a longer delay. */
-const MAX_DELAY_MS = 2 ** 31 - 1;
+export const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /** The timers of one attempt. `timeout` runs until the end of the response, `try_timeout` until its head. */
 export class Timeouts {

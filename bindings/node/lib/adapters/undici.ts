@@ -16,6 +16,7 @@ import { headerIn, objectOf, withHeaders } from './headers.js';
 import { directed, endWithError, endWithStatus, HTTP_OPTIONS, outcomeOfError, Rules } from './http.js';
 import type { Ending, HttpAttempts, HttpOptions, Verdict } from './http.js';
 import { memoized } from './memo.js';
+import { Race } from './race.js';
 import { Timeouts } from './timeouts.js';
 
 export type { OutgoingRequest } from './attempts.js';
@@ -69,7 +70,7 @@ export function interceptor(client: Client, options?: InterceptorOptions): Dispa
     const servername = (request as { servername?: string }).servername || (nameOf?.(origin.hostname) ?? origin.hostname);
     const start = (body: unknown): Promise<void> => {
       const attempts = rules.attempts(origin, outgoing, isRepeatable(body));
-      return begin({ dispatch, request: Object.assign({}, request, { body: followed(body) }), headers, handler, origin, servername, attempts });
+      return begin({ dispatch, request: Object.assign({}, request, { body: followed(body) }), headers, handler, origin, servername, attempts, race: undefined });
     };
     // `fetch` always adds this header.
     const isFetch = tagOf(request.body) === 'AsyncGenerator' && header('accept-language') !== undefined;
@@ -88,6 +89,10 @@ interface Call {
   origin: URL;
   servername: string;
   attempts: HttpAttempts;
+  /** Set if the request may be hedged, until one attempt has the handler to itself. */
+  race?: Race | undefined;
+  /** The attempt whose controller the handler has. */
+  announced?: Exchange;
 }
 
 async function begin(call: Call): Promise<void> {
@@ -95,6 +100,7 @@ async function begin(call: Call): Promise<void> {
   const { signal } = request as { signal?: unknown };
   if (attempts.classifier.jsonRpc) await attempts.readMethod(request.body);
   const pick = attempts.first() ?? (await attempts.find(signal instanceof AbortSignal ? signal : undefined));
+  call.race = Race.of(attempts, (copy) => new Exchange(call, copy).send());
   new Exchange(call, pick).send();
 }
 
@@ -132,12 +138,14 @@ class Exchange implements Dispatcher.DispatchHandler {
   readonly #isUnsent: boolean;
   /** Set once the request has reached this instance. An inner interceptor may then redirect it. */
   #controller: Controller | undefined;
+  #context: unknown;
   #held: Held | undefined;
   #response: { status: number; judged: Verdict } | undefined;
   /** Why the attempt was abandoned. Its later events do not reach the caller. */
   #abandoned: Error | undefined;
 
-  constructor(call: Call, pick: Pick) {
+  constructor(call: Call, pick: Pick, retried?: Exchange) {
+    call.race?.enter(this, retried);
     this.#call = call;
     this.#pick = pick;
     this.#isUnsent = this.#callerGaveUp();
@@ -149,7 +157,14 @@ class Exchange implements Dispatcher.DispatchHandler {
     });
   }
 
+  lose(reason: Error): void {
+    this.#timeouts.stop();
+    endWithError(this.#attempt, 'cancelled', reason);
+    this.#abandon(reason);
+  }
+
   send(): void {
+    if (this.#abandoned) return;
     const { dispatch, request, origin, servername } = this.#call;
     try {
       const instance = parsed(directed(origin, this.#pick)).origin;
@@ -163,15 +178,21 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onRequestStart(controller: Controller, context: unknown): void {
     this.#controller = controller;
+    this.#context = context;
     // An inner redirect interceptor, which adds `history`, sends the same object to wherever it is redirected.
     // This request already has its copy.
     if ((context as { history?: unknown } | null | undefined)?.history) overwrite(this.#headers, headersOf(this.#call, {}));
     if (this.#abandoned) controller.abort(this.#abandoned);
-    else this.#call.handler.onRequestStart?.(controller, context);
+    else this.#announce();
   }
 
   onRequestUpgrade(...upgrade: Parameters<NonNullable<Dispatcher.DispatchHandler['onRequestUpgrade']>>): void {
+    if (this.#abandoned) {
+      upgrade[3].destroy();
+      return;
+    }
     this.#end(upgrade[1], { outcome: 'ok' });
+    this.#decides(undefined);
     this.#call.handler.onRequestUpgrade?.(...upgrade);
   }
 
@@ -245,7 +266,7 @@ class Exchange implements Dispatcher.DispatchHandler {
       return;
     }
     const next = attempts.retry(judged, this.#pick);
-    if (next === null) {
+    if (next === null && this.#decides(judged)) {
       this.#response = { status, judged };
       passOn(held.start[0], () => this.#release(held));
       return;
@@ -253,7 +274,26 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#end(status, judged);
     // Its connection is given up: an instance in trouble may take long to say more.
     this.#abandon(new Error('retrying the request on another instance'));
-    queueMicrotask(() => new Exchange(this.#call, next).send());
+    const retry = next && new Exchange(this.#call, next, this);
+    if (retry) queueMicrotask(() => retry.send());
+  }
+
+  /** Gives the handler this attempt's controller, through which the caller aborts the request. */
+  #announce(): void {
+    if (this.#controller === undefined) return;
+    this.#call.announced = this;
+    this.#call.handler.onRequestStart?.(this.#controller, this.#context);
+  }
+
+  /** Whether the caller gets this attempt's result. The attempt that goes on gets the handler back from the other. */
+  #decides(verdict: Verdict | undefined): boolean {
+    const call = this.#call;
+    if (call.race === undefined) return true;
+    const hasWon = call.race.decides(this, verdict);
+    const [remaining] = hasWon ? [this] : (call.race.runners as ReadonlySet<Exchange>);
+    if (hasWon) call.race = undefined;
+    if (remaining && remaining !== call.announced && !remaining.#abandoned) remaining.#announce();
+    return hasWon;
   }
 
   #release({ start, chunks, size }: Held): void {
@@ -281,8 +321,13 @@ class Exchange implements Dispatcher.DispatchHandler {
     const retries = this.#response === undefined && !this.#callerGaveUp();
     const next = retries ? this.#call.attempts.retry(verdict, this.#pick, this.#timeouts.tryExpired) : null;
     if (next !== null) {
-      new Exchange(this.#call, next).send();
-    } else if (this.#held && !controller?.aborted) {
+      new Exchange(this.#call, next, this).send();
+      return;
+    }
+    // The policy's timeouts also abort through the controller.
+    const isCallers = this.#callerGaveUp() || (controller?.aborted && !this.#timeouts.expired);
+    if (!this.#decides(isCallers ? undefined : verdict)) return;
+    if (this.#held && !controller?.aborted) {
       // As without inspection, the caller gets the head, and meets the error when it reads the body.
       try {
         this.#release(this.#held);

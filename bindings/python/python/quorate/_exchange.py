@@ -37,6 +37,8 @@ class Options(NamedTuple):
     labels: Labels | Callable[[Any], Labels] | None
     json_rpc: bool
     classify: _http.Classify | None
+    #: ``None`` if the adapter cannot run two attempts at once.
+    hedge: bool | None = None
 
 
 class Request(NamedTuple):
@@ -110,8 +112,17 @@ class Exchange:
             (request.method, request.path or "/", {**context.labels, **rpc, **(labels or {})}, baggage),
             lambda name: propagated.get(name) or request.header_text(name),
             options.retries,
+            options.hedge,
         )
         self._refusals = context.refusals
+
+    def hedge_delay(self) -> float | None:
+        """Seconds after which the request is late; ``None`` if it is not hedged."""
+        return self._attempts.hedge_delay()
+
+    def hedge(self) -> Attempt | None:
+        """The copy of a late request, if the core allows one."""
+        return self._attempt(self._attempts.hedge())
 
     def after_error(self, attempt: Attempt, error: BaseException, outcome: Outcome | None) -> Attempt | None:
         """Ends an attempt as ``Attempt.fail`` does, and returns the retry, if there is one. An exception that is not

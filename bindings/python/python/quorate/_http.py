@@ -78,6 +78,11 @@ class Verdict(NamedTuple):
     #: Whether the response has the header ``REFUSED``.
     is_marked: bool = False
 
+    @property
+    def is_good(self) -> bool:
+        """Whether this response ends a hedged request while its other attempt is running."""
+        return self.outcome == Outcome.OK and not self.is_marked
+
 
 def of_status(status: int, retry_after: str | None, is_marked: bool = False) -> Verdict:
     """As the core judges for all languages."""
@@ -113,8 +118,10 @@ class Attempts:
         call: tuple[str, str, Labels, str],
         header: Callable[[str], str | None],
         retries: int,
+        hedge: bool | None = None,
     ) -> None:
-        """``call``: the method, path, labels and baggage."""
+        """``call``: the method, path, labels and baggage. ``hedge``: ``None`` if the adapter cannot."""
+        self._hedge = hedge
         self._service = service
         self._call = call
         self._header = header
@@ -130,6 +137,8 @@ class Attempts:
             raise self._failure
         headers = {name: self._header(name) for name in self._service._routing_headers()}
         self._core = self._service._attempts(*self._call, headers, self._retries)
+        if self._hedge is not None:
+            self._core.offer_hedge(self._hedge)
         try:
             return self._core.pick()
         except NoEndpointsError as error:
@@ -145,6 +154,12 @@ class Attempts:
             NEVER if attempt is None else Deadline(time.monotonic() + attempt),
             NEVER if total is None else Deadline(time.monotonic() + total),
         )
+
+    def hedge_delay(self) -> float | None:
+        return self._core.hedge_delay()
+
+    def hedge(self) -> _quorate.Pick | None:
+        return self._core.hedge()
 
     def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> _quorate.Pick | None:
         """``has_expired``: the attempt ran into the first of its ``deadlines``."""

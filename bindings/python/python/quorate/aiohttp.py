@@ -11,10 +11,12 @@ itself repeats an idempotent request once, with new attempts.
 from __future__ import annotations
 
 import asyncio
+import copy
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext, suppress
-from functools import lru_cache
+from functools import lru_cache, partial
+from typing import Any, cast
 from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
@@ -28,6 +30,7 @@ from quorate._async import AsyncClient
 from quorate._deadline import EXPIRED
 from quorate._errors import QuorateError, QuorateTimeoutError
 from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._hedge import Race
 from quorate._http import Classify, IsService
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._values import Labels, Outcome
@@ -60,13 +63,15 @@ class Middleware:
         labels: Labels | Callable[[ClientRequest], Labels] | None = None,
         json_rpc: bool = False,
         classify: Classify | None = None,
+        hedge: bool = False,
     ) -> None:
         """``is_service``: which hosts are services. ``labels``: the labels for the policy's routes, or a function that
         returns a request's. ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
-        failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
+        failure. ``classify``: returns a response's outcome, or ``None`` for the default. ``hedge``: also send a late
+        idempotent request to another instance, unless the policy sets ``hedge``."""
         self._client = client
         self._is_service = is_service
-        self._options = Options(retries, labels, json_rpc, classify)
+        self._options = Options(retries, labels, json_rpc, classify, bool(hedge))
 
     async def __call__(self, request: ClientRequest, handler: ClientHandlerType) -> ClientResponse:
         url, host = request.url, request.host
@@ -80,6 +85,25 @@ class Middleware:
             raise aiohttp.ConnectionTimeoutError(str(error)) from error
         except QuorateError as error:
             raise aiohttp.ClientConnectorError(request.connection_key, OSError(None, str(error))) from error
+        delay = exchange.hedge_delay()
+        if delay is None or not _can_send_twice_at_once(request):
+            return (await self._send(request, handler, exchange, attempt))[0]
+        send = partial(self._send_beside, request, handler, exchange)
+        return await Race(_close).run(exchange, delay, attempt, send)
+
+    async def _send_beside(
+        self, request: ClientRequest, handler: ClientHandlerType, exchange: Exchange, attempt: Attempt
+    ) -> tuple[ClientResponse, Attempt]:
+        # An attempt changes its request while it is sent, and the loser's outlives the call.
+        own, timer = copy.copy(request), _BodyTimer()
+        own._timer = cast(Any, timer)
+        result = await self._send(own, handler, exchange, attempt)
+        timer.total = request._timer
+        return result
+
+    async def _send(
+        self, request: ClientRequest, handler: ClientHandlerType, exchange: Exchange, attempt: Attempt
+    ) -> tuple[ClientResponse, Attempt]:
         while True:
             response = None
             try:
@@ -92,7 +116,7 @@ class Middleware:
                 retry = exchange.after_response(attempt, content)
                 if retry is None:
                     _report_at_end(request, response, attempt)
-                    return response
+                    return response, attempt
                 response.release()
             except BaseException as error:
                 if response is not None:
@@ -104,6 +128,31 @@ class Middleware:
             if _RENEWS_EXPECT:
                 # Each attempt waits for its own "100 Continue".
                 request.update_expect_continue()
+
+
+class _BodyTimer:
+    """The request's total timeout serves one task at a time. Until a race has ended, that is the caller's."""
+
+    total: Any = None
+
+    def assert_timeout(self) -> None:
+        if self.total:
+            self.total.assert_timeout()
+
+    def __enter__(self) -> object:
+        return self.total and self.total.__enter__()
+
+    def __exit__(self, *error: Any) -> Any:
+        return self.total and self.total.__exit__(*error)
+
+
+def _can_send_twice_at_once(request: ClientRequest) -> bool:
+    is_bytes = isinstance(request.body, (bytes, aiohttp.BytesPayload))
+    return is_bytes and "expect" not in request.headers and hasattr(request, "_timer")
+
+
+async def _close(response: ClientResponse) -> None:
+    response.close()
 
 
 def _joined(headers: MultiMapping[str]) -> dict[str, str]:

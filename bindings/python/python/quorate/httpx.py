@@ -23,7 +23,7 @@ import ssl
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import anyio
@@ -34,6 +34,7 @@ from quorate._body import is_in_memory
 from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
 from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._hedge import Race
 from quorate._http import Classify, IsService
 from quorate._httpx_transports import Transports
 from quorate._quorate import MAX_INSPECTED_BYTES
@@ -150,12 +151,14 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         labels: LabelsOption = None,
         json_rpc: bool = False,
         classify: Classify | None = None,
+        hedge: bool = False,
     ) -> None:
-        """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
+        """As ``Transport``, with a ``httpx.AsyncHTTPTransport``. ``hedge``: also send a late idempotent request to
+        another instance, unless the policy sets ``hedge``."""
         self._client = client
         self._transports = Transports(httpx, httpx.AsyncClient, httpx.AsyncHTTPTransport, wrapped, trust_env)
         self._is_service = is_service
-        self._options = Options(retries, labels, json_rpc, classify)
+        self._options = Options(retries, labels, json_rpc, classify, bool(hedge))
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         host = _service(request, self._is_service)
@@ -167,6 +170,17 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             attempt = await exchange.begin_async(self._client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
+        delay = exchange.hedge_delay()
+        # Two attempts cannot read one stream at once.
+        if delay is None or not isinstance(request.stream, httpx.ByteStream):
+            return (await self._send(request, host, exchange, instrumented, None, attempt))[0]
+        race = Race(httpx.Response.aclose)
+        send = partial(self._send, request, host, exchange, instrumented, race)
+        return await race.run(exchange, delay, attempt, send)
+
+    async def _send(
+        self, request: httpx.Request, host: str, exchange: Exchange, instrumented: bool, race: Race[httpx.Response] | None, attempt: Attempt
+    ) -> tuple[httpx.Response, Attempt]:
         while True:
             timeouts, response = _Timeouts(request, attempt), None
             try:
@@ -177,6 +191,8 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                 if instrumented:
                     directed.extensions["trace"] = _async_annotating(request, attempt)
                 transport = self._transports.for_instance(request.url, directed.url)
+                if race and isinstance(transport, httpx.AsyncHTTPTransport):
+                    _follow_queue(directed, race)
                 limit = attempt.head_deadline.remaining()
                 with attempt.sending():
                     sending = transport.handle_async_request(directed)
@@ -188,7 +204,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                 retry = _after_response(exchange, attempt, response, content)
                 if retry is None:
                     response.stream = body
-                    return response
+                    return response, attempt
                 await response.aclose()
             except BaseException as error:
                 retry = exchange.after_error(attempt, error, _of_error(error))
@@ -244,6 +260,19 @@ class _AsyncUpload(httpx.AsyncByteStream):
             yield part
             self._attempt.waits_for_caller = True
         self._attempt.waits_for_caller = False
+
+
+def _follow_queue(request: httpx.Request, race: Race[httpx.Response]) -> None:
+    """httpcore's pool can lose a slot for good if a request is cancelled before its first trace event."""
+    own = request.extensions.get("trace")
+
+    async def trace(event: str, info: Mapping[str, Any]) -> None:
+        race.leave_queue()
+        if own:
+            await own(event, info)
+
+    request.extensions["trace"] = trace
+    race.enter_queue()
 
 
 def _follow_upload(request: httpx.Request, attempt: Attempt) -> None:

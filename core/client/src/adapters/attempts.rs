@@ -13,7 +13,7 @@ use super::context::{TRACEPARENT, joined, named};
 use super::outgoing::Outgoing;
 use super::span::Span;
 use crate::discovery::{Pick, ServiceHandle};
-use crate::exchange::{Attempts, Retry, Verdict};
+use crate::exchange::{Attempts, HedgeOffer, Retry, Verdict};
 
 /// One request on its way.
 pub(super) struct Sending<'a> {
@@ -46,6 +46,7 @@ impl<'a> Sending<'a> {
         call: Outgoing,
         headers: Option<&HeaderMap>,
         deadline: Option<Instant>,
+        offer: HedgeOffer,
     ) -> Result<(Self, Pick), Error> {
         let first = || {
             let headers = headers.map(|headers| named(headers, service.routing_headers()));
@@ -54,6 +55,7 @@ impl<'a> Sending<'a> {
                 call.call(headers.unwrap_or_default()),
                 None,
             );
+            attempts.offer_hedge(offer);
             attempts.pick().map(|pick| (attempts, pick))
         };
         // The policy, which names the headers, arrives with the first view.
@@ -150,84 +152,3 @@ pub(super) fn timed_out(service: &ServiceHandle) -> String {
         service.key()
     )
 }
-
-#[cfg(any(feature = "tower", feature = "reqwest"))]
-mod exchange {
-    use std::error::Error as StdError;
-    use std::sync::Arc;
-
-    use quorate_balance::Outcome;
-
-    use super::{Attempt, Error, Instant, Outgoing, Retry, Sending, ServiceHandle, Verdict};
-    use crate::adapters::policy::Policy;
-    use crate::adapters::redirect;
-
-    /// Why there is no answer.
-    pub(in crate::adapters) enum Unanswered<E> {
-        /// There was no instance to send it to.
-        NoInstance(Error),
-        /// The last attempt failed.
-        Failed(E),
-    }
-
-    /// Sends a request until it is answered well, or it must not or cannot be sent again. The
-    /// outcome counts when the answer's head is there. `send` enforces the attempt's limit. An
-    /// error that `is_final` is retried only if that limit caused it.
-    pub(in crate::adapters) async fn exchange<Q, A, E, P, F>(
-        service: &ServiceHandle,
-        policy: &P,
-        mut request: Q,
-        deadline: Option<Instant>,
-        mut send: impl FnMut(&Attempt, Q) -> F,
-        as_error: impl Fn(&E) -> &(dyn StdError + 'static),
-        is_final: impl Fn(&E) -> bool,
-    ) -> Result<A, Unanswered<E>>
-    where
-        P: Policy<Q, A>,
-        F: Future<Output = Result<A, E>>,
-    {
-        let call = Outgoing::prepare(&service.client(), policy.head(&mut request));
-        let headers = policy.head(&mut request).map(|head| &*head.headers);
-        let begun = Sending::begin(service, call, headers, deadline).await;
-        let (mut sending, mut pick) = begun.map_err(Unanswered::NoInstance)?;
-        loop {
-            let copy = policy.copy(&request);
-            let attempt = sending.start(pick, policy.head(&mut request).map(|head| head.headers));
-            let (result, redirected) = redirect::observe(send(&attempt, request)).await;
-            let outcome = match policy.outcome(result.as_ref().map_err(&as_error)) {
-                // The instance has the request: the connection that failed was a later one.
-                Outcome::ConnectFail if redirected => Outcome::Fail,
-                outcome => outcome,
-            };
-            let expired = result.is_err() && attempt.has_expired(outcome);
-            let outcome = if expired { Outcome::Timeout } else { outcome };
-            let answer = result.as_ref().ok();
-            let verdict = Verdict {
-                outcome,
-                status: answer.and_then(|answer| policy.status(answer)),
-                is_marked: answer.is_some_and(|answer| policy.is_refused(answer)),
-            };
-            let instance = Arc::clone(attempt.pick.instance());
-            attempt.finish(verdict, None);
-            let copy = copy.filter(|_| expired || !result.as_ref().is_err_and(&is_final));
-            let retry = copy.and_then(|copy| {
-                let repeats = policy.repeats(&copy, outcome);
-                let last = Retry {
-                    instance: &instance.id,
-                    verdict,
-                    is_idempotent: repeats,
-                    // A timeout that is not final limits one attempt.
-                    has_expired: true,
-                };
-                Some((copy, sending.retry(last, Some(repeats))?))
-            });
-            match retry {
-                Some((copy, next)) => (request, pick) = (copy, next),
-                None => return result.map_err(Unanswered::Failed),
-            }
-        }
-    }
-}
-
-#[cfg(any(feature = "tower", feature = "reqwest"))]
-pub(super) use exchange::{Unanswered, exchange};

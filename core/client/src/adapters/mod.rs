@@ -24,10 +24,13 @@ mod attempts;
 mod context;
 #[cfg(any(feature = "tower", feature = "tonic"))]
 mod endpoints;
+#[cfg(any(feature = "tower", feature = "reqwest"))]
+mod exchange;
 mod failure;
 mod outgoing;
 #[cfg(any(feature = "tower", feature = "reqwest"))]
 mod policy;
+mod race;
 #[cfg(any(feature = "tower", feature = "reqwest"))]
 mod redirect;
 #[cfg(feature = "reqwest")]

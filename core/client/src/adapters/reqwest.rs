@@ -34,7 +34,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Body, Request, Response};
 use tokio::time::Instant;
 
-use super::attempts::{Unanswered, exchange};
+use super::exchange::{Unanswered, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
 use crate::discovery::{PickOptions, ServiceHandle};

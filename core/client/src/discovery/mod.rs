@@ -18,12 +18,14 @@ use crate::driver::connection::Connection;
 use crate::engine::view::{CacheState, SERVER_HEAD_START};
 use crate::error::Operation;
 
+mod hedging;
 mod host;
 mod pick;
 pub(crate) mod service;
 mod view;
 mod watch;
 
+pub(crate) use hedging::Entrant;
 pub use pick::{Pick, PickOptions, ServiceHandle};
 pub use view::{Freshness, ServiceView};
 pub use watch::{Removed, ServiceEvent, ServiceWatch};

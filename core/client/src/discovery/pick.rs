@@ -11,6 +11,7 @@ use quorate_policy::{Call, RetryOn};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
 use super::discover;
+use super::hedging::Entrant;
 use super::service::Service;
 use super::view::ServiceView;
 use crate::client::Inner;
@@ -176,6 +177,7 @@ pub(crate) fn pick(
         series,
         is_retry: !options.exclude_ids.is_empty(),
         is_awaited: false,
+        entrant: None,
         fallback: routed.fallback,
     })
 }
@@ -236,6 +238,8 @@ pub struct Pick {
     is_retry: bool,
     /// Whether an adapter waits for the response, so that a drop ends a wait. A program may just have kept its pick.
     pub(crate) is_awaited: bool,
+    /// Set if the request may be hedged.
+    pub(crate) entrant: Option<Arc<Entrant>>,
     fallback: Option<Fallback>,
 }
 
@@ -355,7 +359,10 @@ impl Pick {
                 self.service.note_timing(latency.is_some());
             }
             let now = self.service.now();
-            let latency = latency.unwrap_or_else(|| now.since(self.picked));
+            let mut latency = latency.unwrap_or_else(|| now.since(self.picked));
+            if let Some(entrant) = self.entrant.take() {
+                latency = self.service.hedging.end(&entrant, outcome, latency);
+            }
             let counted = self
                 .service
                 .balancer

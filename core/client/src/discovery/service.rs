@@ -16,6 +16,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::hedging::Hedging;
 use super::host::Spellings;
 use super::view::{Freshness, ServiceView};
 use crate::engine::leaders::Leaders;
@@ -164,6 +165,7 @@ pub(crate) struct Service {
     pub(crate) clock: Arc<Clock>,
     pub(crate) balancer: RoutedBalancer<SeriesId>,
     pub(crate) traffic: Recorder,
+    pub(super) hedging: Hedging,
     /// Picks never lock it.
     routing: Mutex<Routing>,
     /// That of `routing`, for adapters.
@@ -188,6 +190,7 @@ impl Service {
             clock,
             balancer: RoutedBalancer::with_routes(balancer, None),
             traffic: Recorder::default(),
+            hedging: Hedging::new(),
             routing: Mutex::new(Routing::default()),
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Published::unknown()),

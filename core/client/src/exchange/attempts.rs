@@ -8,6 +8,7 @@ use quorate_policy::router::CallRules;
 use quorate_types::{Error, worker};
 use tokio::time::Instant;
 
+use super::hedge::{HedgeOffer, Race};
 use super::{OwnedCall, Verdict, json_rpc};
 use crate::discovery::{Pick, PickOptions, ServiceHandle};
 
@@ -33,6 +34,8 @@ pub struct Attempts {
     /// The rules of the first pick, which hold even if the policy changes, and its time: the policy does not limit
     /// the wait for a service's first view.
     first: Option<(CallRules, Instant)>,
+    offer: Option<HedgeOffer>,
+    race: Option<Race>,
 }
 
 /// An attempt that has ended, of a request whose body can be sent again and whose caller still waits.
@@ -59,7 +62,40 @@ impl Attempts {
             retries: retries.unwrap_or(MAX_REPICKS),
             failed: Vec::new(),
             first: None,
+            offer: None,
+            race: None,
         }
+    }
+
+    /// Declares, before the first pick, that the adapter can run two attempts at once. Without that, a policy's
+    /// `hedge` only causes a warning.
+    pub fn offer_hedge(&mut self, offer: HedgeOffer) {
+        self.offer = Some(offer);
+    }
+
+    /// How long after the first pick to call [`hedge`](Self::hedge), if the request has no result by then.
+    #[must_use]
+    pub fn hedge_delay(&self) -> Option<Duration> {
+        self.race.as_ref()?.delay
+    }
+
+    /// The instance for the one copy of a late request, if the rules and the budgets allow it.
+    ///
+    /// The request and its copy are each retried as usual. The first good response wins, or else the last result.
+    /// Report the loser as cancelled: that counts against the instance of the first attempt alone.
+    pub fn hedge(&mut self) -> Option<Pick> {
+        let (rules, began) = self.first?;
+        let (made, elapsed) = (self.retried() + 1, began.elapsed() + TIMER_RESOLUTION);
+        self.race.as_ref().filter(|race| !race.has_copy)?;
+        if !(rules.or_retries(self.retries)).has_attempts_left(made, elapsed) {
+            return None;
+        }
+        self.race.as_mut()?.has_copy = true;
+        // The budgets come last, because the check spends them.
+        let pick = (self.another(&[]))
+            .filter(|_| self.service.hedges().spend(|| self.service.may_retry()));
+        self.race.as_mut()?.has_copy = pick.is_some();
+        pick
     }
 
     /// An instance that has not failed this request, unless there is no other.
@@ -67,18 +103,15 @@ impl Attempts {
     /// # Errors
     /// Those of [`ServiceHandle::pick_call`].
     pub fn pick(&mut self) -> Result<Pick, Error> {
-        self.pick_except(&[])
+        self.pick_except(&self.excluded(&[]))
     }
 
     /// An instance that has not failed this request and is not `skipped`, such as for lack of a connection.
     pub fn another(&mut self, skipped: &[&str]) -> Option<Pick> {
-        let pick = self.pick_except(skipped).ok()?;
+        let excluded = self.excluded(skipped);
+        let pick = self.pick_except(&excluded).ok()?;
         let endpoint = pick.instance().endpoint_id();
-        let mut excluded = self
-            .failed
-            .iter()
-            .map(String::as_str)
-            .chain(skipped.iter().copied());
+        let mut excluded = excluded.iter();
         let is_excluded = excluded.any(|id| id == pick.id() || worker::endpoint_id(id) == endpoint);
         (!is_excluded).then_some(pick)
     }
@@ -104,10 +137,11 @@ impl Attempts {
         Some(pick)
     }
 
-    /// The number of retries so far.
+    /// The number of retries so far, including a hedged copy.
     #[must_use]
     pub fn retried(&self) -> u32 {
-        self.failed.len() as u32
+        let has_copy = self.race.as_ref().is_some_and(|race| race.has_copy);
+        self.failed.len() as u32 + u32::from(has_copy)
     }
 
     /// The rules of the first pick.
@@ -130,17 +164,28 @@ impl Attempts {
         rules.attempt_timeout(began.elapsed())
     }
 
+    /// The instances that have failed the request, or are still working on it, and then `skipped`.
+    fn excluded(&self, skipped: &[&str]) -> Vec<String> {
+        let running = self.race.iter().flat_map(Race::running);
+        let tried = self.failed.iter().chain(running).map(String::as_str);
+        (tried.chain(skipped.iter().copied()).map(str::to_owned)).collect()
+    }
+
     /// A retry stays in the subset of the last excluded instance.
-    fn pick_except(&mut self, skipped: &[&str]) -> Result<Pick, Error> {
-        let failed = self.failed.iter().map(String::as_str);
-        let excluded: Vec<&str> = failed.chain(skipped.iter().copied()).collect();
+    fn pick_except(&mut self, excluded: &[String]) -> Result<Pick, Error> {
+        let excluded: Vec<&str> = excluded.iter().map(String::as_str).collect();
         let options = PickOptions::default().excluding(&excluded);
         let mut pick = self.service.pick_call(&options, &self.call.call())?;
         if let Some(method) = self.call.labels.label(json_rpc::LABEL) {
             pick.count_as_method(method);
         }
-        self.first
-            .get_or_insert_with(|| (pick.rules(), Instant::now()));
+        if self.first.is_none() {
+            self.first = Some((pick.rules(), Instant::now()));
+            self.race = Race::begin(&self.service, &self.call, &pick, self.offer);
+        }
+        if let (Some(race), Some((_, began))) = (&mut self.race, self.first) {
+            race.enter(&mut pick, began.elapsed());
+        }
         Ok(pick)
     }
 }

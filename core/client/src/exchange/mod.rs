@@ -3,7 +3,7 @@
 //!
 //! | side | part | decides |
 //! |---|---|---|
-//! | caller | [`Attempts`] | where each attempt of a request goes, its time limits, and whether another follows |
+//! | caller | [`Attempts`] | where each attempt of a request goes, its time limits, and whether a retry or a hedged copy follows |
 //! | caller | [`Verdict`] | what the end of an attempt is evidence of |
 //! | caller | [`GrpcStatus`] | a gRPC call's outcome, and whether its server forbids a retry |
 //! | caller | [`json_rpc`] | the method of a request, and whether a response is a failure |
@@ -15,6 +15,7 @@
 
 mod attempts;
 mod grpc_status;
+mod hedge;
 mod incoming;
 pub mod json_rpc;
 mod rejection;
@@ -23,6 +24,7 @@ mod verdict;
 
 pub use attempts::{Attempts, Retry, is_idempotent};
 pub use grpc_status::GrpcStatus;
+pub use hedge::HedgeOffer;
 pub use incoming::{Incoming, Received};
 pub use quorate_policy::{header_text, latin1_header_text};
 pub use rejection::{Rejected, Rejection};

@@ -45,6 +45,12 @@ impl Verdict {
                 .is_none_or(|status| refusal_mark(status).is_some())
     }
 
+    /// Whether this response ends a hedged request while its other attempt is running.
+    #[must_use]
+    pub fn is_good(&self) -> bool {
+        self.outcome == Outcome::Ok && !self.is_marked
+    }
+
     pub(super) fn is_http_response(&self) -> bool {
         self.status.is_some_and(|status| status >= 100)
     }

@@ -2,6 +2,7 @@
 //! some of them killed.
 
 mod admit;
+mod hedging;
 mod policies;
 mod provider;
 mod reqwest;

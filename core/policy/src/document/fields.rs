@@ -63,6 +63,7 @@ fn duration() -> Scalar {
 #[rustfmt::skip]
 pub(super) fn document() -> Shape {
     let algorithm = field("algorithm", choice(&Algorithm::ALL.map(Algorithm::name)), "How instances are picked");
+    let hash = field("hash", Scalar::Attribute, "The label or header whose value is a call's hash key, unless its pick has one");
     let slow_start = field("slow_start", settings("/balance/slow_start"), "The ramp-up of new instances");
     let fleet = field("fleet", Scalar::Boolean,
         "Eject an instance for all callers when it fails for many. Default: the value of `enabled`");
@@ -70,7 +71,7 @@ pub(super) fn document() -> Shape {
         field("$schema", Scalar::Text, "For editors; ignored"),
         field("service", Scalar::Scope, "The called service, or `NAMESPACE/*` for a namespace's defaults")
             .with(Role::Required),
-        field("balance", [vec![algorithm], settings("/balance"), vec![slow_start]].concat(), "Load balancing"),
+        field("balance", [vec![algorithm, hash], settings("/balance"), vec![slow_start]].concat(), "Load balancing"),
         field("breaker", settings("/breaker"), "The circuit breaker of each instance"),
         field("outlier", [settings("/outlier"), vec![fleet]].concat(), "Outlier ejection"),
         field("retry_budget", settings("/retry_budget"), "The bound on each caller's retries"),
@@ -162,6 +163,7 @@ fn call() -> Vec<Field> {
         field("try_timeout", duration(), "For one attempt"),
         field("attempts", Scalar::Count(1, max_attempts), "Including the first"),
         field("retry_on", list(outcomes, 0, 4), "The outcomes that are retried"),
+        field("hedge", Scalar::Boolean, "Also send a late idempotent call to another instance. Default: the adapter's setting"),
     ]
 }
 

@@ -225,3 +225,21 @@ fn each_field_of_level_1_is_an_extension() {
         assert!(document.unwrap().extension().is_some(), "{fields}");
     }
 }
+
+#[test]
+fn hedging_and_a_hash_key_need_level_2() {
+    for (fields, ignored) in [
+        ("balance: {hash: headers.X-User}", "balance.hash"),
+        ("call: {hedge: true}, routes: {name: a}", "call.hedge"),
+        (
+            "routes: {name: a, call: {hedge: yes}}",
+            "routes.a.call.hedge",
+        ),
+    ] {
+        let document = Document::parse(&format!("{{service: a, {fields}}}"), "shop").unwrap();
+        assert!(ignored.ends_with(document.extension().unwrap()));
+        let policy = Policy::from_json(&document.to_json()).unwrap();
+        assert_eq!(policy.ignored_by_caller(1), [ignored]);
+        assert!(policy.ignored_by_caller(LEVEL).is_empty());
+    }
+}

@@ -33,6 +33,7 @@ fn scalar_schema(scalar: &Scalar) -> Value {
         Scalar::Text | Scalar::Key | Scalar::Sticky | Scalar::HeaderValue => {
             json!({"type": ["string", "number", "boolean"], "minLength": 1})
         }
+        Scalar::Attribute => text(r"^(labels|headers)\..+$"),
         Scalar::LimitKey => text(r"^(caller|method|path|(labels|headers)\..+)$"),
         Scalar::AlertLabel => text("^[A-Za-z][A-Za-z0-9_]{0,62}$"),
         Scalar::Scope => text(&format!("^{scope}$")),

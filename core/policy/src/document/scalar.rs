@@ -55,6 +55,8 @@ pub(super) enum Scalar {
     HeaderValue,
     /// The `per` of a limit.
     LimitKey,
+    /// A label or a header, with its prefix.
+    Attribute,
     /// A Prometheus label name.
     AlertLabel,
     Scope,
@@ -138,18 +140,19 @@ impl Scalar {
                 None => return Self::Header.parse(text, namespace),
             },
             Self::HeaderValue => text_if(is_text(MAX_TEXT)),
-            Self::LimitKey if text.starts_with(Attribute::HEADERS) => {
+            Self::Attribute | Self::LimitKey if text.starts_with(Attribute::HEADERS) => {
                 let name = Self::Header.parse(&text[Attribute::HEADERS.len()..], namespace)?;
                 name.as_str().map(|name| format!("headers.{name}").into())
             }
-            Self::LimitKey => match text.strip_prefix("labels.") {
-                Some(key) => (Self::Key.parse(key, namespace)?.as_str())
-                    .map(|key| format!("labels.{key}").into()),
-                None => ["caller", "method", "path"]
-                    .into_iter()
-                    .find(|name| input::is_name(text, name))
-                    .map(Value::from),
-            },
+            Self::Attribute | Self::LimitKey if text.starts_with(Attribute::LABELS) => {
+                let key = Self::Key.parse(&text[Attribute::LABELS.len()..], namespace)?;
+                key.as_str().map(|key| format!("labels.{key}").into())
+            }
+            Self::Attribute => None,
+            Self::LimitKey => ["caller", "method", "path"]
+                .into_iter()
+                .find(|name| input::is_name(text, name))
+                .map(Value::from),
             Self::AlertLabel => text_if(
                 is_text(MAX_NAME)
                     && is_made_of("_")
@@ -224,6 +227,7 @@ impl Scalar {
                 format!("a header name of 1 to {MAX_NAME} ASCII letters, digits, '.', '_' and '-'")
             }
             Self::HeaderValue => format!("1 to {MAX_TEXT} bytes without control characters"),
+            Self::Attribute => "labels.KEY or headers.NAME".to_owned(),
             Self::LimitKey => "caller, method, path, labels.KEY or headers.NAME".to_owned(),
             Self::AlertLabel => format!(
                 "a letter followed by letters, digits and '_', other than {}",

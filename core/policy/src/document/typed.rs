@@ -48,6 +48,7 @@ pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
     let routes: Vec<_> = routes.filter_map(|r| route(r, &subsets, call)).collect();
     let limits: Vec<_> = limits.filter_map(limit).collect();
     let outlier = &document["outlier"];
+    let hash = document["balance"]["hash"].as_str().and_then(attribute);
     Policy {
         balancer: balancer(document),
         fleet_ejection: outlier["fleet"]
@@ -57,10 +58,16 @@ pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
         zones: document.get("zones").map(zones),
         regions: regions(&document["regions"]),
         callers: callers(&document["callers"]),
-        headers: HeaderNames::new(&routes, &limits, texts(&document["propagate_headers"])),
+        headers: HeaderNames::new(
+            &routes,
+            hash.as_ref(),
+            &limits,
+            texts(&document["propagate_headers"]),
+        ),
         rollout: rollout(&document["rollout"]),
         alerts: alerts(&document["alerts"]),
         skipped: skipped_names,
+        hash,
         subsets,
         call,
         routes,
@@ -87,6 +94,14 @@ fn count<T: TryFrom<u64>>(value: &Value) -> Option<T> {
 
 fn duration(value: &Value) -> Option<Duration> {
     input::duration(value.as_str()?, None).ok()
+}
+
+/// Reads `labels.KEY` or `headers.NAME`.
+fn attribute(text: &str) -> Option<Attribute> {
+    Some(match text.split_once('.')? {
+        ("labels", key) => Attribute::Label(key.to_owned()),
+        (_, name) => Attribute::Header(name.to_owned()),
+    })
 }
 
 fn patterns(list: &Value) -> Vec<CallerPattern> {
@@ -149,6 +164,7 @@ fn call(call: &Value, base: CallSettings) -> CallSettings {
         try_timeout: duration(&call["try_timeout"]).or(base.try_timeout),
         attempts: count(&call["attempts"]).or(base.attempts),
         retry_on: (call.get("retry_on").map(|list| outcomes(list).collect())).or(base.retry_on),
+        hedge: call["hedge"].as_bool().or(base.hedge),
     }
 }
 
@@ -223,9 +239,8 @@ fn limit(limit: &Value) -> Option<Limit> {
         },
         None => LimitKind::Concurrency(count(&limit["concurrency"])?),
     };
-    let per = |per: &str| match (per, per.split_once('.')) {
-        (_, Some(("labels", key))) => LimitKey::Value(Attribute::Label(key.to_owned())),
-        (_, Some((_, name))) => LimitKey::Value(Attribute::Header(name.to_owned())),
+    let per = |per: &str| match (per, attribute(per)) {
+        (_, Some(attribute)) => LimitKey::Value(attribute),
         ("caller", _) => LimitKey::Caller,
         ("method", _) => LimitKey::Method,
         _ => LimitKey::Path,

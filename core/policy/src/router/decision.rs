@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use quorate_balance::{PickContext, Pool};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Fallback;
 use super::table::{BUCKETS, Leaf, Route, Table, Target};
@@ -73,6 +73,18 @@ impl<T> Table<T> {
     pub(super) fn sticky(&self, route: &Route<T>, call: &Call<'_>) -> Option<u64> {
         let key = call.get(route.sticky.as_ref()?)?;
         (!key.is_empty()).then(|| xxh3_64_with_seed(key.as_bytes(), self.salt))
+    }
+
+    /// The context with the hash of the policy's key, as a program's own pick by that value would have it.
+    #[inline]
+    pub(super) fn keyed<'a>(
+        &self,
+        call: &Call<'_>,
+        context: &PickContext<'a>,
+    ) -> Option<PickContext<'a>> {
+        let attribute = self.hash.as_ref().filter(|_| context.hash.is_none())?;
+        let hash = Some(xxh3_64(call.get(attribute)?.as_bytes()));
+        Some(PickContext { hash, ..*context })
     }
 
     /// The number that decides the split.

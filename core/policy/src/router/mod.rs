@@ -215,6 +215,8 @@ pub fn pick<T: Copy>(
             fallback: None,
         });
     };
+    let keyed = table.keyed(call, context);
+    let context = keyed.as_ref().unwrap_or(context);
     let route = table.route(call);
     let (lane, split) = (
         table.lane(call),

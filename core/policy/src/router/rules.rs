@@ -39,6 +39,18 @@ impl CallRules {
         self.settings.retry_on
     }
 
+    /// Whether a late call is hedged; `None` leaves it to the adapter.
+    #[must_use]
+    pub fn hedge(&self) -> Option<bool> {
+        self.settings.hedge
+    }
+
+    /// Whether the call is idempotent, or its route declares it safe to repeat.
+    #[must_use]
+    pub fn may_run_twice(&self, idempotent: bool) -> bool {
+        idempotent || self.names_method
+    }
+
     /// The same rules with the program's own number of retries, unless the policy sets `attempts`.
     #[must_use]
     pub fn or_retries(mut self, retries: u32) -> Self {
@@ -77,7 +89,7 @@ impl CallRules {
         let is_safe = match outcome {
             Outcome::Ok | Outcome::Cancelled => false,
             Outcome::ConnectFail => true,
-            _ => idempotent || self.names_method,
+            _ => self.may_run_twice(idempotent),
         };
         is_safe
             && self

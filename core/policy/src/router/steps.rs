@@ -210,6 +210,7 @@ impl Way<'_> {
                 .attempts()
                 .map(|attempts| format!("attempts {attempts}")),
             retry_on.map(|names| format!("retry_on [{}]", names.join(", "))),
+            rules.hedge().map(|hedge| format!("hedge {hedge}")),
         ];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
         (!parts.is_empty()).then(|| parts.join(", "))

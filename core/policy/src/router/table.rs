@@ -28,6 +28,8 @@ pub struct Table<T> {
     pub(super) lanes: Vec<Arc<str>>,
     /// `None` if the policy has no lanes.
     pub(super) missing_lane: Option<MissingLane>,
+    /// Gives a pick without a hash key its key.
+    pub(super) hash: Option<Attribute>,
     /// Makes sticky keys fall differently in each service.
     pub(super) salt: u64,
 }
@@ -91,6 +93,7 @@ impl<T: Copy> Table<T> {
             last: last.unwrap_or_else(|| compiler.route(None, &tag)),
             lanes: compiler.lanes.into_iter().map(|(name, _)| name).collect(),
             missing_lane: policy.lanes.as_ref().map(|lanes| lanes.missing),
+            hash: policy.hash.clone(),
             salt: xxh3_64_with_seed(b"split", service.stable_hash()),
         };
         (table, compiler.groups)

@@ -217,12 +217,13 @@ pub(crate) async fn require_version<'a>(
     let missing = |one: &v1::PolicyRevision| {
         let field = Document::from_json(&one.json).ok()?.extension()?;
         let needed = match field {
+            "call.hedge" | "balance.hash" => version::HEDGING,
             "alerts.success_rate" => version::RELEASE_GROUPS,
             _ => version::POLICY_EXTENSIONS,
         };
         (current < needed).then_some((field, needed))
     };
-    let is_older = current < version::RELEASE_GROUPS;
+    let is_older = current < version::HEDGING;
     let Some((field, needed)) = revisions.take_while(|_| is_older).find_map(missing) else {
         return Ok(());
     };

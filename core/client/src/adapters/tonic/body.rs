@@ -24,6 +24,7 @@ const MOST_KEPT: usize = 256 * 1024;
 
 /// What a call sends, to one instance after the other. Behind a lock, because a transport that is
 /// done with a body says so by dropping it whenever it likes; only the newest attempt reads.
+#[derive(Clone)]
 pub(super) struct Replayed {
     source: Arc<Mutex<Source>>,
 }
@@ -72,6 +73,15 @@ impl Replayed {
             number,
             sent: 0,
         })
+    }
+
+    /// An equal body for a hedged copy, if all of this one has been read and kept.
+    pub(super) fn copy(&self) -> Option<Self> {
+        let source = self.source.lock();
+        let kept = (source.kept.clone()).filter(|_| source.rest.is_end_stream())?;
+        let copy = Self::new(Body::empty(), true);
+        copy.source.lock().kept = Some(kept);
+        Some(copy)
     }
 
     /// Whether all that was read can be sent once more.
@@ -128,7 +138,7 @@ impl HttpBody for Attempt {
             Some(Some(data)) => self.sent = source.keep(data),
             // An error, or trailers, which calls do not have: not to be had twice.
             Some(None) => (source.touched, source.kept) = (true, None),
-            None => {}
+            None => source.rest = Body::empty(),
         }
         Poll::Ready(frame)
     }

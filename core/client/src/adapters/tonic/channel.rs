@@ -4,9 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use antidote::Mutex;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::HeaderMap;
+use http::request::Parts;
 use quorate_balance::Outcome;
 use quorate_policy::REFUSED_HEADER;
 use quorate_types::{Error, Instance};
@@ -23,8 +25,9 @@ use crate::adapters::attempts::{Sending, timed_out, within};
 use crate::adapters::endpoints::Endpoints;
 use crate::adapters::failure::outcome_of;
 use crate::adapters::outgoing::{Outgoing, Protocol};
-use crate::discovery::ServiceHandle;
-use crate::exchange::{GrpcStatus, PUSHBACK_TRAILER, Retry, Verdict};
+use crate::adapters::race::{Finished, race};
+use crate::discovery::{Pick, ServiceHandle};
+use crate::exchange::{GrpcStatus, HedgeOffer, PUSHBACK_TRAILER, Retry, Verdict};
 
 /// What makes the endpoint of an instance.
 type Connect = dyn Fn(&Instance) -> Result<Endpoint, tonic::transport::Error> + Send + Sync;
@@ -75,6 +78,16 @@ pub fn channel_with(
     })
 }
 
+/// What a call and its hedged copy have in common.
+struct Shared<'a> {
+    sending: Mutex<Sending<'a>>,
+    head: Parts,
+    /// The earlier of the caller's deadline and `end`.
+    deadline: Option<Instant>,
+    /// The end of the policy's `timeout`.
+    end: Option<Instant>,
+}
+
 impl ServiceChannel {
     /// The same, for calls that may be done twice: they are tried elsewhere also when an instance
     /// failed or was overloaded before its first response. What was
@@ -93,22 +106,48 @@ impl ServiceChannel {
         call.protocol = Protocol::Grpc;
         let deadline = deadline::of(request.headers());
         let (head, body) = request.into_parts();
-        let begin = Sending::begin(&self.service, call, Some(&head.headers), deadline);
+        let offer = HedgeOffer {
+            is_idempotent: self.idempotent,
+            by_default: false,
+        };
+        let begin = Sending::begin(&self.service, call, Some(&head.headers), deadline, offer);
         let begun = match deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, begin)
                 .await
                 .map_err(|_| tonic::TimeoutExpired(()))?,
             None => begin.await,
         };
-        let (mut sending, mut pick) =
-            begun.map_err(|error| Status::unavailable(error.to_string()))?;
+        let (sending, pick) = begun.map_err(|error| Status::unavailable(error.to_string()))?;
         let rules = sending.attempts.rules();
         let end = (sending.attempts.remaining()).and_then(|left| Instant::now().checked_add(left));
         let body = Replayed::new(body, self.idempotent || rules.retry_on().is_some());
+        let delay = sending.attempts.hedge_delay();
+        let call = Shared {
+            sending: Mutex::new(sending),
+            head,
+            deadline: deadline.into_iter().chain(end).min(),
+            end,
+        };
+        let first = self.run(&call, body.clone(), pick);
+        let Some(delay) = delay else {
+            return first.await.0;
+        };
+        let copy = || Some(self.run(&call, body.copy()?, call.sending.lock().attempts.hedge()?));
+        Box::pin(race(first, delay, copy)).await
+    }
+
+    /// Sends an attempt and its retries.
+    async fn run(
+        &self,
+        call: &Shared<'_>,
+        body: Replayed,
+        mut pick: Pick,
+    ) -> Finished<Result<http::Response<Body>, StdError>> {
+        let (sending, head, end) = (&call.sending, &call.head, call.end);
         loop {
             let mut request = http::Request::from_parts(head.clone(), body.to_send());
-            let attempt = sending.start(pick, Some(request.headers_mut()));
-            if let Some(deadline) = deadline.into_iter().chain(end).min() {
+            let attempt = sending.lock().start(pick, Some(request.headers_mut()));
+            if let Some(deadline) = call.deadline {
                 deadline::set(request.headers_mut(), deadline);
             }
             let result = within(attempt.limit, self.send(attempt.pick.instance(), request)).await;
@@ -120,7 +159,7 @@ impl ServiceChannel {
                     // The status comes in the trailers.
                     Ok(None) => {
                         let reported = |body| Body::new(Reported::new(body, attempt, latency, end));
-                        return result.map(|answer| answer.map(reported));
+                        return (result.map(|answer| answer.map(reported)), true);
                     }
                     Err(error) => (outcome_of(&**error).into(), false),
                 };
@@ -135,7 +174,7 @@ impl ServiceChannel {
             let instance = Arc::clone(attempt.pick.instance());
             attempt.finish(verdict, Some(latency));
             if is_final || !body.can_be_sent_again() {
-                return result;
+                return (result, verdict.is_good());
             }
             let last = Retry {
                 instance: &instance.id,
@@ -143,9 +182,10 @@ impl ServiceChannel {
                 is_idempotent: self.idempotent,
                 has_expired,
             };
-            match sending.retry(last, None) {
+            let next = sending.lock().retry(last, None);
+            match next {
                 Some(next) => pick = next,
-                None => return result,
+                None => return (result, verdict.is_good()),
             }
         }
     }

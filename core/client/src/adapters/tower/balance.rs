@@ -11,8 +11,9 @@ use futures::future::BoxFuture;
 use quorate_types::{Error, ErrorCode, Instance};
 use tower::{BoxError, Service};
 
-use crate::adapters::attempts::{Unanswered, exchange, timed_out, within};
+use crate::adapters::attempts::{timed_out, within};
 use crate::adapters::endpoints::Endpoints;
+use crate::adapters::exchange::{Unanswered, exchange};
 use crate::adapters::policy::Policy;
 use crate::discovery::ServiceHandle;
 

@@ -100,6 +100,10 @@ impl List<'_> {
         if let Some(reason) = reason {
             self.add("balance.algorithm", reason);
         }
+        if self.policy.hash.is_some() {
+            let reason = "needs the algorithm maglev, and hashes the header of that name to other instances than an SDK does";
+            self.add("balance.hash", reason);
+        }
         for (name, field, envoy, grpc) in SETTINGS {
             let reason = match self.dialect {
                 Dialect::Envoy => envoy,
@@ -117,6 +121,7 @@ impl List<'_> {
         let has_retry_on = route.map_or(call.retry_on.is_some(), |it| it.has_own_retry_on);
         let has_attempts = call.attempts != inherited.attempts;
         let has_try_timeout = call.try_timeout != inherited.try_timeout;
+        let has_hedge = call.hedge == Some(true) && call.hedge != inherited.hedge;
         let is_safe = route.is_some_and(is_declared_safe);
         let [overloaded, timeout, fail] =
             ["overloaded", "timeout", "fail"].map(|outcome| retries(call, outcome));
@@ -133,9 +138,15 @@ impl List<'_> {
                     "retry_on",
                     "both a broken connection and the end of try_timeout are retried",
                 ),
+                (
+                    has_hedge,
+                    "hedge",
+                    "the copy is sent after try_timeout; without that, none is",
+                ),
             ],
             Dialect::Grpc => &[
                 (has_try_timeout, "try_timeout", IGNORED),
+                (has_hedge, "hedge", IGNORED),
                 (
                     is_safe && repeats && call.attempts.is_none_or(|it| it > 5),
                     "attempts",

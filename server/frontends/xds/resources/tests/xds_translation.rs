@@ -637,3 +637,27 @@ fn grpcs_ring_hash_gets_one_locality() {
     let translation = translated(&maglev, &instances, &profile(Dialect::Grpc));
     assert_eq!(translation.endpoints[0].endpoints.len(), 1);
 }
+
+#[test]
+fn envoy_hedges_only_the_calls_that_may_run_twice() {
+    let hedged = |call: &str, dialect| {
+        let routes = translated(&policy(call), &[], &profile(dialect)).routes;
+        Vec::from_iter((routes.iter()).map(|route| action(route).hedge_policy.is_some()))
+    };
+    let call = "call: {hedge: true, try_timeout: 50ms}";
+    // The first route matches the idempotent methods.
+    assert_eq!(hedged(call, Dialect::Envoy), [true, false]);
+    assert_eq!(hedged(call, Dialect::Grpc), [false]);
+    assert_eq!(hedged("call: {hedge: true}", Dialect::Envoy), [false; 2]);
+}
+
+#[test]
+fn maglev_hashes_the_policys_header_after_its_own() {
+    for dialect in DIALECTS {
+        let policy = policy("balance: {algorithm: maglev, hash: headers.X-User}");
+        let routes = translated(&policy, &[], &profile(dialect)).routes;
+        let hashed = format!("{:?}", action(&routes[0]).hash_policy);
+        let places = ["quorate-hash", "x-user"].map(|name| hashed.find(name).unwrap());
+        assert!(places.is_sorted());
+    }
+}

@@ -6,10 +6,10 @@ use quorate_policy::{CallSettings, Route};
 use crate::Dialect;
 use crate::proto::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use crate::proto::envoy::extensions::retry::priority::previous_priorities::v3::PreviousPrioritiesConfig;
-use crate::proto::route::RetryPolicy;
 use crate::proto::route::retry_policy::{
     RetryHostPredicate, RetryPriority, retry_host_predicate::ConfigType, retry_priority,
 };
+use crate::proto::route::{HedgePolicy, RetryPolicy};
 use crate::proto::{duration, pack};
 
 /// The methods that RFC 9110 defines as idempotent.
@@ -83,6 +83,15 @@ pub(super) fn policy(call: &CallSettings, is_safe: bool, dialect: Dialect) -> Op
         host_selection_retry_max_attempts: MAX_PICKS,
         retriable_status_codes: codes,
         retry_priority: None,
+    })
+}
+
+/// Leaves an attempt running when its `try_timeout` starts a retry. Envoy would do that for any request, so only a
+/// `policy` that repeats a call after a reset gets it.
+pub(super) fn hedge(call: &CallSettings, policy: Option<&RetryPolicy>) -> Option<HedgePolicy> {
+    let is_safe = policy?.retry_on.split(',').any(|name| name == "reset");
+    (call.hedge? && call.try_timeout.is_some() && is_safe).then_some(HedgePolicy {
+        hedge_on_per_try_timeout: true,
     })
 }
 

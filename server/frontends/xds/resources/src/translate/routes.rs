@@ -236,6 +236,7 @@ impl<'a> Rules<'a> {
             request_headers_to_add.extend(caller.map(|it| http::header(CALLER_HEADER, it)));
             response_headers_to_remove.push(responses::METRICS_HEADER.to_owned());
             let sizes: Vec<_> = to.iter().map(|(group, _)| &*sizes[group]).collect();
+            action.hedge_policy = retries::hedge(self.call(rule.route), rule.retry_policy.as_ref());
             fit_retries(&mut action, &sizes);
         } else {
             action.max_stream_duration = timeout.map(|timeout| MaxStreamDuration {
@@ -261,7 +262,9 @@ impl<'a> Rules<'a> {
         let sticky = sticky.filter(|_| dialect == Dialect::Envoy);
         let sticky = sticky.and_then(|key| matching::header_name(key, dialect));
         let is_maglev = self.context.balancer.algorithm == Algorithm::Maglev;
-        let hash = is_maglev.then(|| HASH_HEADER.to_owned());
+        let key = self.context.policy.hash.as_ref();
+        let key = key.and_then(|key| matching::header_name(key, dialect));
+        let hash = ([HASH_HEADER.to_owned()].into_iter().chain(key)).filter(|_| is_maglev);
         let policy = |header_name| HashPolicy {
             policy_specifier: Some(PolicySpecifier::Header(Header { header_name })),
             terminal: true,
