@@ -21,6 +21,8 @@ const MAX_KINDS: usize = 256;
 const CALLS_PER_COPY: u32 = 40;
 /// The copies that saved credit pays for. Calls to an endpoint that has just hung need them all at once.
 const BURST: u32 = 100;
+/// After this many overdue successes in a row, the service is slow as a whole, and a copy would only add to its load.
+const OVERLOADED_ROW: u32 = 3;
 
 /// The calls whose latencies a call is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,29 +56,42 @@ pub struct Hedges {
     kinds: HashMap<u64, Latencies>,
     /// The credit that copies have spent and calls have not yet earned back.
     debt: u32,
+    /// The latest successes in a row that were overdue.
+    overdue: u32,
 }
 
 impl Hedges {
     /// Notes the start of a call, and returns after how long it is late. `None` until like calls have succeeded.
     pub fn begin(&mut self, kind: CallKind) -> Option<Duration> {
         self.debt = self.debt.saturating_sub(1);
-        let delay = |key| self.kinds.get(&key)?.delay;
-        delay(kind.path).or_else(|| delay(kind.any_path))
+        Duration::try_from_secs_f32(self.limits(kind)?.delay / 1000.0).ok()
     }
 
-    /// Whether the credit pays for a copy and `is_allowed` agrees. Spends it if so.
+    fn limits(&self, kind: CallKind) -> Option<Limits> {
+        let limits = |key| self.kinds.get(&key)?.limits;
+        limits(kind.path).or_else(|| limits(kind.any_path))
+    }
+
+    /// Whether the service can take a copy and `is_allowed` agrees. Spends the credit if so.
     pub fn spend(&mut self, is_allowed: impl FnOnce() -> bool) -> bool {
         let debt = self.debt + CALLS_PER_COPY;
-        let is_granted = debt <= BURST * CALLS_PER_COPY && is_allowed();
+        let is_granted =
+            self.overdue < OVERLOADED_ROW && debt <= BURST * CALLS_PER_COPY && is_allowed();
         if is_granted {
             self.debt = debt;
         }
         is_granted
     }
 
-    /// Notes a success. If a copy won, `latency` includes its delay: the call must count as late, but a slow endpoint's
-    /// own latency would put an end to hedging when it is needed.
-    pub fn record(&mut self, kind: CallKind, latency: Duration) {
+    /// Notes the success of an attempt that began `handicap` after its call. A call that its copy has won must count as
+    /// late, but a slow endpoint's own latency would put an end to hedging when it is needed.
+    pub fn record(&mut self, kind: CallKind, latency: Duration, handicap: Duration) {
+        let limits = self.limits(kind);
+        self.overdue = match limits.is_some_and(|limits| millis(latency) > limits.overdue) {
+            true => self.overdue.saturating_add(1),
+            false => 0,
+        };
+        let latency = latency.saturating_add(handicap);
         for key in [kind.any_path, kind.path] {
             if self.kinds.len() >= MAX_KINDS && !self.kinds.contains_key(&key) {
                 self.keep_recent_kinds();
@@ -94,12 +109,19 @@ impl Hedges {
     }
 }
 
+/// In milliseconds.
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    overdue: f32,
+    delay: f32,
+}
+
 #[derive(Debug, Default)]
 struct Latencies {
     /// A ring, in milliseconds.
     recent: Vec<f32>,
     next: usize,
-    delay: Option<Duration>,
+    limits: Option<Limits>,
     /// Whether the delay has been computed since the last eviction.
     is_in_use: bool,
 }
@@ -115,9 +137,10 @@ impl Latencies {
             let mut sorted = self.recent.clone();
             sorted.sort_unstable_by(f32::total_cmp);
             let last = sorted.len() - 1;
+            let overdue = OVERDUE.above(sorted[last / 2]);
             // An attempt that is cancelled before it is overdue would not count against a hung endpoint.
-            let delay = sorted[last - last / LATE_ONE_IN].max(OVERDUE.above(sorted[last / 2]));
-            self.delay = Duration::try_from_secs_f32(delay / 1000.0).ok();
+            let delay = sorted[last - last / LATE_ONE_IN].max(overdue);
+            self.limits = Some(Limits { overdue, delay });
             self.is_in_use = true;
         }
     }
@@ -139,7 +162,9 @@ mod tests {
         let delay = hedges.begin(kind).map(|delay| delay.as_secs_f64() * 1000.0);
         let delay = delay.filter(|delay| *delay < first && hedges.spend(|| true));
         let latency = delay.map_or(first, |delay| first.min(delay + copy));
-        hedges.record(kind, Duration::from_secs_f64(latency / 1000.0));
+        let handicap = delay.filter(|_| latency < first).unwrap_or_default();
+        let duration = |millis: f64| Duration::from_secs_f64(millis / 1000.0);
+        hedges.record(kind, duration(latency - handicap), duration(handicap));
         (latency, delay.is_some())
     }
 
@@ -176,6 +201,18 @@ mod tests {
             let first = if is_slow { 3000.0 } else { 5.0 };
             assert!(call(&mut hedges, kind("/"), first, 5.0).0 < 150.0);
         }
+    }
+
+    #[test]
+    fn copies_stop_while_all_queues_grow() {
+        let mut hedges = Hedges::default();
+        let mut copies = |latencies: &mut dyn Iterator<Item = f64>| {
+            let calls = latencies.map(|latency| call(&mut hedges, kind("/"), latency, latency));
+            calls.filter(|(_, has_copy)| *has_copy).count()
+        };
+        assert_eq!(copies(&mut [10.0; WINDOW].into_iter()), 0);
+        assert_eq!(copies(&mut (10..110).map(|tens| f64::from(tens * 10))), 3);
+        assert_eq!(copies(&mut [10.0, 5000.0].into_iter()), 1);
     }
 
     #[test]

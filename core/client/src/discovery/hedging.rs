@@ -33,8 +33,8 @@ impl Hedging {
     #[cold]
     pub(super) fn end(&self, entrant: &Entrant, outcome: Outcome, latency: Duration) -> Duration {
         if outcome == Outcome::Ok {
-            let total = latency.saturating_add(entrant.handicap.unwrap_or_default());
-            self.hedges.lock().record(entrant.kind, total);
+            let handicap = entrant.handicap.unwrap_or_default();
+            self.hedges.lock().record(entrant.kind, latency, handicap);
         }
         let has_lost = outcome == Outcome::Cancelled && entrant.handicap.is_some();
         if has_lost { Duration::ZERO } else { latency }
