@@ -1,6 +1,7 @@
 """Consul's API on one server, through py-consul and plain requests."""
 
 import json
+import random
 from concurrent.futures import ThreadPoolExecutor
 
 import consul
@@ -151,7 +152,7 @@ def test_go_style_input_is_accepted(agent):
         ({"Chek": {"TTL": "5s"}}, "chek"),
         ({"Connect": {"Native": True}}, "connect"),
         ({"Meta": {"consul.status": "passing"}}, "reserved"),
-        ({"Tags": ["x" * 9000]}, "maximum is 8192"),
+        ({"Tags": [random.Random(1).randbytes(9000).hex()]}, "maximum is 8192"),
         ({"Weights": {"Passing": 65536}}, "65536"),
         ({"Check": {"TTL": "5"}}, "unit is missing"),
         ({"Check": {"TTL": "0s"}}, "at least 1ms"),
