@@ -72,6 +72,7 @@ DISCOVERY: Names = {
     ),
     "wait_evicted": ("Registration.waitEvicted Registration.waitEvicted(timeout)", "Registration.WaitEvicted"),
     "check.interval": ("Registration.check(interval)", "Registration.Check"),
+    "discover.shared": (Lacks("A view is an immutable copy."), Lacks("A view is a copy that the program owns.")),
     "discover.timeout": ("QuorateClient.discover(timeout)", DEADLINE),
     "list_services.namespace": ("QuorateClient.listServices(namespace)", "Client.ListServices"),
 }

@@ -126,6 +126,7 @@ GROUPS: dict[str, list[Row]] = {
         row("check.interval", "Registered::check", "Registration.check(interval)", "Registration.check(intervalMs)", "quorate_registration_check(interval_ms)"),
         row("deregister", "Registered::deregister", "Registration.deregister", "Registration.deregister", "quorate_registration_deregister"),
         row("discover", "Client::discover ServiceHandle::discover", "Client.discover", "Client.discover", "quorate_discover"),
+        row("discover.shared", lacks("Views always share their instances."), lacks("Views always share their instances."), "Client.discover(shared)", lacks("A view is a copy that the program frees.")),
         row("discover.timeout", "Client::discover_within", "Client.discover(timeout)", "Client.discover(timeoutMs)", "quorate_discover(timeout_ms)"),
         row("watch_service", "Client::watch_service ServiceWatch::with_views ServiceWatch::try_with_views", "Client.watch_service", "Client.watchService", "quorate_watch_service"),
         row("list_services", "Client::list_services", "Client.list_services", "Client.listServices", "quorate_list_services"),

@@ -46,6 +46,7 @@ import { Stream } from './stream.js';
 import { testing } from './testing.js';
 import { leaseId, RANGE, transaction, writing } from './txn.js';
 import type { Bytes, LeaseLike, PutOptions, RangeOptions, Txn } from './txn.js';
+import { withLazyView } from './views.js';
 
 /** The options of a client. */
 export interface ClientOptions {
@@ -263,17 +264,18 @@ export class Client implements AsyncDisposable {
 
   /** The instances of a service, from memory if it is followed already. The first call waits for a
    * server, `timeoutMs`, and at most the request timeout; while none can be reached it answers from
-   * disk, or with the static instances: see `freshness`. */
-  async discover(service: string, options?: Timeout): Promise<ServiceView> {
-    const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    return run((cancel) => this.#core.discover(service, timeoutMs, cancel), signal);
+   * disk, or with the static instances: see `freshness`. With `shared`, the instances are frozen and
+   * not copied for this call, so its cost does not grow with the service. */
+  async discover(service: string, options?: Timeout & { shared?: boolean | undefined }): Promise<ServiceView> {
+    const { timeoutMs, signal, shared } = known(options, ['timeoutMs', 'signal', 'shared']);
+    return run((cancel) => this.#core.discover(service, Boolean(shared), timeoutMs, cancel), signal);
   }
 
   /** Follows a service: a snapshot first, then what changes. One who reads slowly skips what
    * happened in between and sees the result. */
   watchService(service: string, options?: Waiting): Stream<ServiceEvent> {
     const { signal } = known(options, ['signal']);
-    return new Stream(call(() => this.#core.watchService(service)), signal);
+    return new Stream(call(() => this.#core.watchService(service)), signal, withLazyView);
   }
 
   /** @internal */

@@ -105,7 +105,7 @@ export declare class Core {
   /** Registers a web server in the background, through outages; `null` if that server stops first. */
   serve(serving: Serving, service: string, instance: InstanceDescription): Promise<Registration | undefined | null>
   /** The instances of a service. */
-  discover(service: string, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<ServiceView>
+  discover(service: string, isShared: boolean, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<ServiceView>
   /** Follows a service. */
   watchService(service: string): Stream
   /** A handle for those who pick often from one service. */
@@ -1067,7 +1067,7 @@ export interface ServiceView {
 }
 
 /** Sets the function that creates an empty list of instances. */
-export declare function setInstanceLists(create: () => (changes: [number, number, Instance[]][]) => Instance[]): void
+export declare function setInstanceLists(create: () => (changes: [number, number, Instance[]][], access: number) => unknown): void
 
 /** Hands records of this level and above to a function from now on, in batches; it must not throw. */
 export declare function setLogger(logger: (records: LogRecord[]) => void, level: LogLevel): void

@@ -368,7 +368,8 @@ impl Service {
     #[napi]
     pub fn view<'env>(&self, env: &'env Env) -> Result<Option<ServiceView<'env>>> {
         let view = self.handle.view();
-        view.map(|view| ServiceView::new(env, &view)).transpose()
+        view.map(|view| ServiceView::new(env, &view.into(), values::Access::Own))
+            .transpose()
     }
 
     /// Chooses an instance for one call, from memory.

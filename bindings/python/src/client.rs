@@ -307,7 +307,7 @@ impl Core {
         let watch = client
             .watch_service(service)
             .map_err(|error| raise(&error))?;
-        let events = watch.try_with_views();
+        let events = watch.updates();
         Ok(Stream::new(events, values::service_event))
     }
 

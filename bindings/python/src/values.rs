@@ -3,7 +3,7 @@
 use antidote::Mutex;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyBytes, PyDict, PyTuple};
+use pyo3::types::{PyBytes, PyCFunction, PyDict, PyTuple};
 use quorate::config::{ConfigFreshness, Rejection};
 use quorate::election::Leader;
 use quorate::kv::{KeyValue, OpResult, PutResult, RangeResult, TxnResult};
@@ -11,11 +11,10 @@ use quorate::lease::LeaseInfo;
 use quorate::queue::{Item, QueueStatus};
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{
-    Freshness, Instance, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServiceEvent,
-    ServicePolicy, ServiceSummary, ServiceView,
+    Freshness, Instance, ListView, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServicePolicy,
+    ServiceSummary, ServiceUpdate, ServiceView,
 };
-use quorate_bridge::views::Views;
-use quorate_types::changes::changes;
+use quorate_bridge::views::{Views, is_lazy};
 
 use crate::errors::raise;
 
@@ -26,6 +25,7 @@ struct Classes {
     instance: Py<PyAny>,
     freshness: Py<PyAny>,
     service_view: Py<PyAny>,
+    lazy_view: Py<PyAny>,
     removed: Py<PyAny>,
     service_event: Py<PyAny>,
     service_summary: Py<PyAny>,
@@ -55,6 +55,7 @@ fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
             instance: class("Instance")?,
             freshness: class("Freshness")?,
             service_view: class("ServiceView")?,
+            lazy_view: class("lazy_view")?,
             removed: class("Removed")?,
             service_event: class("ServiceEvent")?,
             service_summary: class("ServiceSummary")?,
@@ -126,15 +127,16 @@ fn instances<'a>(
 }
 
 /// The instances of a view. Those that the service's previous view had are the same objects.
-fn all_instances(py: Python<'_>, view: &ServiceView) -> Object {
+fn all_instances(py: Python<'_>, view: &ListView) -> Object {
     // Never waited for: a fork or a finalizer may find it locked.
     static LATEST: Mutex<Views<Py<PyTuple>>> = Mutex::new(Views::EMPTY);
     let latest = LATEST
         .try_lock()
         .ok()
         .and_then(|mut all| all.take(&view.service));
-    let (before, mut all) = latest.unwrap_or_else(|| ([].into(), PyTuple::empty(py).unbind()));
-    let mut changes = changes(&before, &view.instances).peekable();
+    let (before, mut all) =
+        latest.unwrap_or_else(|| (Default::default(), PyTuple::empty(py).unbind()));
+    let mut changes = before.changes_to(&view.instances).peekable();
     if changes.peek().is_some() {
         let (mut old, mut new) = (
             all.bind(py).iter(),
@@ -173,45 +175,40 @@ fn freshness(py: Python<'_>, freshness: Freshness) -> Object {
 }
 
 pub(crate) fn service_view(py: Python<'_>, view: ServiceView) -> Object {
-    let all = all_instances(py, &view)?;
-    view_of(py, &view, &all)
-}
-
-fn view_of(py: Python<'_>, view: &ServiceView, all: &Py<PyAny>) -> Object {
-    classes(py)?.service_view.call1(
+    let view = view.into();
+    view_of(
         py,
-        (
-            view.service.namespace(),
-            view.service.name(),
-            all.clone_ref(py),
-            freshness(py, view.freshness)?,
-        ),
+        &classes(py)?.service_view,
+        &view,
+        &all_instances(py, &view)?,
     )
 }
 
+fn view_of(py: Python<'_>, make: &Py<PyAny>, view: &ListView, all: &Py<PyAny>) -> Object {
+    let (service, freshness) = (&view.service, freshness(py, view.freshness)?);
+    make.call1(py, (service.namespace(), service.name(), all, freshness))
+}
+
 /// An event, and the view after it.
-pub(crate) fn service_event(py: Python<'_>, (event, view): (ServiceEvent, ServiceView)) -> Object {
-    let all = all_instances(py, &view)?;
-    let none = || PyTuple::empty(py).into_any().unbind();
-    let (kind, added, updated, removed) = match &event {
-        ServiceEvent::Changed {
-            added,
-            updated,
-            removed,
-            ..
-        } => (
-            "changed",
-            instances(py, added)?,
-            instances(py, updated)?,
-            tuple(py, removed.iter().map(|one| self::removed(py, one)))?,
-        ),
-        ServiceEvent::Resync { .. } => ("resync", all.clone_ref(py), none(), none()),
-        ServiceEvent::State { .. } => ("state", none(), none(), none()),
-        _ => ("snapshot", all.clone_ref(py), none(), none()),
+pub(crate) fn service_event(py: Python<'_>, update: ServiceUpdate) -> Object {
+    let classes = classes(py)?;
+    let (make, all) = if is_lazy(&update) {
+        let view = update.view.clone();
+        let read = PyCFunction::new_closure(py, None, None, move |arguments, _| {
+            all_instances(arguments.py(), &view)
+        })?;
+        (&classes.lazy_view, read.into_any().unbind())
+    } else {
+        (&classes.service_view, all_instances(py, &update.view)?)
     };
-    let view = view_of(py, &view, &all)?;
-    let class = &classes(py)?.service_event;
-    class.call1(py, (kind, view, added, updated, removed))
+    let view = view_of(py, make, &update.view, &all)?;
+    let added = match update.kind.is_whole() {
+        true => all,
+        false => instances(py, &update.added)?,
+    };
+    let updated = instances(py, &update.updated)?;
+    let removed = tuple(py, update.removed.iter().map(|gone| removed(py, gone)))?;
+    (classes.service_event).call1(py, (update.kind.name(), view, added, updated, removed))
 }
 
 fn removed(py: Python<'_>, removed: &Removed) -> Object {

@@ -10,7 +10,7 @@ use crate::gate::{Event, Gate};
 use crate::history::ServiceHistory;
 use crate::moment::Moment;
 use crate::outlier::{self, Record};
-use crate::pool::{Member, Pool};
+use crate::pool::{Member, Pool, find};
 use crate::retry_budget::RetryBudget;
 use crate::roster::Roster;
 use crate::snapshot::{Group, Layout, Snapshot};
@@ -47,6 +47,7 @@ pub struct Balancer<P, R = ()> {
 struct Writer {
     roster: Roster,
     swept: Option<Moment>,
+    built: Option<Moment>,
     fleet: FleetEjections,
 }
 
@@ -124,16 +125,13 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
         self.rebuild(&mut writer, Layout::routed(config, members, route), now);
     }
 
-    /// As [`update_routed`](Self::update_routed) with the present endpoints, at a fraction of its cost.
-    pub fn reroute(
-        &self,
-        config: BalancerConfig,
-        now: Moment,
-        route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
-    ) {
-        let mut writer = self.writer();
-        let members = self.current.load().all.members.clone();
-        self.rebuild(&mut writer, Layout::routed(config, members, route), now);
+    /// Ends the picks of one endpoint at once, without new tables. A later [`change_routed`](Self::change_routed) must
+    /// remove or replace it.
+    pub fn withdraw(&self, id: &str) {
+        let snapshot = self.current.load();
+        if let Some(member) = find(&snapshot.all.members, id).filter(|m| *m.endpoint.id == *id) {
+            member.stats.gate.set_withdrawn(true);
+        }
     }
 
     /// Shuts the endpoints that fail for the whole fleet of callers until `until`, in the given order and within
@@ -245,7 +243,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
             self.sweep(now);
         }
         let has_expired = self.current.load().expires.is_some_and(|at| at <= now);
-        if has_expired || self.restless.load(Ordering::Acquire) {
+        if has_expired && writer.built != Some(now) || self.restless.load(Ordering::Acquire) {
             self.rebuild(&mut writer, self.current.load().layout(), now);
         }
     }
@@ -271,6 +269,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
     fn rebuild(&self, writer: &mut Writer, layout: Layout<P, R>, now: Moment) {
         // Cleared before the gates are read: a gate that moves from here on asks for another rebuild.
         self.restless.store(false, Ordering::SeqCst);
+        writer.built = Some(now);
         for member in layout.members.iter() {
             member.stats.gate.apply(Event::Expire {
                 now: now.as_millis(),

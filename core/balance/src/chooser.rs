@@ -91,7 +91,8 @@ impl<P> Chooser<'_, P> {
 
     fn excluded(&self, member: &Member<P>) -> bool {
         let own = &*member.endpoint.id;
-        (self.ctx.exclude.iter()).any(|&id| id == own || worker::endpoint_id(id) == own)
+        member.stats.gate.is_withdrawn()
+            || (self.ctx.exclude.iter()).any(|&id| id == own || worker::endpoint_id(id) == own)
     }
 
     /// Whether the member may be called without a closer look, as nearly all are.
@@ -332,7 +333,7 @@ impl<P> Chooser<'_, P> {
         let (mut sum, mut winner) = (0.0, None);
         for (index, (member, share)) in self.pool.members.iter().zip(&self.pool.shares).enumerate()
         {
-            if share.weight > 0.0 && accept(member) {
+            if share.weight > 0.0 && !member.stats.gate.is_withdrawn() && accept(member) {
                 // Slow start would move a key as time passes.
                 let weight = match self.ctx.hash {
                     Some(_) => f32::from(member.endpoint.weight),

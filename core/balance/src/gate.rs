@@ -108,7 +108,7 @@ impl Gate {
 
     #[inline]
     fn unpack(word: u64) -> Self {
-        let until = word >> 2;
+        let until = (word & !WITHDRAWN) >> 2;
         match word & 3 {
             0 => Self::Closed,
             1 => Self::Tripped { until },
@@ -118,8 +118,11 @@ impl Gate {
     }
 }
 
+/// The bit of an endpoint that has left its service, and stays in the pools until they are built again.
+const WITHDRAWN: u64 = 1 << 63;
+
 /// A gate that threads share. While it is closed, its upper bits hold the end of a reported overload, so that one load
-/// tells a pick that neither applies.
+/// tells a pick that neither applies, and that the endpoint is not withdrawn.
 #[derive(Debug, Default)]
 pub(crate) struct AtomicGate(AtomicU64);
 
@@ -134,6 +137,17 @@ impl AtomicGate {
     #[inline]
     pub(crate) fn is_clear(&self) -> bool {
         self.0.load(Ordering::Relaxed) == Gate::Closed.pack()
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & WITHDRAWN != 0
+    }
+
+    pub(crate) fn set_withdrawn(&self, is_withdrawn: bool) {
+        match is_withdrawn {
+            true => self.0.fetch_or(WITHDRAWN, Ordering::Relaxed),
+            false => self.0.fetch_and(!WITHDRAWN, Ordering::Relaxed),
+        };
     }
 
     /// Notes that the endpoint asked for fewer calls until then, if the gate is closed.
@@ -172,7 +186,7 @@ impl AtomicGate {
             let after = before.after(event)?;
             match self.0.compare_exchange_weak(
                 word,
-                after.pack(),
+                after.pack() | word & WITHDRAWN,
                 Ordering::AcqRel,
                 Ordering::Relaxed,
             ) {

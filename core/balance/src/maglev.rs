@@ -6,7 +6,7 @@
 
 use fastrand::Rng;
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -24,27 +24,34 @@ impl MaglevTable {
     pub(crate) fn new(members: &[(u32, Arc<str>, u16)]) -> Self {
         debug_assert!(!members.is_empty());
         let heaviest = members.iter().map(|m| m.2).max().unwrap_or(1).max(1);
-        let mut walkers: Vec<Walker> = members.iter().map(|m| Walker::new(m, heaviest)).collect();
+        let mut walkers: Vec<Walker> = members.iter().map(Walker::new).collect();
+        // Members of one weight have their turns in the same rounds.
+        let mut by_weight: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
+        for (position, member) in members.iter().enumerate() {
+            by_weight.entry(member.2.max(1)).or_default().push(position);
+        }
+        let round_of =
+            |turn: u64, weight: u16| (turn * u64::from(heaviest)).div_ceil(u64::from(weight));
         // A queue instead of rounds over all: with one heavy member, most rounds would be its own.
-        let mut turns: BinaryHeap<_> = walkers
-            .iter()
-            .enumerate()
-            .map(|(i, w)| Reverse((w.round(), i)))
+        let mut turns: BinaryHeap<_> = (by_weight.iter())
+            .map(|(&weight, alike)| Reverse((round_of(1, weight), 1, weight, alike)))
             .collect();
-        let mut slots = vec![None; SLOTS];
-        for _ in 0..SLOTS {
-            // Invariant: there is a member, and each that leaves the queue comes back.
-            let Some(mut turn) = turns.peek_mut() else {
-                break;
-            };
-            let walker = &mut walkers[turn.0.1];
-            let slot = walker.next_free(&slots);
-            slots[slot] = Some(walker.member);
-            walker.turns += 1;
-            turn.0.0 = walker.round();
+        let mut slots = Slots::new();
+        let mut due = Vec::with_capacity(members.len());
+        while let Some(&Reverse((round, ..))) = turns.peek().filter(|_| slots.left > 0) {
+            due.clear();
+            while let Some(mut next) = turns.peek_mut().filter(|next| next.0.0 == round) {
+                let Reverse((_, turn, weight, alike)) = *next;
+                due.extend_from_slice(alike);
+                *next = Reverse((round_of(turn + 1, weight), turn + 1, weight, alike));
+            }
+            due.sort();
+            for &position in due.iter().take(slots.left) {
+                walkers[position].take_next(&mut slots);
+            }
         }
         Self {
-            slots: slots.into_iter().flatten().collect(),
+            slots: slots.members,
         }
     }
 
@@ -60,43 +67,52 @@ impl MaglevTable {
     }
 }
 
+/// A table that is being filled.
+struct Slots {
+    members: Box<[u32]>,
+    /// A bit for each slot. Filling the table takes about 700,000 tests, and the bits stay in the first-level cache.
+    taken: Box<[u64; SLOTS.div_ceil(64)]>,
+    left: usize,
+}
+
+impl Slots {
+    fn new() -> Self {
+        Self {
+            members: vec![0; SLOTS].into(),
+            taken: Box::new([0; SLOTS.div_ceil(64)]),
+            left: SLOTS,
+        }
+    }
+}
+
 /// A member on its way through the slots.
 struct Walker {
     member: u32,
-    weight: u16,
-    heaviest: u16,
-    turns: u64,
     position: usize,
     stride: usize,
 }
 
 impl Walker {
-    fn new((index, id, weight): &(u32, Arc<str>, u16), heaviest: u16) -> Self {
+    fn new((index, id, _): &(u32, Arc<str>, u16)) -> Self {
         let hash = |seed| xxh3_64_with_seed(id.as_bytes(), seed);
         Self {
             member: *index,
-            weight: (*weight).max(1),
-            heaviest,
-            turns: 0,
             position: (hash(0) % SLOTS as u64) as usize,
             stride: (hash(1) % (SLOTS as u64 - 1)) as usize + 1,
         }
     }
 
-    /// The round of its next turn: the heaviest has one in every round.
-    fn round(&self) -> u64 {
-        ((self.turns + 1) * u64::from(self.heaviest)).div_ceil(u64::from(self.weight))
-    }
-
-    /// The next free slot on its way. There must be one: the stride is no divisor of a prime, so it finds it.
-    fn next_free(&mut self, slots: &[Option<u32>]) -> usize {
-        loop {
-            let position = self.position;
-            self.position = (position + self.stride) % SLOTS;
-            if slots[position].is_none() {
-                return position;
-            }
+    /// Takes the next free slot on its way. There must be one: the stride is no divisor of a prime, so it finds it.
+    fn take_next(&mut self, slots: &mut Slots) {
+        let mut slot = self.position;
+        while slots.taken[slot / 64] >> (slot % 64) & 1 == 1 {
+            // Modulo `SLOTS`, without a division or a branch.
+            slot = (slot + self.stride).min((slot + self.stride).wrapping_sub(SLOTS));
         }
+        self.position = slot;
+        slots.taken[slot / 64] |= 1 << (slot % 64);
+        slots.members[slot] = self.member;
+        slots.left -= 1;
     }
 }
 
@@ -117,6 +133,39 @@ mod tests {
             shares[slot as usize] += 1.0 / SLOTS as f64;
         }
         shares
+    }
+
+    /// The table as the paper fills it, round by round. Released clients have the same one.
+    fn by_rounds(members: &[(u32, Arc<str>, u16)]) -> Vec<u32> {
+        let heaviest = u64::from(members.iter().map(|m| m.2).max().unwrap());
+        let mut walkers: Vec<_> = members.iter().map(|m| (Walker::new(m), 0)).collect();
+        let (mut slots, mut left) = (vec![None; SLOTS], SLOTS);
+        for round in 1.. {
+            for ((walker, turns), member) in walkers.iter_mut().zip(members) {
+                if left > 0 && round * u64::from(member.2) >= (*turns + 1) * heaviest {
+                    while slots[walker.position].is_some() {
+                        walker.position = (walker.position + walker.stride) % SLOTS;
+                    }
+                    slots[walker.position] = Some(member.0);
+                    (*turns, left) = (*turns + 1, left - 1);
+                }
+            }
+            if left == 0 {
+                break;
+            }
+        }
+        slots.into_iter().flatten().collect()
+    }
+
+    #[test]
+    fn keys_map_as_in_released_clients() {
+        let mut rng = Rng::with_seed(1);
+        for (count, most) in [(1, 1), (7, 1), (2000, 1), (5, 9), (300, 4), (300, u16::MAX)] {
+            let weights = Vec::from_iter((0..count).map(|_| rng.u16(1..=most)));
+            let members = members(&weights);
+            let is_same = *MaglevTable::new(&members).slots == by_rounds(&members);
+            assert!(is_same, "{count} members with weights up to {most}");
+        }
     }
 
     #[test]

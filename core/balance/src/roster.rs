@@ -5,7 +5,7 @@ use crate::moment::Moment;
 use crate::pool::{Member, up_since};
 use crate::stats::EndpointStats;
 use crate::ticket::MAX_SLOTS;
-use quorate_types::changes::prefetch;
+use quorate_types::list::prefetch;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -117,6 +117,7 @@ impl Roster {
         }
         let known = self.known.get_mut(&name)?;
         known.left = None;
+        self.slots[known.slot as usize].gate.set_withdrawn(false);
         let seen_for = now.since(known.first_seen);
         let age = spec.age.unwrap_or(seen_for);
         if self.is_in_use && seen_for.is_zero() {

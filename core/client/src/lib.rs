@@ -81,9 +81,11 @@ pub use client::Client;
 #[doc(hidden)]
 pub use client::WeakClient;
 pub use discovery::{
-    Freshness, Pick, PickOptions, Removed, ServiceEvent, ServiceHandle, ServiceSummary,
+    Freshness, HASH_LABEL, Pick, PickOptions, Removed, ServiceEvent, ServiceHandle, ServiceSummary,
     ServiceView, ServiceWatch,
 };
+#[doc(hidden)]
+pub use discovery::{ListView, ServiceUpdate, UpdateKind};
 pub use driver::reachability::ConnectionState;
 pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;

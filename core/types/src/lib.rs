@@ -11,11 +11,11 @@
 //! - [`latency`]: the buckets of the latency histograms that clients report;
 //! - [`error`]: the one list of error codes, the same in every language.
 
-pub mod changes;
 pub mod error;
 pub mod input;
 pub mod instance;
 pub mod latency;
+pub mod list;
 pub mod origin;
 pub mod selector;
 pub mod service;
@@ -24,5 +24,6 @@ pub mod worker;
 
 pub use error::{Error, ErrorCode};
 pub use instance::{ContentHash, Instance, InstanceStatus, RemovalReason, Ttl};
+pub use list::InstanceList;
 pub use selector::Selector;
 pub use service::{DEFAULT_NAMESPACE, SLOTS, ServiceKey, Slot};

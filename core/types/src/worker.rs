@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::origin::STANDBY_METADATA;
-use crate::{Instance, InstanceStatus};
+use crate::{Instance, InstanceList, InstanceStatus};
 
 /// In place of a process id: the instance that keeps an address listed while a worker is replaced.
 pub const PLACEHOLDER: &str = "0";
@@ -124,16 +124,16 @@ where
     by_endpoint.into_values().filter_map(merge).collect()
 }
 
-/// The result of [`endpoints`] for one endpoint, from instances that are sorted by id.
+/// The result of [`endpoints`] for one endpoint.
 #[must_use]
-pub fn endpoint(instances: &[Arc<Instance>], id: &str) -> Option<Arc<Instance>> {
-    let from = |start: &str| instances[instances.partition_point(|one| *one.id < *start)..].iter();
+pub fn endpoint(instances: &InstanceList, id: &str) -> Option<Arc<Instance>> {
     let prefix = [id.split_once('@').map_or(id, |parts| parts.0), "#"].concat();
-    let workers = from(&prefix).take_while(|one| one.id.starts_with(&prefix));
-    let own = from(id).next().filter(|one| one.id == id);
+    let workers = instances
+        .iter_from(&prefix)
+        .take_while(|one| one.id.starts_with(&prefix));
     let mut all = Vec::from_iter(
         workers
-            .chain(own)
+            .chain(instances.get(id))
             .filter(|one| one.endpoint_id() == id)
             .cloned(),
     );

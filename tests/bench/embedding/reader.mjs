@@ -4,7 +4,9 @@ import { createInterface } from 'node:readline';
 import { require } from './rounds.mjs';
 
 const [how, name] = process.argv.slice(2);
-const CALLS = how === 'discover' ? 500 : 1;
+const discovers = how === 'discover' || how === 'shared';
+const options = how === 'shared' ? { shared: true } : undefined;
+const CALLS = discovers ? 500 : 1;
 const delays = [];
 const saw = ({ metadata }) => delays.push(Number(process.hrtime.bigint()) / 1e9 - metadata.at);
 
@@ -25,7 +27,8 @@ if (how === 'etcd') {
 
 for await (const _ of createInterface(process.stdin)) {
   if (how === 'pick') client.pick(name).report('ok');
-  if (how === 'discover') for (let n = 0; n < CALLS; n++) assert((await client.discover(name)).instances.length);
+  if (how === 'hash') client.pick(name, { hash: 'user' }).report('ok');
+  if (discovers) for (let n = 0; n < CALLS; n++) assert((await client.discover(name, options)).instances.length);
   const { user, system } = process.cpuUsage();
   console.log(JSON.stringify([(user + system) / CALLS, delays.splice(0)]));
 }

@@ -44,8 +44,8 @@ async def main():
     if how in ("etcd", "watch"):
         _task = asyncio.create_task(watch_etcd() if how == "etcd" else watch(client))
     while await asyncio.to_thread(sys.stdin.readline):
-        if how == "pick":
-            client.pick(name).report(quorate.Outcome.OK)
+        if how in ("pick", "hash"):
+            client.pick(name, hash="user" if how == "hash" else None).report(quorate.Outcome.OK)
         if how == "discover":
             for _ in range(CALLS):
                 assert (await client.discover(name)).instances

@@ -44,13 +44,13 @@ class Subject:
 
     def round(self):
         before, _ = self.ask()
-        if self.how == "discover":
+        if self.how in ("discover", "shared"):
             return self.ask()[0] - before, 0
         for change in range(CHANGES):
             self.removals.append(self.add()) if change % 2 else self.removals.pop(0)()
             time.sleep(1 / RATE)
         after, delays = self.ask()
-        assert delays or self.how == "pick", f"{self.name} saw no change"
+        assert delays or self.how in ("pick", "hash"), f"{self.name} saw no change"
         return (after - before) / CHANGES, 1000 * statistics.median(delays or [0])
 
 
@@ -68,4 +68,6 @@ for language in READERS:
     rows = "CPU per change of 2,000 watched instances, beside etcd", "from a registration to its event, beside etcd"
     compare(language, rows, ("watch", 2000), ("etcd", 2000))
     compare(language, ["cached discover(), 2,000 instances beside 100"], ("discover", 2000), ("discover", 100))
-    compare(language, ["CPU per change with picks only, 2,000 beside 100"], ("pick", 2000), ("pick", 100))
+    for how, name in ("pick", "picks only"), ("hash", "picks by key"), ("watch", "events only"):
+        compare(language, [f"CPU per change with {name}, 20,000 beside 2,000"], (how, 20000), (how, 2000))
+compare("Node.js", ["shared discover(), 2,000 instances beside 100"], ("shared", 2000), ("shared", 100))

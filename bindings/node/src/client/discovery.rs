@@ -16,7 +16,7 @@ use crate::registration::Registration;
 use crate::runtime;
 use crate::serving::Serving;
 use crate::stream::Stream;
-use crate::values::{ServiceSummary, ServiceView};
+use crate::values::{Access, ServiceSummary, ServiceView};
 
 #[napi]
 impl Core {
@@ -58,15 +58,22 @@ impl Core {
         &self,
         env: &'env Env,
         #[napi(ts_arg_type = "string")] service: Text,
+        is_shared: bool,
         timeout_ms: Option<f64>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ServiceView<'env>>> {
+        let access = if is_shared {
+            Access::Shared
+        } else {
+            Access::Own
+        };
         let timeout = timeout_ms.map(milliseconds).transpose()?;
         self.run(env, cancel, |client| async move {
-            match timeout {
+            let view = match timeout {
                 Some(timeout) => client.discover_within(&service.0, timeout).await,
                 None => client.discover(&service.0).await,
-            }
+            };
+            Ok((view?, access))
         })
     }
 
@@ -76,7 +83,7 @@ impl Core {
         let runtime = runtime::handle()?;
         let _inside = runtime.enter();
         let watch = self.client.watch_service(&service.0);
-        let events = watch.map_err(|error| raise(&error))?.try_with_views();
+        let events = watch.map_err(|error| raise(&error))?.updates();
         Ok(Stream::new(&self.deliveries, events))
     }
 

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use napi::bindgen_prelude::{ToNapiValue, Unknown};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::ServiceEvent as Event;
+use quorate::{ListView, ServiceUpdate};
+use quorate_bridge::views::is_lazy;
 
-use super::{milliseconds, number, views};
+use super::views::{self, Access};
+use super::{milliseconds, number};
 use crate::delivery::{IntoJs, give};
 use crate::errors::{Result, of_node};
 
@@ -101,19 +103,19 @@ pub struct ServiceView<'env> {
 }
 
 impl<'env> ServiceView<'env> {
-    pub(crate) fn new(env: &'env Env, view: &quorate::ServiceView) -> Result<Self> {
+    pub(crate) fn new(env: &'env Env, view: &ListView, access: Access) -> Result<Self> {
         Ok(Self {
             namespace: view.service.namespace().to_owned(),
             service: view.service.name().to_owned(),
-            instances: views::all(env, view)?,
+            instances: views::all(env, view, access)?,
             freshness: view.freshness.into(),
         })
     }
 }
 
-impl IntoJs for quorate::ServiceView {
+impl IntoJs for (quorate::ServiceView, Access) {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, ServiceView::new(env, &self)?)
+        give(env, ServiceView::new(env, &self.0.into(), self.1)?)
     }
 }
 
@@ -145,45 +147,28 @@ pub struct ServiceEvent<'env> {
     pub removed: Vec<Removed>,
 }
 
-impl IntoJs for (Event, quorate::ServiceView) {
+impl IntoJs for ServiceUpdate {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let (event, view) = self;
-        let all = || views::all(env, &view);
-        let array = |some: Vec<Instance>| some.into_unknown(env).map_err(of_node);
-        let (kind, added, updated, removed) = match &event {
-            Event::Changed {
-                added,
-                updated,
-                removed,
-                ..
-            } => {
-                let removed = removed.iter().map(|removed| Removed {
-                    instance: Instance::from(&*removed.instance),
-                    reason: removed.reason.map(|reason| reason.name()),
-                });
-                let removed = removed.collect();
-                (
-                    "changed",
-                    array(instances(added))?,
-                    instances(updated),
-                    removed,
-                )
-            }
-            Event::Resync { .. } => ("resync", all()?, Vec::new(), Vec::new()),
-            Event::State { .. } => ("state", array(Vec::new())?, Vec::new(), Vec::new()),
-            _ => ("snapshot", all()?, Vec::new(), Vec::new()),
+        let access = if is_lazy(&self) {
+            Access::Lazy
+        } else {
+            Access::Own
         };
-        let view = ServiceView::new(env, &view)?;
-        give(
-            env,
-            ServiceEvent {
-                kind,
-                view,
-                added,
-                updated,
-                removed,
+        let removed = self.removed.iter().map(|removed| Removed {
+            instance: Instance::from(&*removed.instance),
+            reason: removed.reason.map(|reason| reason.name()),
+        });
+        let event = ServiceEvent {
+            kind: self.kind.name(),
+            view: ServiceView::new(env, &self.view, access)?,
+            added: match self.kind.is_whole() {
+                true => views::all(env, &self.view, Access::Own)?,
+                false => instances(&self.added).into_unknown(env).map_err(of_node)?,
             },
-        )
+            updated: instances(&self.updated),
+            removed: removed.collect(),
+        };
+        give(env, event)
     }
 }
 

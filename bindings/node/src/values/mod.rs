@@ -17,7 +17,7 @@ pub(crate) use discovery::*;
 pub(crate) use holdings::*;
 pub(crate) use keys::*;
 pub(crate) use servers::*;
-pub(crate) use views::Lists;
+pub(crate) use views::{Access, Lists};
 
 /// A count or a revision, exact up to 2^53.
 pub(crate) fn number(count: u64) -> f64 {

@@ -1,17 +1,28 @@
 //! The instances of a view. `lib/views.ts` keeps each service's list, so only the changes cross the native boundary.
 
 use napi::Env;
-use napi::bindgen_prelude::{Function, FunctionRef, Unknown};
+use napi::bindgen_prelude::{FnArgs, Function, FunctionRef, Unknown};
 use napi_derive::napi;
+use quorate::ListView;
 use quorate_bridge::views::Views;
-use quorate_types::changes::changes;
 
 use super::Instance;
 use crate::delivery::Deliveries;
 use crate::errors::{Result, of_node};
 
-/// Applies changes, each a position, a number to remove and the instances to insert, and returns a copy of the result.
-type List = FunctionRef<Vec<(u32, u32, Vec<Instance>)>, Unknown<'static>>;
+/// Applies changes, each a position, a number to remove and the instances to insert, and returns the result.
+type List = FunctionRef<FnArgs<(Vec<(u32, u32, Vec<Instance>)>, u32)>, Unknown<'static>>;
+
+/// The form in which a view has its instances.
+#[derive(Clone, Copy)]
+pub(crate) enum Access {
+    /// New objects in a new array.
+    Own = 0,
+    /// A frozen array, which is the same until the service changes.
+    Shared = 1,
+    /// A function that returns new objects.
+    Lazy = 2,
+}
 
 /// The lists of one environment.
 #[derive(Default)]
@@ -24,7 +35,9 @@ pub(crate) struct Lists {
 #[napi]
 pub fn set_instance_lists(
     env: &Env,
-    #[napi(ts_arg_type = "() => (changes: [number, number, Instance[]][]) => Instance[]")]
+    #[napi(
+        ts_arg_type = "() => (changes: [number, number, Instance[]][], access: number) => unknown"
+    )]
     create: Function<'_, (), List>,
 ) -> Result<()> {
     let create = Some(create.create_ref().map_err(of_node)?);
@@ -35,11 +48,11 @@ pub fn set_instance_lists(
     Ok(())
 }
 
-/// The instances of a view, as a new array.
-pub(super) fn all<'env>(env: &'env Env, view: &quorate::ServiceView) -> Result<Unknown<'env>> {
+/// The instances of a view.
+pub(super) fn all<'env>(env: &'env Env, view: &ListView, access: Access) -> Result<Unknown<'env>> {
     let deliveries = Deliveries::of(env)?;
     let mut lists = deliveries.lists.take();
-    let all = lists.update(env, view);
+    let all = lists.update(env, view, access);
     deliveries.lists.set(lists);
     all.map_err(of_node)
 }
@@ -48,25 +61,28 @@ impl Lists {
     fn update<'env>(
         &mut self,
         env: &'env Env,
-        view: &quorate::ServiceView,
+        view: &ListView,
+        access: Access,
     ) -> napi::Result<Unknown<'env>> {
         let (before, list) = match (self.latest.take(&view.service), &self.create) {
             (Some(latest), _) => latest,
-            (None, Some(create)) => ([].into(), create.borrow_back(env)?.call(())?),
+            (None, Some(create)) => (Default::default(), create.borrow_back(env)?.call(())?),
             (None, None) => {
                 return Err(napi::Error::from_reason(
                     "the Node.js environment has shut down",
                 ));
             }
         };
-        let changes = changes(&before, &view.instances).map(|change| {
+        let changes = before.changes_to(&view.instances).map(|change| {
             (
                 change.position as u32,
                 change.old.is_some().into(),
                 super::instances(change.new),
             )
         });
-        let all = list.borrow_back(env)?.call(changes.collect())?;
+        let all = list
+            .borrow_back(env)?
+            .call((changes.collect(), access as u32).into())?;
         self.latest.put(view, list);
         Ok(all)
     }

@@ -1,11 +1,11 @@
 """What the client hands out: values that never change, compare by content, and can be pickled."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import IntEnum
-from typing import Any, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from quorate._errors import QuorateError
 
@@ -79,14 +79,38 @@ class Freshness:
     complete: bool
 
 
+class _Lazy:
+    """Fills the slot ``instances`` at its first use."""
+
+    __slots__ = ("_read",)
+
+    # A type checker would accept every attribute.
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any:
+            if name == "instances":
+                object.__setattr__(self, name, self._read())
+            return object.__getattribute__(self, name)
+
+
 @dataclass(frozen=True, slots=True)
-class ServiceView:
+class ServiceView(_Lazy):
     """The instances of a service, as this client knows them."""
 
     namespace: str
     service: str
     instances: tuple[Instance, ...]
     freshness: Freshness
+
+
+def lazy_view(
+    namespace: str, service: str, read: Callable[[], tuple[Instance, ...]], freshness: Freshness
+) -> ServiceView:
+    """The view in an event of a large service. Most programs read only the event's changes."""
+    view = object.__new__(ServiceView)
+    for name, value in ("namespace", namespace), ("service", service), ("_read", read), ("freshness", freshness):
+        object.__setattr__(view, name, value)
+    return view
 
 
 @dataclass(frozen=True, slots=True)

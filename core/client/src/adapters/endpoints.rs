@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use antidote::Mutex;
-use quorate_types::Instance;
+use quorate_types::{Instance, InstanceList};
 
 use crate::discovery::ServiceHandle;
 
@@ -15,14 +15,14 @@ pub(super) struct Endpoints<S> {
 
 struct Made<S> {
     /// The instances there were when those that went were last let go.
-    known: Arc<[Arc<Instance>]>,
+    known: InstanceList,
     by_id: HashMap<String, (Arc<Instance>, S)>,
 }
 
 impl<S: Clone> Endpoints<S> {
     pub(super) fn new() -> Self {
         let made = Made {
-            known: Arc::new([]),
+            known: InstanceList::default(),
             by_id: HashMap::new(),
         };
         Self {
@@ -39,11 +39,9 @@ impl<S: Clone> Endpoints<S> {
     ) -> Result<S, E> {
         let mut made = self.made.lock();
         let known = service.instances();
-        if !Arc::ptr_eq(&made.known, &known) {
-            made.by_id.retain(|id, (of, _)| {
-                let place = known.binary_search_by(|other| other.id.cmp(id));
-                place.is_ok_and(|place| is_called_alike(of, &known[place]))
-            });
+        if !made.known.is(&known) {
+            made.by_id
+                .retain(|id, (of, _)| known.get(id).is_some_and(|now| is_called_alike(of, now)));
             made.known = known;
         }
         if let Some((of, endpoint)) = made.by_id.get(&instance.id)

@@ -24,6 +24,14 @@ pub(super) enum Unanswered<E> {
     Failed(E),
 }
 
+/// The caller's own settings for a request.
+#[derive(Clone, Copy)]
+pub(super) struct Settings {
+    pub(super) deadline: Option<Instant>,
+    /// Whether to hedge unless the policy decides.
+    pub(super) hedge: bool,
+}
+
 /// Sends a request until it is answered well, or it must not or cannot be sent again. The
 /// outcome counts when the answer's head is there. `send` enforces the attempt's limit. An
 /// error that `is_final` is retried only if that limit caused it.
@@ -31,7 +39,7 @@ pub(super) async fn exchange<Q, A, E, P, F>(
     service: &ServiceHandle,
     policy: &P,
     mut request: Q,
-    deadline: Option<Instant>,
+    Settings { deadline, hedge }: Settings,
     send: impl FnMut(&Attempt, Q) -> F,
     as_error: impl Fn(&E) -> &(dyn StdError + 'static),
     is_final: impl Fn(&E) -> bool,
@@ -42,7 +50,7 @@ where
 {
     let offer = HedgeOffer {
         is_idempotent: policy.repeats(&request, Outcome::Timeout),
-        by_default: false,
+        by_default: hedge,
     };
     let call = Outgoing::prepare(&service.client(), policy.head(&mut request));
     let headers = policy.head(&mut request).map(|head| &*head.headers);

@@ -34,7 +34,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Body, Request, Response};
 use tokio::time::Instant;
 
-use super::exchange::{Unanswered, exchange};
+use super::exchange::{Settings, Unanswered, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
 use crate::discovery::{PickOptions, ServiceHandle};
@@ -56,6 +56,7 @@ pub struct Caller {
     http: reqwest::Client,
     /// Whether `http` is known not to follow a redirect to another origin.
     adds_headers: bool,
+    hedge: bool,
 }
 
 /// Why there is no answer.
@@ -89,6 +90,7 @@ impl Caller {
             client,
             http: builder.redirect(same_origin).build()?,
             adds_headers: true,
+            hedge: false,
         })
     }
 
@@ -101,7 +103,15 @@ impl Caller {
             client,
             http,
             adds_headers: false,
+            hedge: false,
         }
+    }
+
+    /// Also sends a late idempotent request to another instance, unless the service's policy sets `hedge`.
+    #[must_use]
+    pub fn hedged(mut self) -> Self {
+        self.hedge = true;
+        self
     }
 
     /// The HTTP client, for building requests.
@@ -132,7 +142,10 @@ impl Caller {
             &service,
             &HttpPolicy,
             request,
-            timeout.and_then(|all| began.checked_add(all)),
+            Settings {
+                deadline: timeout.and_then(|all| began.checked_add(all)),
+                hedge: self.hedge,
+            },
             |attempt, mut request| {
                 redirect(&mut request, attempt.pick.address());
                 let left = timeout.map(|all| all.saturating_sub(began.elapsed()));

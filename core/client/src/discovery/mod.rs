@@ -26,9 +26,9 @@ mod view;
 mod watch;
 
 pub(crate) use hedging::Entrant;
-pub use pick::{Pick, PickOptions, ServiceHandle};
-pub use view::{Freshness, ServiceView};
-pub use watch::{Removed, ServiceEvent, ServiceWatch};
+pub use pick::{HASH_LABEL, Pick, PickOptions, ServiceHandle};
+pub use view::{Freshness, ListView, ServiceView};
+pub use watch::{Removed, ServiceEvent, ServiceUpdate, ServiceWatch, UpdateKind};
 
 use self::service::{Published, Service};
 

@@ -19,6 +19,9 @@ use crate::engine::view::CacheState;
 use crate::exchange::Verdict;
 use crate::traffic::{Detail, SeriesId};
 
+/// The label that gives a call its hash key, as [`PickOptions::sticky`] does. Every adapter can set labels.
+pub const HASH_LABEL: &str = "quorate.hash";
+
 /// What one call wants of its instance.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PickOptions<'a> {
@@ -75,8 +78,8 @@ impl ServiceHandle {
 
     /// All instances known at this moment, sorted by id.
     #[cfg(any(feature = "tower", feature = "tonic"))]
-    pub(crate) fn instances(&self) -> Arc<[Arc<Instance>]> {
-        Arc::clone(&self.service.published().instances)
+    pub(crate) fn instances(&self) -> quorate_types::InstanceList {
+        self.service.published().instances.clone()
     }
 
     /// The service.
@@ -151,10 +154,14 @@ pub(crate) fn pick(
     call: &Call<'_>,
 ) -> Result<Pick, Error> {
     let state = service.state().map_err(|closed| nothing(service, closed))?;
+    let hash = (options.hash).or_else(|| PickOptions::sticky(call.label(HASH_LABEL)?).hash);
+    if hash.is_some() {
+        service.note_key();
+    }
     let now = service.now();
     let context = PickContext {
         now,
-        hash: options.hash,
+        hash,
         exclude: options.exclude_ids,
     };
     let mut random = fastrand::Rng::with_seed(SEED.get());

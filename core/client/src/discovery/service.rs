@@ -1,6 +1,6 @@
 //! One followed service as callers share it: the newest view, and the balancer that picks from it.
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -8,9 +8,9 @@ use antidote::Mutex;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use quorate_balance::{BalancerConfig, Moment};
 use quorate_policy::Policy;
-use quorate_policy::router::{self, Inputs, Origin, RoutedBalancer};
+use quorate_policy::router::{Backlog, Origin, RoutedBalancer};
 use quorate_proto::v1::InstanceTraffic;
-use quorate_types::{Error, Instance, ServiceKey};
+use quorate_types::{Error, InstanceList, ServiceKey};
 #[cfg(target_os = "linux")]
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::hedging::Hedging;
 use super::host::Spellings;
-use super::view::{Freshness, ServiceView};
+use super::view::{Freshness, ListView, ServiceView};
 use crate::engine::leaders::Leaders;
 use crate::engine::view::{CacheState, Departed, Version};
 use crate::error::is_denial;
@@ -111,7 +111,7 @@ pub(crate) enum Confirmed {
 /// A view as it is handed out, replaced as a whole.
 #[derive(Clone, Debug)]
 pub(crate) struct Published {
-    pub(crate) instances: Arc<[Arc<Instance>]>,
+    pub(crate) instances: InstanceList,
     pub(crate) departures: Arc<[Departed]>,
     /// `None`: nothing is known yet.
     pub(crate) state: Option<CacheState>,
@@ -136,7 +136,7 @@ impl Published {
 
     fn unknown() -> Self {
         Self {
-            instances: Arc::new([]),
+            instances: InstanceList::default(),
             departures: Arc::new([]),
             state: None,
             version: None,
@@ -154,7 +154,7 @@ impl Published {
 #[derive(Default)]
 struct Routing {
     leaders: Leaders,
-    instances: Arc<[Arc<Instance>]>,
+    backlog: Backlog,
     policy: Option<Arc<Policy>>,
     identity: Identity,
 }
@@ -166,8 +166,12 @@ pub(crate) struct Service {
     pub(crate) balancer: RoutedBalancer<SeriesId>,
     pub(crate) traffic: Recorder,
     pub(super) hedging: Hedging,
-    /// Picks never lock it.
+    /// Only the first pick with a hash locks it.
     routing: Mutex<Routing>,
+    /// Whether the backlog of `routing` has changes.
+    is_behind: AtomicBool,
+    /// Whether the program picks by hash. All callers must agree on a key's instance, so no change waits then.
+    is_keyed: AtomicBool,
     /// That of `routing`, for adapters.
     pub(super) policy: ArcSwapOption<Policy>,
     published: ArcSwap<Published>,
@@ -192,6 +196,8 @@ impl Service {
             traffic: Recorder::default(),
             hedging: Hedging::new(),
             routing: Mutex::new(Routing::default()),
+            is_behind: AtomicBool::new(false),
+            is_keyed: AtomicBool::new(false),
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Published::unknown()),
             publications: watch::Sender::new(0),
@@ -208,17 +214,19 @@ impl Service {
     pub(crate) fn publish(&self, mut published: Published) {
         let mut routing = self.routing.lock();
         published.instances = routing.leaders.filter(&published.instances);
-        if !Arc::ptr_eq(&routing.instances, &published.instances) {
-            let before =
-                std::mem::replace(&mut routing.instances, Arc::clone(&published.instances));
-            let now = self.clock.moment();
-            router::update_from(
-                &before,
+        if !routing.backlog.instances().is(&published.instances) {
+            let Routing {
+                backlog, policy, ..
+            } = &mut *routing;
+            let may_wait = backlog.add(
+                published.instances.clone(),
                 &self.balancer,
-                self.inputs(&routing),
-                self.series(),
-                now,
+                policy.as_deref(),
             );
+            self.is_behind.store(!backlog.is_empty(), Ordering::Release);
+            if !may_wait || self.is_keyed.load(Ordering::Relaxed) {
+                self.route(&mut routing, self.clock.moment());
+            }
         }
         self.state.store(
             match published.state {
@@ -242,13 +250,37 @@ impl Service {
         if is_new {
             self.traffic.next_policy();
             self.policy.store(policy.clone());
+            routing.backlog.set_policy(policy.as_deref());
         }
         let has_moved = policy.is_some() && routing.identity != *identity;
         (routing.policy, routing.identity) = (policy, identity.clone());
         if is_new || has_moved {
-            let now = self.clock.moment();
-            router::reroute(&self.balancer, self.inputs(&routing), self.series(), now);
+            self.route(&mut routing, self.clock.moment());
         }
+    }
+
+    /// Gives the balancer the changes that have waited.
+    pub(crate) fn catch_up(&self, now: Moment) {
+        if self.is_behind.load(Ordering::Acquire) {
+            self.route(&mut self.routing.lock(), now);
+        }
+    }
+
+    /// Prepares for a pick by hash.
+    #[inline]
+    pub(super) fn note_key(&self) {
+        if !self.is_keyed.load(Ordering::Acquire) {
+            self.become_keyed();
+        }
+    }
+
+    #[cold]
+    fn become_keyed(&self) {
+        let mut routing = self.routing.lock();
+        if !routing.backlog.is_empty() {
+            self.route(&mut routing, self.clock.moment());
+        }
+        self.is_keyed.store(true, Ordering::Release);
     }
 
     /// Replaces the fleet's ejections, which end at `until`.
@@ -264,20 +296,16 @@ impl Service {
         self.traffic.instances.take(completed)
     }
 
-    fn inputs<'a>(&'a self, routing: &'a Routing) -> Inputs<'a> {
-        Inputs {
-            service: &self.key,
-            instances: &routing.instances,
-            policy: routing.policy.as_deref(),
-            origin: Origin {
-                caller: routing.identity.caller.as_deref(),
-                zone: routing.identity.zone.as_deref(),
-            },
-        }
-    }
-
-    fn series(&self) -> impl Fn(&str, &str) -> SeriesId {
-        |route, subset| self.traffic.series(route, subset)
+    /// Builds the balancer's tables from the latest instances and policy.
+    fn route(&self, routing: &mut Routing, now: Moment) {
+        let origin = Origin {
+            caller: routing.identity.caller.as_deref(),
+            zone: routing.identity.zone.as_deref(),
+        };
+        let series = |route: &str, subset: &str| self.traffic.series(route, subset);
+        let policy = routing.policy.as_deref();
+        (routing.backlog).apply(&self.balancer, &self.key, policy, origin, series, now);
+        self.is_behind.store(false, Ordering::Release);
     }
 
     pub(crate) fn published(&self) -> Arc<Published> {
@@ -300,11 +328,16 @@ impl Service {
         }
     }
 
-    /// What a caller gets of a publication.
+    /// What a caller gets of a publication. Its next pick can return any of these instances.
     pub(crate) fn view(&self, published: &Published) -> ServiceView {
-        ServiceView {
+        self.catch_up(self.clock.moment());
+        self.list(published).into()
+    }
+
+    pub(super) fn list(&self, published: &Published) -> ListView {
+        ListView {
             service: self.key.clone(),
-            instances: Arc::clone(&published.instances),
+            instances: published.instances.clone(),
             freshness: Freshness {
                 state: published.state.unwrap_or(CacheState::Static),
                 epoch: published.version.map_or(0, |version| version.epoch),

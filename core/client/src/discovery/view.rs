@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_types::{Instance, ServiceKey};
+use quorate_types::{Instance, InstanceList, ServiceKey};
 
 use crate::engine::view::CacheState;
 
@@ -27,6 +27,35 @@ impl ServiceView {
             .binary_search_by(|instance| instance.id.as_str().cmp(id))
             .ok()?;
         self.instances.get(place)
+    }
+}
+
+/// For the bindings: a [`ServiceView`] whose instances are not copied into one slice.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ListView {
+    pub service: ServiceKey,
+    pub instances: InstanceList,
+    pub freshness: Freshness,
+}
+
+impl From<ListView> for ServiceView {
+    fn from(view: ListView) -> Self {
+        Self {
+            service: view.service,
+            instances: Arc::clone(view.instances.flat()),
+            freshness: view.freshness,
+        }
+    }
+}
+
+impl From<ServiceView> for ListView {
+    fn from(view: ServiceView) -> Self {
+        Self {
+            service: view.service,
+            instances: view.instances.into(),
+            freshness: view.freshness,
+        }
     }
 }
 

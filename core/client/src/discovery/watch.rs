@@ -9,12 +9,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::{Stream, StreamExt, future, stream};
-use quorate_types::changes::changes;
-use quorate_types::{Error, Instance, RemovalReason};
+use quorate_types::{Error, Instance, InstanceList, RemovalReason};
 use tokio_stream::wrappers::WatchStream;
 
 use super::service::{Published, Service};
-use super::view::{Freshness, ServiceView};
+use super::view::{Freshness, ListView, ServiceView};
 use crate::client::Inner;
 
 /// Something happened to a service.
@@ -65,6 +64,65 @@ pub struct Removed {
     pub reason: Option<RemovalReason>,
 }
 
+/// For the bindings: a [`ServiceEvent`] that costs what has changed, with the view after it.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ServiceUpdate {
+    pub kind: UpdateKind,
+    pub view: ListView,
+    pub added: Vec<Arc<Instance>>,
+    pub updated: Vec<Arc<Instance>>,
+    pub removed: Vec<Removed>,
+}
+
+/// The variant of [`ServiceEvent`] that an update stands for.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpdateKind {
+    Snapshot,
+    Changed,
+    Resync,
+    State,
+}
+
+impl UpdateKind {
+    /// The name that the bindings show.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Snapshot => "snapshot",
+            Self::Changed => "changed",
+            Self::Resync => "resync",
+            Self::State => "state",
+        }
+    }
+
+    /// Whether the bindings list all instances as added.
+    #[must_use]
+    pub const fn is_whole(self) -> bool {
+        matches!(self, Self::Snapshot | Self::Resync)
+    }
+}
+
+impl From<ServiceUpdate> for ServiceEvent {
+    fn from(update: ServiceUpdate) -> Self {
+        let view = ServiceView::from(update.view);
+        match update.kind {
+            UpdateKind::Snapshot => Self::Snapshot { view },
+            UpdateKind::Changed => Self::Changed {
+                view,
+                added: update.added,
+                updated: update.updated,
+                removed: update.removed,
+            },
+            UpdateKind::Resync => Self::Resync { view },
+            UpdateKind::State => Self::State {
+                freshness: view.freshness,
+            },
+        }
+    }
+}
+
 /// A stream of [`ServiceEvent`]s: a snapshot first, then what changes. Ends when the client is
 /// closed. Dropping it ends the watch.
 #[must_use = "a watch does nothing until it is polled"]
@@ -75,7 +133,7 @@ pub struct ServiceWatch {
     told: Option<Arc<Published>>,
     is_denied: bool,
     /// At most three: a change, the state after it, and a denial.
-    ready: VecDeque<ServiceEvent>,
+    ready: VecDeque<Result<ServiceUpdate, Error>>,
     /// Keeps the client's background work alive.
     _client: Arc<Inner>,
 }
@@ -94,46 +152,44 @@ impl ServiceWatch {
 
     /// The events, each with the view after it: one that tells only of the freshness goes with
     /// the instances told of before. [`ServiceEvent::Denied`] is left out.
-    pub fn with_views(self) -> impl Stream<Item = (ServiceEvent, ServiceView)> + Send + 'static {
-        self.views().filter_map(|item| future::ready(item.ok()))
+    pub fn with_views(
+        mut self,
+    ) -> impl Stream<Item = (ServiceEvent, ServiceView)> + Send + 'static {
+        stream::poll_fn(move |cx| self.poll_update(cx))
+            .filter_map(|update| future::ready(update.ok().map(with_view)))
     }
 
     /// As [`with_views`](Self::with_views), but a denial is an error that ends the stream.
     pub fn try_with_views(
         self,
     ) -> impl Stream<Item = Result<(ServiceEvent, ServiceView), Error>> + Send + 'static {
-        stream::unfold(Some(self.views().boxed()), |views| async move {
-            let mut views = views?;
-            let item = views.next().await?;
-            let rest = item.is_ok().then_some(views);
-            Some((item, rest))
+        self.updates().map(|update| update.map(with_view))
+    }
+
+    /// For the bindings: as [`try_with_views`](Self::try_with_views), without a copy of the instances for each event.
+    #[doc(hidden)]
+    pub fn updates(self) -> impl Stream<Item = Result<ServiceUpdate, Error>> + Send + 'static {
+        stream::unfold(Some(self), |watch| async move {
+            let mut watch = watch?;
+            let update = future::poll_fn(|cx| watch.poll_update(cx)).await?;
+            let rest = update.is_ok().then_some(watch);
+            Some((update, rest))
         })
     }
 
-    fn views(
-        self,
-    ) -> impl Stream<Item = Result<(ServiceEvent, ServiceView), Error>> + Send + 'static {
-        stream::unfold((self, None), |(mut watch, before)| async move {
-            let event = watch.next().await?;
-            let view = match (&event, before) {
-                (ServiceEvent::Denied { error }, before) => {
-                    return Some((Err(error.clone()), (watch, before)));
-                }
-                (
-                    ServiceEvent::Snapshot { view }
-                    | ServiceEvent::Changed { view, .. }
-                    | ServiceEvent::Resync { view },
-                    _,
-                ) => view.clone(),
-                (ServiceEvent::State { freshness }, Some(before)) => ServiceView {
-                    freshness: *freshness,
-                    ..before
-                },
-                // The first event is a snapshot.
-                (ServiceEvent::State { .. }, None) => return None,
-            };
-            Some((Ok((event, view.clone())), (watch, Some(view))))
-        })
+    fn poll_update(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<ServiceUpdate, Error>>> {
+        loop {
+            if let Some(update) = self.ready.pop_front() {
+                return Poll::Ready(Some(update));
+            }
+            // The first poll gives the present count at once, so nothing published before is missed.
+            if ready!(Pin::new(&mut self.publications).poll_next(cx)).is_none()
+                || self.service.published().closed
+            {
+                return Poll::Ready(None);
+            }
+            self.catch_up();
+        }
     }
 
     fn catch_up(&mut self) {
@@ -141,7 +197,7 @@ impl ServiceWatch {
         self.compare(&newest);
         let was_denied = std::mem::replace(&mut self.is_denied, newest.denial().is_some());
         if let Some(error) = newest.denial().filter(|_| !was_denied).cloned() {
-            self.ready.push_back(ServiceEvent::Denied { error });
+            self.ready.push_back(Err(error));
         }
     }
 
@@ -150,15 +206,20 @@ impl ServiceWatch {
         if newest.state.is_none() {
             return;
         }
-        let view = || self.service.view(newest);
+        let mut tell = |kind, change: Difference| {
+            self.ready.push_back(Ok(ServiceUpdate {
+                kind,
+                view: self.service.list(newest),
+                added: change.added,
+                updated: change.updated,
+                removed: change.removed,
+            }));
+        };
         let Some(told) = self.told.replace(Arc::clone(newest)) else {
-            self.ready
-                .push_back(ServiceEvent::Snapshot { view: view() });
-            return;
+            return tell(UpdateKind::Snapshot, Difference::default());
         };
         if newest.resyncs != told.resyncs {
-            self.ready.push_back(ServiceEvent::Resync { view: view() });
-            return;
+            return tell(UpdateKind::Resync, Difference::default());
         }
         let mut change = difference(&told.instances, &newest.instances);
         let any =
@@ -171,37 +232,25 @@ impl ServiceWatch {
                     .rfind(|departed| departed.instance.id == removed.instance.id)
                     .and_then(|departed| departed.reason);
             }
-            self.ready.push_back(ServiceEvent::Changed {
-                view: view(),
-                added: change.added,
-                updated: change.updated,
-                removed: change.removed,
-            });
+            tell(UpdateKind::Changed, change);
         }
         if newest.state != told.state || newest.complete != told.complete {
-            self.ready.push_back(ServiceEvent::State {
-                freshness: view().freshness,
-            });
+            tell(UpdateKind::State, Difference::default());
         }
     }
+}
+
+fn with_view(update: ServiceUpdate) -> (ServiceEvent, ServiceView) {
+    let view = update.view.clone().into();
+    (update.into(), view)
 }
 
 impl Stream for ServiceWatch {
     type Item = ServiceEvent;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ServiceEvent>> {
-        loop {
-            if let Some(event) = self.ready.pop_front() {
-                return Poll::Ready(Some(event));
-            }
-            // The first poll gives the present count at once, so nothing published before is missed.
-            if ready!(Pin::new(&mut self.publications).poll_next(cx)).is_none()
-                || self.service.published().closed
-            {
-                return Poll::Ready(None);
-            }
-            self.catch_up();
-        }
+        let denied = |error| ServiceEvent::Denied { error };
+        (self.poll_update(cx)).map(|next| Some(next?.map_or_else(denied, ServiceEvent::from)))
     }
 }
 
@@ -221,9 +270,9 @@ struct Difference {
 }
 
 /// What it takes to get from one sorted list to another.
-fn difference(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Difference {
+fn difference(before: &InstanceList, after: &InstanceList) -> Difference {
     let mut difference = Difference::default();
-    for change in changes(before, after) {
+    for change in before.changes_to(after) {
         match (change.old, change.new) {
             (Some(a), Some(b)) if a.same_content(b) => {}
             (Some(_), Some(b)) => difference.updated.push(Arc::clone(b)),
@@ -242,7 +291,7 @@ fn difference(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Difference {
 mod tests {
     use super::*;
 
-    fn list(entries: &[(&str, u16)]) -> Vec<Arc<Instance>> {
+    fn list(entries: &[(&str, u16)]) -> InstanceList {
         let instance = |(id, weight): &(&str, u16)| {
             let mut instance = Instance::new("h:1");
             instance.id = (*id).to_owned();
@@ -267,7 +316,7 @@ mod tests {
         assert_eq!(change.removed[0].instance.id, "a");
         let none = difference(&after, &after);
         assert!(none.added.is_empty() && none.updated.is_empty() && none.removed.is_empty());
-        assert_eq!(difference(&[], &after).added.len(), 5);
-        assert_eq!(difference(&after, &[]).removed.len(), 5);
+        assert_eq!(difference(&list(&[]), &after).added.len(), 5);
+        assert_eq!(difference(&after, &list(&[])).removed.len(), 5);
     }
 }

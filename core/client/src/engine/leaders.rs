@@ -4,22 +4,18 @@
 //! restore, or from another cluster. Remembering it would hide the real leader for its whole term.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use quorate_types::Instance;
-use quorate_types::changes::changes;
+use quorate_types::{Instance, InstanceList};
 
 /// The metadata key that has a leader's fencing token, in decimal.
 pub const TOKEN_METADATA: &str = "quorate.leader.token";
 pub use quorate_types::origin::ELECTION_METADATA;
 
-type Instances = Arc<[Arc<Instance>]>;
-
 /// The filter of one service.
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
-    listed: Instances,
-    shown: Instances,
+    listed: InstanceList,
+    shown: InstanceList,
 }
 
 /// The election and token of a leader-bound instance.
@@ -30,31 +26,33 @@ fn term(instance: &Instance) -> Option<(&str, i64)> {
 
 impl Leaders {
     /// Returns `listed` without former leaders. The result changes its address only if `listed` does.
-    pub(crate) fn filter(&mut self, listed: &Instances) -> Instances {
-        if !Arc::ptr_eq(listed, &self.listed) {
+    pub(crate) fn filter(&mut self, listed: &InstanceList) -> InstanceList {
+        if !listed.is(&self.listed) {
             // `shown` is `listed` itself exactly if that has no leader.
-            let has_leader = !Arc::ptr_eq(&self.shown, &self.listed)
-                || changes(&self.listed, listed)
+            let has_leader = !self.shown.is(&self.listed)
+                || self
+                    .listed
+                    .changes_to(listed)
                     .any(|one| one.new.and_then(|new| term(new)).is_some());
-            self.listed = Arc::clone(listed);
+            self.listed = listed.clone();
             self.shown = if has_leader {
                 without_former(listed)
             } else {
-                Arc::clone(listed)
+                listed.clone()
             };
         }
-        Arc::clone(&self.shown)
+        self.shown.clone()
     }
 }
 
-fn without_former(listed: &Instances) -> Instances {
+fn without_former(listed: &InstanceList) -> InstanceList {
     let mut newest = BTreeMap::new();
     for (election, token) in listed.iter().filter_map(|instance| term(instance)) {
         let highest = newest.entry(election).or_insert(token);
         *highest = token.max(*highest);
     }
     if newest.is_empty() {
-        return Arc::clone(listed);
+        return listed.clone();
     }
     let current = listed.iter().filter(|instance| {
         term(instance).is_none_or(|(election, token)| token == newest[election])
@@ -64,6 +62,8 @@ fn without_former(listed: &Instances) -> Instances {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
 
     fn leader(id: &str, election: &str, token: i64, revision: u64) -> Arc<Instance> {

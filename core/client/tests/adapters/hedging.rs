@@ -109,11 +109,12 @@ async fn only_a_call_that_may_run_twice_is_hedged_and_only_on_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_call_is_lost_to_a_hung_instance_and_it_is_soon_avoided() {
-    let web = Governed::start(r#""call": {"hedge": true}"#).await;
+    let web = Governed::start(r#""call": {"attempts": 2}"#).await;
     let providers = web.providers(Speaks::Http, &["1", "1", "1"]).await;
     let http = reqwest::Client::builder().no_proxy();
-    let caller =
-        quorate::adapters::reqwest::Caller::from_builder(web.caller.clone(), http).unwrap();
+    let caller = quorate::adapters::reqwest::Caller::from_builder(web.caller.clone(), http)
+        .unwrap()
+        .hedged();
     let call = async || {
         let request = caller.http().get("http://web/items").build().unwrap();
         let response = soon(Box::pin(caller.send(request))).await;
@@ -133,10 +134,10 @@ async fn no_call_is_lost_to_a_hung_instance_and_it_is_soon_avoided() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tonic_loses_no_call_to_a_hung_instance() {
-    let web = Governed::start(r#""call": {"hedge": true}"#).await;
+    let web = Governed::start(r#""call": {"attempts": 2}"#).await;
     let providers = web.providers(Speaks::Grpc, &["1", "1"]).await;
     let channel = quorate::adapters::tonic::channel(&web.caller, "web").unwrap();
-    let mut client = HealthClient::new(channel.idempotent());
+    let mut client = HealthClient::new(channel.idempotent().hedged());
     let mut call = async || {
         let service = "web".to_owned();
         let response = soon(client.check(HealthCheckRequest { service })).await;

@@ -6,6 +6,7 @@
 //!
 //! | module | its job |
 //! |---|---|
+//! | `backlog` | the changes of a large service that the balancer's tables do not have yet |
 //! | `membership` | the subsets and the lane of an instance |
 //! | `table` | the compiled policy |
 //! | `decision` | route, lane and split, and the fallbacks from an empty subset |
@@ -14,6 +15,7 @@
 //! | `preview`, `steps` | shares and explanations for operators |
 //! | `capacity` | the instances that can take calls, for alerts, rollouts and operators |
 
+mod backlog;
 mod capacity;
 mod decision;
 mod facts;
@@ -27,7 +29,6 @@ mod table;
 mod tests;
 mod zones;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -35,7 +36,6 @@ use quorate_balance::{
     Balancer, BalancerConfig, Endpoint, EndpointSpec, Group, Moment, PanicRule, PickContext,
     Picked, Routed,
 };
-use quorate_types::changes::changes;
 use quorate_types::{Instance, InstanceStatus, ServiceKey, worker};
 
 use self::decision::{Draw, Request};
@@ -43,6 +43,7 @@ use self::table::{Leaf, Route};
 use self::zones::Mode;
 use crate::{Call, Policy};
 
+pub use backlog::Backlog;
 pub use capacity::{Availability, Capacity, RouteCapacity};
 pub use facts::{Fallback, RouteFacts};
 pub use membership::stratum;
@@ -92,36 +93,6 @@ pub fn update<T: Copy>(
     balancer.update_routed(endpoints, config, now, |up| inputs.compile(up, tag));
 }
 
-/// Updates the balancer like [`update`], with little work for the instances that are the same as in the last update,
-/// `before`. Both lists are sorted by id.
-pub fn update_from<T: Copy>(
-    before: &[Arc<Instance>],
-    balancer: &RoutedBalancer<T>,
-    inputs: Inputs<'_>,
-    tag: impl Fn(&str, &str) -> T,
-    now: Moment,
-) {
-    let mut changed = BTreeMap::new();
-    for instance in changes(before, inputs.instances)
-        .flat_map(|one| [one.old, one.new])
-        .flatten()
-    {
-        let entry = changed.entry(Arc::<str>::from(instance.endpoint_id()));
-        entry.or_insert_with_key(|id| spec(&worker::endpoint(inputs.instances, id)?));
-    }
-    let has_routes = inputs.policy.is_some()
-        || balancer.routed().routes().is_some()
-        || changed
-            .values()
-            .flatten()
-            .any(|one| is_remote(&one.payload));
-    let config = inputs.config(balancer.config());
-    balancer.change_routed(changed, config, now, |up| match has_routes {
-        true => inputs.compile(up, tag),
-        false => (None, Vec::new()),
-    });
-}
-
 /// `None` if the instance takes no calls.
 fn spec(instance: &Arc<Instance>) -> Option<EndpointSpec<Arc<Instance>>> {
     let (id, address) = (instance.endpoint_id(), instance.address.as_str());
@@ -131,17 +102,6 @@ fn spec(instance: &Arc<Instance>) -> Option<EndpointSpec<Arc<Instance>>> {
 
 fn is_remote(instance: &Instance) -> bool {
     regions::priority(instance, Some(0)) != Some(0)
-}
-
-/// Replaces the settings and routes like [`update`]. The instances must be those of the last update.
-pub fn reroute<T: Copy>(
-    balancer: &RoutedBalancer<T>,
-    inputs: Inputs<'_>,
-    tag: impl Fn(&str, &str) -> T,
-    now: Moment,
-) {
-    let config = inputs.config(balancer.config());
-    balancer.reroute(config, now, |up| inputs.compile(up, tag));
 }
 
 impl Inputs<'_> {

@@ -119,7 +119,7 @@ impl Fixture {
 
     fn apply(&mut self, document: Value) {
         self.policy = policy(document);
-        reroute(&self.balancer, self.inputs(&service()), |_, _| (), self.now);
+        self.update();
     }
 
     fn advance(&mut self, seconds: u64) {

@@ -47,6 +47,7 @@ pub struct ServiceChannel {
     connect: Arc<Connect>,
     channels: Arc<Endpoints<Channel>>,
     idempotent: bool,
+    hedge: bool,
 }
 
 /// A channel to a service, over plain HTTP/2. The first call waits until something is known of it.
@@ -75,6 +76,7 @@ pub fn channel_with(
         connect: Arc::new(endpoint),
         channels: Arc::new(Endpoints::new()),
         idempotent: false,
+        hedge: false,
     })
 }
 
@@ -98,6 +100,13 @@ impl ServiceChannel {
         self
     }
 
+    /// Also sends a late [`idempotent`](Self::idempotent) call to another instance, unless the service's policy sets `hedge`.
+    #[must_use]
+    pub fn hedged(mut self) -> Self {
+        self.hedge = true;
+        self
+    }
+
     async fn call(
         self,
         mut request: http::Request<Body>,
@@ -108,7 +117,7 @@ impl ServiceChannel {
         let (head, body) = request.into_parts();
         let offer = HedgeOffer {
             is_idempotent: self.idempotent,
-            by_default: false,
+            by_default: self.hedge,
         };
         let begin = Sending::begin(&self.service, call, Some(&head.headers), deadline, offer);
         let begun = match deadline {

@@ -13,7 +13,7 @@ use tower::{BoxError, Service};
 
 use crate::adapters::attempts::{timed_out, within};
 use crate::adapters::endpoints::Endpoints;
-use crate::adapters::exchange::{Unanswered, exchange};
+use crate::adapters::exchange::{Settings, Unanswered, exchange};
 use crate::adapters::policy::Policy;
 use crate::discovery::ServiceHandle;
 
@@ -29,6 +29,7 @@ pub struct Balance<M, S, P> {
     make: Arc<M>,
     endpoints: Arc<Endpoints<S>>,
     policy: P,
+    hedge: bool,
 }
 
 impl<M, S, P> Balance<M, S, P>
@@ -44,7 +45,15 @@ where
             make: Arc::new(make),
             endpoints: Arc::new(Endpoints::new()),
             policy,
+            hedge: false,
         }
+    }
+
+    /// Also sends a late idempotent request to another instance, unless the service's policy sets `hedge`.
+    #[must_use]
+    pub fn hedged(mut self) -> Self {
+        self.hedge = true;
+        self
     }
 }
 
@@ -55,6 +64,7 @@ impl<M, S, P: Clone> Clone for Balance<M, S, P> {
             make: Arc::clone(&self.make),
             endpoints: Arc::clone(&self.endpoints),
             policy: self.policy.clone(),
+            hedge: self.hedge,
         }
     }
 }
@@ -92,13 +102,17 @@ where
             make,
             endpoints,
             policy,
+            hedge,
         } = self.clone();
         async move {
             let answer = exchange(
                 &service,
                 &policy,
                 request,
-                None,
+                Settings {
+                    deadline: None,
+                    hedge,
+                },
                 |attempt, request| {
                     let made: Result<_, Infallible> =
                         endpoints.of(&service, attempt.pick.instance(), |instance| {

@@ -215,7 +215,7 @@ impl Task {
         let state = shown.state;
         let before = service.published();
         Some(Published {
-            instances: Arc::clone(shown.instances),
+            instances: shown.instances.clone(),
             departures: Arc::clone(shown.departures),
             state,
             version: shown.version,
@@ -242,8 +242,7 @@ impl Task {
         let before = service.published();
         // A view that is merged from two clusters has no version.
         let is_new = before.version != published.version
-            || (published.version.is_none()
-                && !Arc::ptr_eq(&before.instances, &published.instances));
+            || (published.version.is_none() && !before.instances.is(&published.instances));
         if live && is_new && self.disk.is_some() {
             self.unsaved.insert(service.key.clone());
         }
@@ -337,6 +336,7 @@ impl Task {
         self.ticks += 1;
         let moment = self.shared.clock.moment();
         for service in self.shared.services().values() {
+            service.catch_up(moment);
             if service.balancer.needs_tick() {
                 service.balancer.tick(moment);
             }

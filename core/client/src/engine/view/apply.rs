@@ -93,7 +93,7 @@ impl View {
         if settles {
             self.hold = None;
         }
-        self.part(now, departing, settles);
+        self.part(now, departing, settles, None);
         Applied::Taken
     }
 
@@ -138,7 +138,7 @@ impl View {
             }
             let reason = convert::removal_reason(removal.reason);
             if let Some(instance) = mirror.remove(&removal.id) {
-                if self.is_offered(&instance) {
+                if self.offered.get(&instance.id).is_some() {
                     departing.push(Departing::listed(&instance, Verdict::Gone(reason)));
                 }
             } else if let Some(kept) = self.kept.get(&removal.id)
@@ -147,6 +147,7 @@ impl View {
                 departing.push(Departing::of(kept, Verdict::Gone(reason)));
             }
         }
+        let listed = upserted.keys().cloned().collect();
         mirror.extend(upserted);
         self.mirror = mirror;
         self.hash = hash;
@@ -165,7 +166,7 @@ impl View {
                 .collect();
             departing.extend(left);
         }
-        self.part(now, departing, false);
+        self.part(now, departing, false, Some(listed));
         Applied::Taken
     }
 
@@ -213,7 +214,7 @@ impl View {
         if self.origin == Origin::Nothing && !self.mirror.is_empty() {
             self.origin = Origin::Server;
         }
-        self.part(now, Vec::new(), false);
+        self.part(now, Vec::new(), false, None);
         self.misfit(Misfit::Hash)
     }
 
@@ -236,11 +237,5 @@ impl View {
                 None => Departing::listed(instance, verdict(self, instance, None)),
             })
             .collect()
-    }
-
-    fn is_offered(&self, instance: &Instance) -> bool {
-        self.offered
-            .binary_search_by(|offered| offered.id.as_str().cmp(&instance.id))
-            .is_ok()
     }
 }

@@ -17,13 +17,12 @@
 //! 4. A record older than a known tombstone is not offered, whoever lists it.
 //! 5. Nothing expires while no server can be reached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
-use quorate_types::changes::prefetch;
-use quorate_types::{ContentHash, Instance, RemovalReason};
+use quorate_types::{ContentHash, Instance, InstanceList, RemovalReason};
 
 use self::guard::{Departing, Hold};
 pub use self::state::CacheState;
@@ -122,7 +121,7 @@ pub(crate) struct View {
     origin: Origin,
     hold: Option<Hold>,
     /// What callers see, sorted by id. Replaced only when it changes.
-    offered: Arc<[Arc<Instance>]>,
+    offered: InstanceList,
     /// Newest last.
     departures: Arc<[Departed]>,
     counts: GuardCounts,
@@ -152,7 +151,7 @@ impl View {
             complete: false,
             origin: Origin::Nothing,
             hold: None,
-            offered: Arc::new([]),
+            offered: InstanceList::default(),
             departures: Arc::new([]),
             counts: GuardCounts::default(),
         };
@@ -161,7 +160,7 @@ impl View {
     }
 
     /// The instances callers may use, sorted by id, whatever their status and weight.
-    pub(crate) fn instances(&self) -> &Arc<[Arc<Instance>]> {
+    pub(crate) fn instances(&self) -> &InstanceList {
         &self.offered
     }
 
@@ -269,8 +268,19 @@ impl View {
         }
     }
 
-    /// Lets go those the guards let go, keeps the others, and offers the result.
-    fn part(&mut self, now: Instant, departing: Vec<Departing>, settles: bool) {
+    /// Lets go those the guards let go, keeps the others, and offers the result. `listed` has the ids that the
+    /// mirror has gained or replaced, if it has kept all others that are not departing.
+    fn part(
+        &mut self,
+        now: Instant,
+        departing: Vec<Departing>,
+        settles: bool,
+        listed: Option<BTreeSet<String>>,
+    ) {
+        let touched = listed.filter(|_| !self.may_hide).map(|mut ids| {
+            ids.extend(departing.iter().map(|gone| gone.instance.id.clone()));
+            ids
+        });
         self.tombstones.expire(now);
         let judged = self.judge(now, departing, settles);
         for kept in judged.stay {
@@ -286,7 +296,10 @@ impl View {
         if self.kept.is_empty() {
             self.hold = None;
         }
-        self.offer();
+        match touched {
+            Some(ids) => self.offer_only(&ids),
+            None => self.offer(),
+        }
         self.remember(departed);
     }
 
@@ -306,9 +319,14 @@ impl View {
             .filter(|instance| !self.may_hide || self.tombstones.covers(instance).is_none())
     }
 
+    /// Updates these instances in the callers' list. No tombstone may hide a record of the mirror.
+    fn offer_only(&mut self, ids: &BTreeSet<String>) {
+        let record = |id| (self.mirror.get(id)).or_else(|| Some(&self.kept.get(id)?.instance));
+        self.offered = (self.offered).with(ids.iter().map(|id| (id.as_str(), record(id))));
+    }
+
     /// Builds anew what callers see, if it changed.
     fn offer(&mut self) {
-        prefetch(self.offered.iter());
         let mut offered = Vec::with_capacity(self.mirror.len());
         offered.extend(self.visible().cloned());
         self.may_hide = offered.len() < self.mirror.len();
@@ -322,7 +340,7 @@ impl View {
                 .zip(self.offered.iter())
                 .all(|(a, b)| Arc::ptr_eq(a, b));
         if !same {
-            self.offered = offered.into();
+            self.offered = offered.into_iter().collect();
         }
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
-use quorate_types::Instance;
+use quorate_types::{Instance, InstanceList};
 
 use super::Shown;
 use crate::engine::session::subscriptions::Subscription;
@@ -21,14 +21,11 @@ use crate::engine::view::CacheState;
 /// Three times a client's longest pause between attempts to connect.
 pub(super) const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sorted by id.
-type Instances = Arc<[Arc<Instance>]>;
-
 #[derive(Debug)]
 pub(super) struct Merge {
-    instances: Instances,
+    instances: InstanceList,
     /// The backup's view at the last update.
-    of_backup: Instances,
+    of_backup: InstanceList,
     /// The instances began as the disk cache or the configuration, which give way to any complete view.
     is_cached: bool,
     primary_complete_since: Option<Instant>,
@@ -37,8 +34,8 @@ pub(super) struct Merge {
 impl Merge {
     pub(super) fn new(primary: &Subscription) -> Self {
         Self {
-            instances: Arc::clone(primary.view.instances()),
-            of_backup: Arc::new([]),
+            instances: primary.view.instances().clone(),
+            of_backup: InstanceList::default(),
             is_cached: !primary.view.is_from_server(),
             primary_complete_since: None,
         }
@@ -82,11 +79,11 @@ impl Merge {
         for instance in kept.chain(from_primary).chain(from_backup) {
             merged.insert(instance.id.as_str(), instance);
         }
-        let merged: Instances = merged.into_values().cloned().collect();
+        let merged: InstanceList = merged.into_values().cloned().collect();
         if !pairwise(&merged, &self.instances, Arc::ptr_eq) {
             self.instances = merged;
         }
-        self.of_backup = Arc::clone(of_backup);
+        self.of_backup = of_backup.clone();
     }
 
     pub(super) fn shown<'a>(
@@ -120,15 +117,14 @@ impl Merge {
     }
 }
 
-fn lists(instances: &[Arc<Instance>], instance: &Instance) -> bool {
-    let found = instances.binary_search_by(|listed| listed.id.cmp(&instance.id));
-    found.is_ok()
+fn lists(instances: &InstanceList, instance: &Instance) -> bool {
+    instances.get(&instance.id).is_some()
 }
 
 fn pairwise(
-    one: &[Arc<Instance>],
-    other: &[Arc<Instance>],
+    one: &InstanceList,
+    other: &InstanceList,
     is_same: impl Fn(&Arc<Instance>, &Arc<Instance>) -> bool,
 ) -> bool {
-    one.len() == other.len() && one.iter().zip(other).all(|(a, b)| is_same(a, b))
+    one.len() == other.len() && one.iter().zip(other.iter()).all(|(a, b)| is_same(a, b))
 }

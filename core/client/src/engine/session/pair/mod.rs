@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
-use quorate_types::{Error, Instance, ServiceKey};
+use quorate_types::{Error, Instance, InstanceList, ServiceKey};
 
 use self::backup::Backup;
 use super::connection::Phase;
@@ -34,7 +34,7 @@ const CLOSE_TIMEOUT_OF_ABSENT: Duration = Duration::from_millis(500);
 /// A service as callers see it.
 #[derive(Debug)]
 pub(crate) struct Shown<'a> {
-    pub(crate) instances: &'a Arc<[Arc<Instance>]>,
+    pub(crate) instances: &'a InstanceList,
     pub(crate) departures: &'a Arc<[Departed]>,
     pub(crate) state: Option<CacheState>,
     pub(crate) version: Option<Version>,

@@ -29,7 +29,7 @@ fn an_incomplete_snapshot_removes_nothing_until_a_complete_one() {
     let delta = restarted.delta(from, upserted, vec![]);
     assert_eq!(view.apply_delta(now, delta), Applied::Taken);
     assert_eq!(ids(&view), ["a", "b", "c", "d"]);
-    assert_eq!(view.instances()[1].weight, 3);
+    assert_eq!(view.instances().flat()[1].weight, 3);
     assert_eq!(
         view.apply_snapshot(now, restarted.snapshot()),
         Applied::Taken

@@ -126,7 +126,7 @@ fn a_snapshot_then_deltas() {
     let delta = server.delta(from, upserted, removed);
     assert_eq!(view.apply_delta(now, delta.clone()), Applied::Taken);
     assert_eq!(ids(&view), ["a", "c"]);
-    assert_eq!(view.instances()[0].weight, 7);
+    assert_eq!(view.instances().flat()[0].weight, 7);
     assert_eq!(reason_of(&view, "b"), Some(RemovalReason::Deregistered));
     assert_eq!(view.known(), Some(server.version()));
     assert_eq!(
@@ -142,12 +142,12 @@ fn unchanged_instances_are_shared_between_versions() {
     let (mut view, now) = following(&server);
     let before = view.instances().clone();
     view.apply_snapshot(now, server.snapshot());
-    assert!(Arc::ptr_eq(&before, view.instances()), "nothing to publish");
+    assert!(before.is(view.instances()), "nothing to publish");
     let from = server.revision;
     let upserted = vec![server.put("b", 5)];
     view.apply_delta(now, server.delta(from, upserted, vec![]));
-    assert!(Arc::ptr_eq(&before[0], &view.instances()[0]));
-    assert!(!Arc::ptr_eq(&before[1], &view.instances()[1]));
+    assert!(Arc::ptr_eq(&before.flat()[0], &view.instances().flat()[0]));
+    assert!(!Arc::ptr_eq(&before.flat()[1], &view.instances().flat()[1]));
 }
 
 #[test]
@@ -385,7 +385,7 @@ fn status_does_not_matter_to_the_view() {
     instance.status = InstanceStatus::Down;
     server.instances.insert("a".into(), Arc::new(instance));
     view.apply_delta(now, server.delta(from, vec![down], vec![]));
-    assert_eq!(view.instances()[0].status, InstanceStatus::Down);
+    assert_eq!(view.instances().flat()[0].status, InstanceStatus::Down);
 }
 
 #[test]
