@@ -36,6 +36,7 @@ from quorate._errors import QuorateError, QuorateTimeoutError
 from quorate._exchange import Attempt, Exchange, Options, Request
 from quorate._hedge import Race
 from quorate._http import Classify, IsService
+from quorate._httpx_race import Sender, run_race
 from quorate._httpx_transports import Transports
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
@@ -73,17 +74,20 @@ class Transport(httpx.BaseTransport):
         labels: LabelsOption = None,
         json_rpc: bool = False,
         classify: Classify | None = None,
+        hedge: bool = False,
     ) -> None:
         """``wrapped``: what sends the requests, closed with this; by default a
         ``httpx.HTTPTransport``. ``is_service``: which hosts are services. ``trust_env``: whether
         the default transport uses the proxy and certificate variables, as in ``httpx.Client``.
         ``labels``: the labels for the policy's routes, or a function that returns a request's.
         ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
-        failure. ``classify``: returns a response's outcome, or ``None`` for the default."""
+        failure. ``classify``: returns a response's outcome, or ``None`` for the default.
+        ``hedge``: also send a late idempotent request to another instance, unless the policy sets
+        ``hedge``."""
         self._client = client
         self._transports = Transports(httpx, httpx.Client, httpx.HTTPTransport, wrapped, trust_env)
         self._is_service = is_service
-        self._options = Options(retries, labels, json_rpc, classify)
+        self._options = Options(retries, labels, json_rpc, classify, bool(hedge))
         self._owner = _http.PoolOwner()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
@@ -97,6 +101,14 @@ class Transport(httpx.BaseTransport):
             attempt = exchange.begin(self._client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
+        delay = _hedge_delay(exchange, request)
+        if delay is None:
+            return self._send(request, host, exchange, instrumented, None, attempt)[0]
+        return run_race(exchange, delay, attempt, partial(self._send, request, host, exchange, instrumented))
+
+    def _send(
+        self, request: httpx.Request, host: str, exchange: Exchange, instrumented: bool, sender: Sender | None, attempt: Attempt
+    ) -> tuple[httpx.Response, Attempt]:
         while True:
             timeouts, response = _Timeouts(request, attempt), None
             try:
@@ -104,9 +116,13 @@ class Transport(httpx.BaseTransport):
                 _follow_upload(directed, attempt)
                 if instrumented:
                     directed.extensions["trace"] = _annotating(request, attempt)
+                if sender:
+                    sender.follow(directed, attempt)
                 transport = self._transports.for_instance(request.url, directed.url)
                 with attempt.sending():
                     response = transport.handle_request(directed)
+                if sender:
+                    sender.check()
                 attempt.responded(response.status_code, response.headers)
                 timeouts.deadline = attempt.deadline
                 body = _Body(response, attempt)
@@ -114,10 +130,10 @@ class Transport(httpx.BaseTransport):
                 retry = _after_response(exchange, attempt, response, content)
                 if retry is None:
                     response.stream = body
-                    return response
+                    return response, attempt
                 response.close()
             except BaseException as error:
-                outcome = None if exchange.is_alarm(error) else _of_error(error)
+                outcome = None if exchange.is_alarm(error) or (sender and sender.has_lost) else _of_error(error)
                 retry = exchange.after_error(attempt, error, outcome)
                 if response is not None:
                     response.close()
@@ -153,8 +169,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         classify: Classify | None = None,
         hedge: bool = False,
     ) -> None:
-        """As ``Transport``, with a ``httpx.AsyncHTTPTransport``. ``hedge``: also send a late idempotent request to
-        another instance, unless the policy sets ``hedge``."""
+        """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
         self._transports = Transports(httpx, httpx.AsyncClient, httpx.AsyncHTTPTransport, wrapped, trust_env)
         self._is_service = is_service
@@ -170,9 +185,8 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             attempt = await exchange.begin_async(self._client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
-        delay = exchange.hedge_delay()
-        # Two attempts cannot read one stream at once.
-        if delay is None or not isinstance(request.stream, httpx.ByteStream):
+        delay = _hedge_delay(exchange, request)
+        if delay is None:
             return (await self._send(request, host, exchange, instrumented, None, attempt))[0]
         race = Race(httpx.Response.aclose)
         send = partial(self._send, request, host, exchange, instrumented, race)
@@ -260,6 +274,11 @@ class _AsyncUpload(httpx.AsyncByteStream):
             yield part
             self._attempt.waits_for_caller = True
         self._attempt.waits_for_caller = False
+
+
+def _hedge_delay(exchange: Exchange, request: httpx.Request) -> float | None:
+    # Two attempts cannot read one stream at once.
+    return exchange.hedge_delay() if isinstance(request.stream, httpx.ByteStream) else None
 
 
 def _follow_queue(request: httpx.Request, race: Race[httpx.Response]) -> None:
