@@ -16,6 +16,7 @@ from quorate import _loop, _quorate
 from quorate._errors import QuorateError
 from quorate._grpc_pool import SWEEP, Connection, Pool
 from quorate._grpc_rpc import CANCELLED, STATUS_LAG, TIMED_OUT, Rpc, Status, Steps
+from quorate._hedge import Race
 
 
 class AsyncConnection(Connection):
@@ -72,6 +73,8 @@ class Driver:
         status = None
         try:
             while await _wait(self.rpc.advance(status)):
+                if (delay := self.rpc.take_hedge_delay()) is not None:
+                    return await self._race(request, delay)
                 invoke, options = self.rpc.start()
                 self.call = invoke(request, **options)
                 self._changed.set()
@@ -82,6 +85,22 @@ class Driver:
         finally:
             self.rpc.abandon()
             self._end()
+
+    async def _race(self, request: Any, delay: float) -> None:
+        """Runs the first attempt and the copy in drivers of their own, and ends with the winner's status."""
+
+        async def send(rpc: Rpc) -> tuple[Driver, Rpc]:
+            driver = Driver(rpc, request)
+            try:
+                await driver.wait()
+            finally:
+                driver.cancel()
+            return driver, rpc
+
+        race: Race[Driver] = Race(Driver.wait)
+        winner = await race.run(self.rpc, delay, self.rpc, send)
+        self.call, self.response, self.error = winner.call, winner.response, winner.error
+        self.status = self.status or winner.status
 
     async def _follow(self, call: Any) -> Status:
         if self.rpc.streams_responses:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import re
 import time
 from collections.abc import Callable, Generator, Iterable
@@ -68,6 +69,7 @@ class Target(NamedTuple):
     retries: int
     idempotent: bool | Callable[[str], bool]
     labels: Labels | Callable[[str], Labels] | None
+    hedge: bool
 
 
 class Method(NamedTuple):
@@ -87,6 +89,8 @@ class Rpc:
 
     #: Once ``advance`` has returned false.
     status: Status
+    #: The report of the latest attempt that has ended.
+    verdict = Verdict(Outcome.CANCELLED)
     #: Set by the caller, from any thread.
     is_cancelled = False
     #: Set by the caller when it has read a message of a stream.
@@ -114,6 +118,7 @@ class Rpc:
     ) -> None:
         self._target, self.method, self._waits_for_ready = target, method, wait_for_ready
         self.streams_requests, self.streams_responses = method.kind.startswith("stream"), method.kind.endswith("stream")
+        self._may_hedge = method.kind == "unary_unary"
         self._options = {"credentials": credentials, "compression": compression}
         self._began = time.monotonic()
         self._deadline = Deadline(None if timeout is None else self._began + timeout)
@@ -139,7 +144,8 @@ class Rpc:
     def advance(self, last: Status | None) -> Steps[bool]:
         """Reports the attempt that has ended with ``last``, and returns whether there is one to ``start``."""
         try:
-            pick = yield from (self._first() if last is None else self._after(last))
+            # In a race, the first pick has been made already.
+            pick = (self._pick or (yield from self._first())) if last is None else (yield from self._after(last))
             if pick is not None:
                 yield from self._connect(pick)
             return pick is not None
@@ -172,6 +178,26 @@ class Rpc:
             **self._options,
         }
 
+    def take_hedge_delay(self) -> float | None:
+        """Seconds from the first ``start`` until the call is late. ``None`` if it is not hedged, or if asked twice."""
+        may_hedge, self._may_hedge = self._may_hedge, False
+        return self._attempts.hedge_delay() if may_hedge else None
+
+    def hedge(self) -> Rpc | None:
+        """The copy of a late call, if the core allows one. It shares the call's deadline and its count of attempts."""
+        if self.is_cancelled or self._deadline.expired() or (pick := self._attempts.hedge()) is None:
+            return None
+        other = copy.copy(self)
+        other._pick, other._connection, other._span, other._skipped = pick, None, None, []
+        other._resends += 1
+        # The first attempt does the waiting.
+        other._waits_for_ready = False
+        return other
+
+    def fail(self, error: BaseException, outcome: None) -> None:
+        """``abandon``, as ``Race`` calls it."""
+        self.abandon()
+
     def abandon(self) -> None:
         """Ends the attempt after an exception that is not a status, such as an interrupt."""
         self._finish(Verdict(Outcome.CANCELLED), 0 if self._was_streaming() else None)
@@ -184,6 +210,9 @@ class Rpc:
             headers = {name: _quorate.header_text(_text(self._metadata, name)) for name in service._routing_headers()}
             call = "POST", self.method.path, self._labels, _text(self._metadata, _context.BAGGAGE)
             self._attempts = service._attempts(*call, headers, min(max(target.retries, 0), 0xFFFF))
+            # A stream makes an offer too, as a call that cannot run twice: the core warns of an adapter without one.
+            self._attempts.is_idempotent = bool(self._is_idempotent and self._may_hedge)
+            self._attempts.offer_hedge(target.hedge)
             self._attempts.is_idempotent = bool(self._is_idempotent)
             try:
                 return self._attempts.pick()
@@ -315,6 +344,7 @@ class Rpc:
         if self._connection:
             self._connection.release(self)
         if self._pick:
+            self.verdict = verdict
             self._pick._finish(verdict, latency, self._traceparent)
         if self._span:
             self._span.end_rpc(code.name)

@@ -28,6 +28,7 @@ from quorate._grpc_rpc import (
     Steps,
     Target,
 )
+from quorate._hedge import Rivals, try_spawn
 
 if TYPE_CHECKING:
     _Future = grpc.Future[Any]
@@ -160,9 +161,11 @@ class UnaryResponse(_MultiCallable):
 
     def with_call(self, request: Any = None, *arguments: Any, **options: Any) -> tuple[Any, grpc.Call]:
         request = options.pop("request_iterator", request)
-        rpc, status = self._rpc(*arguments, **options), None
+        rpc, status, delay = self._rpc(*arguments, **options), None, None
         try:
             while _wait(rpc.advance(status)):
+                if (delay := rpc.take_hedge_delay()) is not None:
+                    break
                 invoke, options = rpc.start()
                 try:
                     response, call = invoke.with_call(request, **options)
@@ -172,6 +175,8 @@ class UnaryResponse(_MultiCallable):
         except BaseException:
             rpc.abandon()
             raise
+        if delay is not None:
+            return _hedged(rpc, request, delay)
         if rpc.status.code is grpc.StatusCode.OK:
             return response, call
         raise call if rpc.status is status else _failure(rpc, rpc.status)
@@ -184,6 +189,16 @@ MULTI_CALLABLES = {
     "stream_unary": type("StreamUnary", (UnaryResponse, grpc.StreamUnaryMultiCallable), {}),
     "stream_stream": type("StreamStream", (StreamResponse, grpc.StreamStreamMultiCallable), {}),
 }
+
+
+def _hedged(rpc: Rpc, request: Any, delay: float) -> tuple[Any, grpc.Call]:
+    call = Call(driver := _Driver(rpc, request))
+    try:
+        driver.race(delay, may_block=True)
+        return call.result(), call
+    finally:
+        # After an interrupt.
+        call.cancel()
 
 
 def _failure(rpc: Rpc, status: Status) -> Call:
@@ -226,6 +241,8 @@ class _Driver:
             if not goes_on():
                 self.end(self.rpc.status)
                 return
+            if (delay := self.rpc.take_hedge_delay()) is not None:
+                return self.race(delay, may_block=False)
             call = self._context.copy().run(self._send)
         except Exception as error:
             return self._fail(error)
@@ -237,6 +254,38 @@ class _Driver:
             spawn(self._follow, call)
         else:
             call.add_done_callback(lambda _: self.advance(_status(call)))
+
+    def race(self, delay: float, may_block: bool) -> None:
+        """Runs the first attempt and the copy in drivers of their own, and ends with the winner's status.
+        ``may_block``: wait out ``delay`` in this thread, which saves a punctual call a thread."""
+        rivals = Rivals()
+
+        def enter(rpc: Rpc) -> _Driver | None:
+            def ended() -> None:
+                if rivals.decides(driver, rpc.verdict.is_good) and driver.status:
+                    self.call, self.error = driver.call, driver.error
+                    self.end(driver.status)
+
+            driver = self._context.copy().run(_Driver, rpc, self._request)
+            driver.callbacks.append(ended)
+            if rivals.enter(driver, lambda: driver.end(CANCELLED)):
+                return driver
+            rpc.abandon()
+            return None
+
+        def hedge() -> None:
+            if (may_block or rivals.is_late(delay)) and (copy := self.rpc.hedge()) and (driver := enter(copy)):
+                driver.advance(None)
+
+        with self.changed:
+            if self.status:
+                rivals.end()
+            self.callbacks.insert(0, rivals.end)
+        if first := enter(self.rpc):
+            first._proceed(lambda: True)
+        # In the program's thread, the exception of a signal handler would be taken for the copy's failure.
+        if not may_block or rivals.is_late(delay):
+            try_spawn(hedge)
 
     def _send(self) -> Any:
         invoke, options = self.rpc.start()
@@ -273,7 +322,7 @@ class _Driver:
             if self.status:
                 return False
             self.status, callbacks, self.callbacks = status, self.callbacks, []
-            self.rpc.is_cancelled = status is CANCELLED
+            self.rpc.is_cancelled |= status is CANCELLED
             self.changed.notify_all()
         if self.rpc.is_cancelled and self.call:
             self.call.cancel()

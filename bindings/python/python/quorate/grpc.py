@@ -79,6 +79,7 @@ class Channel(_Kinds, grpc.Channel):
     ``idempotent``: whether calls may run twice; or a function of ``/package.Service/Method``.
     ``retries``: the number of other instances that a call may be sent to, unless the policy sets ``attempts``.
     ``labels``: for the policy's routes; or a function of the method.
+    ``hedge``: also send a late idempotent unary call to another instance, unless the policy sets ``hedge``.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class Channel(_Kinds, grpc.Channel):
         idempotent: bool | Callable[[str], bool] = False,
         retries: int = RETRIES,
         labels: Labels | Callable[[str], Labels] | None = None,
+        hedge: bool = False,
     ) -> None:
         handle = client.service(service)
         connect = _connector(grpc, handle.name, credentials, options, compression)
@@ -100,7 +102,7 @@ class Channel(_Kinds, grpc.Channel):
             lambda target: _grpc_sync.BlockingConnection(connect(target)),
             partial(_grpc_sync.spawn, _grpc_sync.sweep),
         )
-        self._target = Target(client, service, self._pool, retries, idempotent, labels)
+        self._target = Target(client, service, self._pool, retries, idempotent, labels, bool(hedge))
         self._subscriptions: dict[object, object] = {}
         weakref.finalize(self, self._pool.abandon)
 
@@ -151,6 +153,7 @@ class AsyncChannel(_Kinds, aio.Channel):
         idempotent: bool | Callable[[str], bool] = False,
         retries: int = RETRIES,
         labels: Labels | Callable[[str], Labels] | None = None,
+        hedge: bool = False,
     ) -> None:
         handle = client.service(service)
         connect = _connector(aio, handle.name, credentials, options, compression)
@@ -159,7 +162,7 @@ class AsyncChannel(_Kinds, aio.Channel):
             lambda target: _grpc_async.AsyncConnection(connect(target)),
             lambda pool: asyncio.ensure_future(_grpc_async.sweep(pool)),
         )
-        self._target = Target(client, service, self._pool, retries, idempotent, labels)
+        self._target = Target(client, service, self._pool, retries, idempotent, labels, bool(hedge))
         self._interceptors = Interceptors(interceptors) if interceptors else None
         self._drivers: dict[asyncio.Task[None], _grpc_async.Driver] = {}
         self._is_closing = self._tries_to_connect = False
