@@ -69,7 +69,7 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
     cluster.member(0).restart()?;
     for member in cluster.members() {
         eventually(async || {
-            ensure!(version(member).await? == 7);
+            ensure!(version(member).await? == 8);
             Ok(())
         })
         .await?;

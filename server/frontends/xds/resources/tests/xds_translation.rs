@@ -430,7 +430,22 @@ fn every_balancer_and_call_setting_is_translated_or_listed() {
         if elsewhere.contains(&field.as_str()) {
             continue;
         }
-        let documents = ["3", "0.3", "77s", "false", "maglev", "[fail]"].map(|value| {
+        // The value that is not the default.
+        let flag = if field == "call.hedge" {
+            "true"
+        } else {
+            "false"
+        };
+        let documents = [
+            "3",
+            "0.3",
+            "77s",
+            flag,
+            "maglev",
+            "[fail]",
+            "headers.x-user",
+        ]
+        .map(|value| {
             let nested =
                 (field.rsplit('.')).fold(value.to_owned(), |it, key| format!("{{{key}: {it}}}"));
             format!("{{service: orders, {}", &nested[1..])
