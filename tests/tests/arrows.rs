@@ -120,6 +120,7 @@ fn the_pure_rooms_have_no_runtime() {
         "quorate-wal",
         "quorate-balance",
         "quorate-policy",
+        "quorate-timetable",
         "quorate-dns",
         "quorate-kubernetes",
         "quorate-share",

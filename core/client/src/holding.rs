@@ -85,6 +85,15 @@ pub(crate) struct Hold {
     is_remote: AtomicBool,
     /// The client's count of outages, at the grant.
     pub(crate) earlier_outages: u64,
+    pub(crate) verdict: Mutex<Verdict>,
+}
+
+/// The program's statement about its work, which a claim or a run stores when it ends.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Verdict {
+    pub(crate) error: Option<String>,
+    /// How long a released item waits for its next delivery.
+    pub(crate) delay: Option<Duration>,
 }
 
 impl Hold {
@@ -183,6 +192,7 @@ impl Holding {
             is_collectable: AtomicBool::new(false),
             is_remote: AtomicBool::new(false),
             earlier_outages: inner.calls.outages(),
+            verdict: Mutex::default(),
         });
         Holds::start(inner, &hold, supervision);
         let holding = Self {
@@ -203,6 +213,10 @@ impl Holding {
 
     pub(crate) fn fence(&self) -> &Fence {
         &self.work.0
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        self.fence().hold.verdict.lock().clone()
     }
 
     pub(crate) fn name(&self) -> &str {

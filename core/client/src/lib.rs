@@ -22,6 +22,7 @@
 //! - `adapters`: all of this inside tower, tonic and reqwest, each a cargo feature;
 //! - [`lock`] and [`election`]: locks, semaphores and leaders, with fencing tokens;
 //! - [`barrier`] and [`once`]: starting together, and one run for each scheduled time;
+//! - [`schedule`]: jobs that run at their times, on one of many replicas;
 //! - [`queue`]: work queues with acknowledgements;
 //! - `engine`: servers, leases, watches, tickets in a queue: state machines that take events and
 //!   the time and answer with commands. No I/O, no clock, no tokio, so every failure is a unit test;
@@ -58,6 +59,10 @@ mod notice;
 pub mod once;
 pub mod queue;
 mod registration;
+// For the bindings. Not a stable API.
+#[doc(hidden)]
+pub mod runner;
+pub mod schedule;
 mod security;
 mod status;
 mod traffic;

@@ -15,21 +15,25 @@
 
 use std::fmt;
 use std::ops::Deref;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
+use quorate_timetable::millis;
+use quorate_timetable::records::{Outcome, RunRecord};
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
+use crate::driver::now;
 use crate::driver::protocol::{self, Mode};
 use crate::engine::once::{Acquisition, Occurrence, directory, is_completed};
 use crate::holding::{HoldLimits, Holding};
+use crate::identity::host_name;
 use crate::lock::{DEFAULT_TTL, LockGuard};
 use crate::waiting::{Wait, patient_txn, within};
 
 /// How many of a job's latest completed times are remembered.
 pub const KEPT_RUNS: u32 = 1000;
 
-const KIND: &str = "job";
+pub(crate) const KIND: &str = "job";
 const BUSY: &str = "the run was neither acquired nor completed by another replica";
 
 /// One scheduled time of a job; see [`Client::once`].
@@ -110,7 +114,8 @@ impl Once {
         let occurrence = Occurrence::new(name, self.scheduled)?;
         let mode = Mode::Continue.within(self.wait.timeout);
         let attempt = |lease| {
-            let acquisition = Acquisition::new(occurrence.clone(), lease, KEPT_RUNS);
+            let acquisition =
+                Acquisition::new(occurrence.clone(), lease, KEPT_RUNS, Begun::now().record);
             async move {
                 let outcome = protocol::run(inner, acquisition, mode).await?;
                 let busy = || format!("{KIND} {name:?}: {BUSY}");
@@ -122,8 +127,9 @@ impl Once {
             return Ok(None);
         };
         let key = occurrence.running().into();
+        let begun = Begun::now();
         let guard = LockGuard::new(Holding::new(inner, KIND, name, grant, key, token)?)
-            .on_finish(move |holding, timeout| complete(holding, occurrence, timeout));
+            .on_finish(move |holding, timeout| complete(holding, occurrence, begun, timeout));
         Ok(Some(Run { guard }))
     }
 
@@ -199,9 +205,42 @@ impl Deref for Run {
     }
 }
 
-async fn complete(
+/// The start of a run on this host.
+#[derive(Clone)]
+pub(crate) struct Begun {
+    pub(crate) record: RunRecord,
+    at: Instant,
+}
+
+impl Begun {
+    pub(crate) fn now() -> Self {
+        let record = RunRecord {
+            host: Some(host_name()),
+            started: Some(millis(SystemTime::now())),
+            ..RunRecord::default()
+        };
+        Self { record, at: now() }
+    }
+
+    fn end(self, error: Option<String>) -> RunRecord {
+        RunRecord {
+            outcome: Some(
+                error
+                    .as_ref()
+                    .map_or(Outcome::Succeeded, |_| Outcome::Failed),
+            ),
+            duration_ms: now().duration_since(self.at).as_millis().try_into().ok(),
+            error,
+            ..self.record
+        }
+    }
+}
+
+/// Records a run as done: as failed, if its program has named an error.
+pub(crate) async fn complete(
     holding: Holding,
     occurrence: Occurrence,
+    begun: Begun,
     timeout: Option<Duration>,
 ) -> Result<(), Error> {
     // A job that has seen the loss may have stopped halfway, although the server still has the lease.
@@ -213,8 +252,9 @@ async fn complete(
         holding.token(),
         holding.lost_error(),
     );
+    let record = begun.end(holding.verdict().error);
     let lease = holding.into_lease();
-    let txn = occurrence.complete(token, lease.id()).into_wire()?;
+    let txn = occurrence.complete(token, lease.id(), record).into_wire()?;
     let retries = timeout != Some(Duration::ZERO);
     let recording = async {
         tokio::select! {

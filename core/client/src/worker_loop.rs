@@ -46,7 +46,7 @@ pub struct WorkerLoop<G> {
     acquire: Acquire<G>,
     /// A turn has a permit until its guard is released, so work that outlives its function delays the next turn.
     turns: Arc<Semaphore>,
-    stopped: CancellationToken,
+    pub(crate) stopped: CancellationToken,
 }
 
 impl<G: Guard> WorkerLoop<G> {
@@ -60,11 +60,24 @@ impl<G: Guard> WorkerLoop<G> {
     where
         F: Future<Output = Result<G, Error>> + Send + 'static,
     {
+        Self::until(client, concurrency, &limits.stopped, acquire)
+    }
+
+    /// A loop that also stops with `stop`.
+    pub(crate) fn until<F>(
+        client: &Client,
+        concurrency: usize,
+        stop: &CancellationToken,
+        acquire: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<G, Error>> + Send + 'static,
+    {
         Self {
             client: client.clone(),
             acquire: Box::new(move || Box::pin(acquire())),
             turns: Arc::new(Semaphore::new(concurrency)),
-            stopped: limits.stopped.child_token(),
+            stopped: stop.child_token(),
         }
     }
 
@@ -78,13 +91,19 @@ impl<G: Guard> WorkerLoop<G> {
     /// # Errors
     /// `Cancelled` after a stop; `Closed`; any error of the acquisition that a retry cannot cure.
     pub async fn next(&self) -> Result<G, Error> {
+        self.next_turn(true).await
+    }
+
+    pub(crate) async fn next_turn(&self, retries: bool) -> Result<G, Error> {
         let (inner, mut backoff) = (&self.client.inner, Backoff::default());
         let next = async {
             let permit = self.turns.clone().acquire_owned();
             let permit = inner.closing.run_until_cancelled(permit).await;
             let guard = loop {
                 match (self.acquire)().await {
-                    Err(error) if error.is_retryable() => pause(inner, &mut backoff).await,
+                    Err(error) if retries && error.is_retryable() => {
+                        pause(inner, &mut backoff).await
+                    }
                     result => break result?,
                 }
             };
@@ -110,24 +129,28 @@ impl<G: Guard> WorkerLoop<G> {
         let Some(Failure { code, message }) = failure else {
             return is_interrupted();
         };
-        let is_loss = matches!(code, Some(ErrorCode::LockLost | ErrorCode::SessionExpired));
-        if is_loss {
-            // Another guard may only have been the first to go. An empty fenced write reveals a loss or an outage.
-            let _ = turn.txn(Txn::new()).await;
-        }
+        let is_outage = self.met_outage(turn, code).await;
         if is_interrupted() {
             if code.is_none() {
                 notice!("the work under the {hold} failed while it was being stopped: {message}");
             }
             return true;
         }
-        let is_outage = (is_loss
-            || matches!(code, Some(ErrorCode::Unavailable | ErrorCode::Timeout)))
-            && self.client.inner.calls.outages() > hold.earlier_outages;
         if is_outage {
             notice!("the work under the {hold} met an outage, and starts again: {message}");
         }
         is_outage
+    }
+
+    /// Whether an outage has caused a turn's error with this code. It also finds out whether the turn is lost.
+    pub(crate) async fn met_outage(&self, turn: &Fence, code: Option<ErrorCode>) -> bool {
+        let is_loss = matches!(code, Some(ErrorCode::LockLost | ErrorCode::SessionExpired));
+        if is_loss {
+            // Another guard may only have been the first to go. An empty fenced write reveals a loss or an outage.
+            let _ = turn.txn(Txn::new()).await;
+        }
+        (is_loss || matches!(code, Some(ErrorCode::Unavailable | ErrorCode::Timeout)))
+            && self.client.inner.calls.outages() > turn.hold.earlier_outages
     }
 
     /// Calls `work` for turn after turn. `E` does not show its cause, so an outage during the turn counts as that.

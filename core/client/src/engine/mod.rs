@@ -19,6 +19,7 @@ pub(crate) mod policies;
 pub(crate) mod promotion;
 pub(crate) mod protocol;
 pub(crate) mod queue;
+pub(crate) mod schedule;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod shared_ticket;

@@ -4,8 +4,8 @@
 //!
 //! | Key | Value |
 //! |---|---|
-//! | `running/T`, leased | empty |
-//! | `done/T` | `{"token": <create revision of the run that completed>}` |
+//! | `running/T`, leased | a [`RunRecord`] |
+//! | `done/T` | a [`RunRecord`], with the create revision of the run that completed as its token |
 //! | `horizon` | `{"time": <T of the newest deleted record>}` |
 //!
 //! The transaction that deletes old records also moves the horizon, so a completed time is always either recorded or
@@ -13,16 +13,22 @@
 
 use std::time::{Duration, SystemTime};
 
+use quorate_timetable::records::{DONE, RUNNING, RunRecord, encode, time_of};
 use quorate_types::{Error, ErrorCode};
 
 use super::layout::{check_name, state_prefix};
 use super::protocol::{Protocol, Step, field, first, object, ranges};
-use crate::kv::{Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, Txn, TxnResult};
+use crate::kv::{
+    Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, RangeResult, Txn, TxnResult,
+};
 
 /// The start of the year 10000, in Unix milliseconds.
 const END_OF_TIME: i64 = 253_402_300_800_000;
 /// The records that one acquisition may delete. More than one, to catch up with concurrent runs.
 const MAX_PRUNED: u32 = 8;
+
+/// The directory of the times that a schedule has begun, and not completed.
+pub(crate) const UNFINISHED: &str = "unfinished/";
 
 /// The prefix of a job's keys.
 pub(crate) fn directory(name: &str) -> String {
@@ -34,7 +40,7 @@ pub(crate) fn directory(name: &str) -> String {
 pub(crate) struct Occurrence {
     name: String,
     prefix: String,
-    time: i64,
+    pub(crate) time: i64,
 }
 
 impl Occurrence {
@@ -57,28 +63,87 @@ impl Occurrence {
         })
     }
 
+    /// Another time of the same job.
+    pub(crate) fn at(&self, time: i64) -> Self {
+        Self {
+            time,
+            ..self.clone()
+        }
+    }
+
+    /// A key or a directory of the job.
+    pub(crate) fn key(&self, part: &str) -> String {
+        format!("{}{part}", self.prefix)
+    }
+
+    /// This time's key in one of the job's directories.
+    pub(crate) fn entry(&self, directory: &str) -> String {
+        format!("{}{directory}{:015}", self.prefix, self.time)
+    }
+
     pub(crate) fn running(&self) -> String {
-        format!("{}running/{:015}", self.prefix, self.time)
+        self.entry(RUNNING)
     }
 
-    fn done(&self) -> String {
-        format!("{}done/{:015}", self.prefix, self.time)
+    pub(crate) fn done(&self) -> String {
+        self.entry(DONE)
     }
 
-    fn horizon(&self) -> String {
-        format!("{}horizon", self.prefix)
+    pub(crate) fn horizon(&self) -> String {
+        self.key("horizon")
+    }
+
+    /// Reads the oldest records, for [`Occurrence::claim`].
+    pub(crate) fn oldest(&self) -> Op {
+        Op::range(
+            RangeOptions::prefix(self.key(DONE))
+                .limit(MAX_PRUNED)
+                .keys_only(),
+        )
+    }
+
+    /// Takes the run if the horizon is still the one that was read, and deletes the `oldest` records beyond `kept`.
+    pub(crate) fn claim(
+        &self,
+        lease: i64,
+        run: &RunRecord,
+        horizon: Option<&KeyValue>,
+        oldest: &RangeResult,
+        kept: u32,
+    ) -> Txn {
+        let excess = oldest.count.saturating_sub(kept.into());
+        let excess = oldest.kvs.get(..excess as usize).unwrap_or(&oldest.kvs);
+        let seen = horizon.map_or(0, |horizon| horizon.mod_revision);
+        let times = excess.iter().filter_map(|record| time_of(&record.key));
+        let newest = times.chain(horizon.and_then(|kv| field(kv, "time"))).max();
+        let moved = newest.filter(|_| !excess.is_empty());
+        Txn::new()
+            .when([self.running(), self.done()].map(Compare::missing))
+            .when([Compare::mod_revision(
+                self.horizon(),
+                Comparison::Equal,
+                seen,
+            )])
+            .then([Op::put_with(
+                self.running(),
+                encode(run),
+                PutOptions::new().lease(lease),
+            )])
+            .then(excess.iter().map(|record| Op::delete(record.key.to_vec())))
+            .then(moved.map(|time| Op::put(self.horizon(), object("time", time))))
     }
 
     /// Records the run with this token as done, if it is still the current one. Idempotent.
     ///
     /// The lease is compared too, since a restored cluster can give the same token to another run.
-    pub(crate) fn complete(&self, token: i64, lease: i64) -> Txn {
+    pub(crate) fn complete(&self, token: i64, lease: i64, mut run: RunRecord) -> Txn {
+        run.token = Some(token);
         let is_current = Compare::create_revision(self.running(), Comparison::Equal, token);
         Txn::new()
             .when([is_current])
             .when([Compare::lease(self.running(), Comparison::Equal, lease)])
-            .then([Op::put(self.done(), object("token", token))])
-            .then([Op::delete(self.running())])
+            .then([Op::put(self.done(), encode(&run))])
+            .then([self.running(), self.entry(UNFINISHED)].map(Op::delete))
             .otherwise([Op::get(self.done())])
     }
 }
@@ -95,37 +160,19 @@ pub(crate) struct Acquisition {
     lease: i64,
     /// How many records are kept.
     kept: u32,
+    run: RunRecord,
     is_claiming: bool,
 }
 
 impl Acquisition {
-    pub(crate) fn new(occurrence: Occurrence, lease: i64, kept: u32) -> Self {
+    pub(crate) fn new(occurrence: Occurrence, lease: i64, kept: u32, run: RunRecord) -> Self {
         Self {
             occurrence,
             lease,
             kept,
+            run,
             is_claiming: false,
         }
-    }
-
-    /// Takes the run if the state is still the one that was read, and deletes the `excess` records.
-    fn claim(&self, horizon: Option<&KeyValue>, excess: &[KeyValue]) -> Txn {
-        let keys = &self.occurrence;
-        let seen = horizon.map_or(0, |horizon| horizon.mod_revision);
-        let leased = PutOptions::new().lease(self.lease);
-        let times = excess.iter().filter_map(time_of);
-        let newest = times.chain(horizon.and_then(|kv| field(kv, "time"))).max();
-        let moved = newest.filter(|_| !excess.is_empty());
-        Txn::new()
-            .when([keys.running(), keys.done()].map(Compare::missing))
-            .when([Compare::mod_revision(
-                keys.horizon(),
-                Comparison::Equal,
-                seen,
-            )])
-            .then([Op::put_with(keys.running(), "", leased)])
-            .then(excess.iter().map(|record| Op::delete(record.key.to_vec())))
-            .then(moved.map(|time| Op::put(keys.horizon(), object("time", time))))
     }
 
     fn too_old(&self) -> Error {
@@ -137,21 +184,15 @@ impl Acquisition {
     }
 }
 
-fn time_of(record: &KeyValue) -> Option<i64> {
-    let (_, time) = str::from_utf8(&record.key).ok()?.rsplit_once('/')?;
-    time.parse().ok()
-}
-
 impl Protocol for Acquisition {
     type Outcome = Option<i64>;
 
     fn read(&mut self) -> Txn {
         self.is_claiming = false;
         let keys = &self.occurrence;
-        let records = RangeOptions::prefix(format!("{}done/", keys.prefix));
         Txn::new()
             .then([keys.done(), keys.running(), keys.horizon()].map(Op::get))
-            .then([Op::range(records.limit(MAX_PRUNED).keys_only())])
+            .then([keys.oldest()])
     }
 
     fn next(&mut self, result: &TxnResult) -> Result<Step<Option<i64>>, Error> {
@@ -176,11 +217,10 @@ impl Protocol for Acquisition {
         if horizon.and_then(|horizon| field(horizon, "time")) >= Some(self.occurrence.time) {
             return Err(self.too_old());
         }
-        let [_, _, _, records] = ranges(result);
-        let excess = records.count.saturating_sub(self.kept.into());
-        let excess = records.kvs.get(..excess as usize).unwrap_or(&records.kvs);
+        let [_, _, _, oldest] = ranges(result);
         self.is_claiming = true;
-        Ok(Step::Send(self.claim(horizon, excess)))
+        let claim = (self.occurrence).claim(self.lease, &self.run, horizon, oldest, self.kept);
+        Ok(Step::Send(claim))
     }
 }
 

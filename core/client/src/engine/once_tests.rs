@@ -24,7 +24,12 @@ impl Replica {
     fn new(time: u64, lease: i64) -> Self {
         let occurrence = at(Duration::from_millis(time)).unwrap();
         Self {
-            acquisition: Simulated::new(Acquisition::new(occurrence.clone(), lease, KEPT)),
+            acquisition: Simulated::new(Acquisition::new(
+                occurrence.clone(),
+                lease,
+                KEPT,
+                RunRecord::default(),
+            )),
             occurrence,
             lease,
             token: None,
@@ -36,7 +41,10 @@ impl Replica {
         let time = self.occurrence.time;
         if let Some(token) = self.token {
             let result = store
-                .txn(self.occurrence.complete(token, self.lease))
+                .txn(
+                    self.occurrence
+                        .complete(token, self.lease, RunRecord::default()),
+                )
                 .unwrap();
             assert!(!result.succeeded || done.insert(time), "{time} ran twice");
             assert!(!is_completed(&result, token) || done.contains(&time));
@@ -102,7 +110,9 @@ fn a_waiter_takes_over_and_only_its_completion_counts_even_if_it_is_repeated() {
     assert!(new_token > old_token);
     let (stale, current) = ((old_token, old.lease), (new_token, new.lease));
     for (token, lease) in [stale, current, current, stale] {
-        let result = store.txn(new.occurrence.complete(token, lease)).unwrap();
+        let result = store
+            .txn(new.occurrence.complete(token, lease, RunRecord::default()))
+            .unwrap();
         assert_eq!(is_completed(&result, token), token == new_token);
     }
 }
@@ -115,7 +125,11 @@ fn a_run_from_before_a_restore_cannot_complete_a_new_run_with_the_same_token() {
     assert_eq!(new.acquisition.settle(&mut restored), Ok(Some(token)));
     let token = token.unwrap();
     for (replica, is_current) in [(old, false), (new, true)] {
-        let result = restored.txn(replica.occurrence.complete(token, replica.lease));
+        let result = restored.txn(replica.occurrence.complete(
+            token,
+            replica.lease,
+            RunRecord::default(),
+        ));
         assert_eq!(is_completed(&result.unwrap(), token), is_current);
     }
 }

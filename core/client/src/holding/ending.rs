@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use futures::future::join_all;
+use quorate_types::Error;
 use tokio::time::sleep;
 
 use super::limits::Supervision;
@@ -15,11 +16,15 @@ use super::{Hold, Worker, Workers, watch_over};
 use crate::client::Inner;
 use crate::driver::leases::{keep_renewing, renew, revoke_quietly};
 use crate::engine::hold::{CLOSED, Event, State};
+use crate::engine::queue::item::check_delay;
 use crate::fence::Fence;
 use crate::notice::notice;
 
 /// The time after a loss at which work that still runs is reported.
 const LATE_WORK: Duration = Duration::from_secs(30);
+
+/// The most bytes of an error that are stored.
+const MAX_ERROR_BYTES: usize = 1024;
 
 /// The circumstances in which a client is closed. They decide what happens to its guards.
 #[derive(Clone, Debug)]
@@ -167,6 +172,23 @@ impl Fence {
     pub fn set_remote(&self) {
         self.set_collectable();
         self.hold.is_remote.store(true, Relaxed);
+    }
+
+    /// Names the error of the work, unless one is named. A released item keeps it; a finished run counts as failed.
+    pub fn set_error(&self, error: &str) {
+        let fits = |end: &usize| error.is_char_boundary(*end);
+        let end = (0..=error.len().min(MAX_ERROR_BYTES)).rfind(fits);
+        let mut verdict = self.hold.verdict.lock();
+        (verdict.error).get_or_insert_with(|| error[..end.unwrap_or(0)].to_owned());
+    }
+
+    /// Sets how long a claim's item waits after its release.
+    ///
+    /// # Errors
+    /// `InvalidArgument` above [`MAX_DELAY`](crate::queue::MAX_DELAY).
+    pub fn set_delay(&self, delay: Duration) -> Result<(), Error> {
+        self.hold.verdict.lock().delay = Some(check_delay(delay)?);
+        Ok(())
     }
 
     /// Signals the loss to work that has outlived its block.

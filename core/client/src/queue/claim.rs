@@ -2,25 +2,31 @@
 
 use std::fmt;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_types::{Error, ErrorCode};
+use tokio::task::JoinHandle;
 
 use super::Queue;
+use super::run::Seat;
 use super::write_once::RESOLUTION_TIMEOUT;
 use crate::driver::call::closed;
+use crate::driver::now;
 use crate::engine::backoff::Backoff;
 use crate::engine::queue::item::Record;
 use crate::engine::queue::keys::OWNERS;
 use crate::engine::queue::marker::Written;
+use crate::engine::queue::pace::Pace;
 use crate::engine::queue::settings::Settings;
 use crate::error::{CallError, Operation, Reach};
+use crate::fence::Fence;
 use crate::holding::{Grant, Holding};
-use crate::kv::Txn;
 use crate::lock::LockGuard;
-use crate::waiting::{pause, within};
+use crate::waiting::{WITHDRAWAL, pause, within};
+use crate::worker_loop::Guard;
 
 /// An item of a queue.
 #[derive(Clone, PartialEq, Eq)]
@@ -34,6 +40,35 @@ pub struct Item {
     pub priority: u16,
     /// How often it has been claimed: 1 in its first claim.
     pub deliveries: u32,
+    /// Why its last delivery has failed, if its consumer has said so or died; at most 1 KiB.
+    pub last_error: Option<String>,
+}
+
+/// The options of [`Claim::release_with`].
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct ReleaseOptions {
+    delay: Option<Duration>,
+    error: Option<String>,
+}
+
+impl ReleaseOptions {
+    /// No delay and no error.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The item is delivered again only after this time, at most [`MAX_DELAY`](super::MAX_DELAY).
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.delay = Some(delay);
+        self
+    }
+
+    /// Becomes the item's [`Item::last_error`].
+    pub fn error(mut self, error: impl fmt::Display) -> Self {
+        self.error = Some(error.to_string());
+        self
+    }
 }
 
 impl From<Record> for Item {
@@ -41,7 +76,8 @@ impl From<Record> for Item {
         Self {
             name: record.id.name(),
             priority: record.id.priority(),
-            deliveries: record.deliveries,
+            deliveries: record.header.deliveries,
+            last_error: record.header.error,
             value: record.value,
         }
     }
@@ -73,6 +109,61 @@ struct Source {
     queue: Queue,
     settings: Settings,
     record: Record,
+    /// Whether the claim's end slows the handle's next claims.
+    is_failure: AtomicBool,
+    /// Under `run`, it lasts until the claim's end is written.
+    seat: OnceLock<Seat>,
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        if *self.is_failure.get_mut() {
+            self.queue.pace.send_if_modified(|pace| {
+                pace.failed(now());
+                false
+            });
+        }
+    }
+}
+
+impl Source {
+    async fn ack(&self, holding: Holding, timeout: Duration) -> Result<(), Error> {
+        let Self { queue, record, .. } = self;
+        self.is_failure.store(false, Relaxed);
+        queue.pace.send_replace(Pace::default());
+        let txn = record.ack(&queue.keys, holding.token(), holding.lease());
+        let write = || queue.write_once(txn.clone(), None);
+        queue.end_claim(holding, write, "ack", timeout).await
+    }
+
+    async fn release(&self, holding: Holding) -> Result<(), Error> {
+        let (queue, settings, verdict) = (&self.queue, &self.settings, holding.verdict());
+        let (keys, token, lease) = (&queue.keys, holding.token(), holding.lease());
+        let mut record = self.record.clone();
+        let has_verdict = verdict.error.is_some() || verdict.delay.is_some();
+        record.header.error = verdict.error;
+        let delay = verdict
+            .delay
+            .filter(|delay| !delay.is_zero() && !record.is_spent(settings));
+        self.is_failure.store(delay.is_none(), Relaxed);
+        let postpone = |timer, _| record.postpone(keys, token, lease, timer);
+        let write = || async {
+            match delay {
+                Some(delay) => Box::pin(queue.write_delayed(delay, postpone, None)).await,
+                None => {
+                    queue
+                        .write_once(record.release(keys, settings, token, lease), None)
+                        .await
+                }
+            }
+        };
+        // Work that was told to stop, as by its longest hold, still has its lease. Its item needs the delay too.
+        if has_verdict && holding.is_lost() && !holding.remaining().is_zero() {
+            let _ = tokio::time::timeout(WITHDRAWAL, write()).await;
+        }
+        let timeout = queue.client.inner.options.request_timeout;
+        queue.end_claim(holding, write, "release", timeout).await
+    }
 }
 
 impl fmt::Debug for Source {
@@ -89,26 +180,49 @@ pub struct UndeliveredClaim(Option<Claim>);
 impl UndeliveredClaim {
     /// Delivers the claim as its guard and its item; see [`Claim::into_parts`].
     #[doc(hidden)]
-    pub fn into_parts(mut self) -> (LockGuard, Item) {
-        let claim = self.0.take().expect("only this and `drop` take it");
-        claim.into_parts()
+    pub fn into_parts(self) -> (LockGuard, Item) {
+        self.deliver().into_parts()
     }
-}
 
-impl Drop for UndeliveredClaim {
-    fn drop(&mut self) {
-        let Some(Claim { guard, source, .. }) = self.0.take() else {
-            return;
-        };
+    pub(super) fn deliver(mut self) -> Claim {
+        self.0.take().expect("only methods that consume it take it")
+    }
+
+    pub(super) fn claim(&self) -> &Claim {
+        self.0
+            .as_ref()
+            .expect("only methods that consume it take it")
+    }
+
+    /// Takes the claim back in the background, as a drop does.
+    pub(super) fn undo(&mut self) -> Option<JoinHandle<()>> {
+        let Claim { guard, source, .. } = self.0.take()?;
         guard.holding().end_work();
+        source.is_failure.store(false, Relaxed);
         let inner = source.queue.client.inner.clone();
         let undo = async move {
             let Source { queue, record, .. } = &*source;
             // If this fails, dropping the guard still releases the item.
             let txn = record.undo(&queue.keys, guard.token(), guard.holding().lease());
-            queue.run(txn, false).await
+            let _ = queue.send(txn, false).await;
         };
-        inner.tasks.spawn_on(undo, &inner.runtime);
+        Some(inner.tasks.spawn_on(undo, &inner.runtime))
+    }
+}
+
+impl Drop for UndeliveredClaim {
+    fn drop(&mut self) {
+        self.undo();
+    }
+}
+
+impl Guard for UndeliveredClaim {
+    fn fence(&self) -> Fence {
+        self.claim().fence()
+    }
+
+    async fn release(self) -> Result<(), Error> {
+        self.deliver().release().await
     }
 }
 
@@ -127,26 +241,31 @@ impl Claim {
             queue: queue.clone(),
             settings,
             record: record.clone(),
+            is_failure: AtomicBool::new(true),
+            seat: OnceLock::new(),
         });
         let (acked, released) = (source.clone(), source.clone());
         let guard = LockGuard::new(holding)
             .on_finish(move |holding, timeout| async move {
-                let Source { queue, record, .. } = &*acked;
-                let timeout = timeout.unwrap_or(RESOLUTION_TIMEOUT);
-                let txn = record.ack(&queue.keys, token, holding.lease());
-                queue.end_claim(holding, txn, "ack", timeout).await
+                acked
+                    .ack(holding, timeout.unwrap_or(RESOLUTION_TIMEOUT))
+                    .await
             })
-            .on_unlock(move |holding| async move {
-                let Source { queue, record, .. } = &*released;
-                let timeout = queue.client.inner.options.request_timeout;
-                let txn = record.release(&queue.keys, &released.settings, token, holding.lease());
-                queue.end_claim(holding, txn, "release", timeout).await
-            });
+            .on_unlock(move |holding| async move { released.release(holding).await });
         Ok(Self {
             guard,
             item: record.into(),
             source,
         })
+    }
+
+    /// Whether its consumer may work on other items meanwhile.
+    pub(super) fn is_shared(&self) -> bool {
+        self.source.record.header.shared
+    }
+
+    pub(super) fn take_seat(&self, seat: Seat) {
+        let _ = self.source.seat.set(seat);
     }
 
     /// The item's value.
@@ -173,6 +292,12 @@ impl Claim {
         self.item.deliveries
     }
 
+    /// Why the item's last delivery has failed; see [`Item::last_error`].
+    #[must_use]
+    pub fn last_error(&self) -> Option<&str> {
+        self.item.last_error.as_deref()
+    }
+
     /// Deletes the item. Of all claims of an item, at most one succeeds in this.
     ///
     /// # Errors
@@ -192,6 +317,21 @@ impl Claim {
         self.guard.unlock().await
     }
 
+    /// Releases the item with a delay or an error. The delivery counts like any other.
+    ///
+    /// # Errors
+    /// As [`Claim::release`]; [`ErrorCode::InvalidArgument`] for too long a delay. After an error, the item may return
+    /// without the delay.
+    pub async fn release_with(self, options: ReleaseOptions) -> Result<(), Error> {
+        let fence = self.fence();
+        options
+            .delay
+            .map(|delay| fence.set_delay(delay))
+            .transpose()?;
+        options.error.inspect(|error| fence.set_error(error));
+        self.release().await
+    }
+
     /// For bindings whose program may cancel the call before it receives the claim.
     #[doc(hidden)]
     #[must_use]
@@ -206,6 +346,13 @@ impl Claim {
     }
 }
 
+#[doc(hidden)]
+impl From<Claim> for LockGuard {
+    fn from(claim: Claim) -> Self {
+        claim.guard
+    }
+}
+
 impl Deref for Claim {
     type Target = LockGuard;
 
@@ -215,11 +362,11 @@ impl Deref for Claim {
 }
 
 impl Queue {
-    /// Runs `txn`, which deletes the claim's key. After any failure the lease is revoked, which releases the item.
-    async fn end_claim(
+    /// Runs `write`, which takes the claim's key from its lease. After any failure the lease is revoked, which releases the item.
+    async fn end_claim<F: Future<Output = Result<Written, CallError>>>(
         &self,
         holding: Holding,
-        txn: Txn,
+        write: impl Fn() -> F,
         action: &'static str,
         timeout: Duration,
     ) -> Result<(), Error> {
@@ -238,7 +385,7 @@ impl Queue {
                 if holding.is_lost() {
                     return Ok(Written::Rejected);
                 }
-                match self.write_once(txn.clone(), None).await {
+                match write().await {
                     Err(CallError { error, reach })
                         if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
                             && reach != Reach::Unknown => {}

@@ -5,8 +5,10 @@ use std::time::Duration;
 use quorate_types::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
+use super::maintenance::BATCH;
 use super::{Claim, Queue};
 use crate::driver::call::closed;
+use crate::driver::now;
 use crate::engine::backoff::Backoff;
 use crate::engine::queue::consumer::{Consumer, Step, token_of};
 use crate::engine::queue::item::Record;
@@ -19,6 +21,7 @@ use crate::waiting::{Contact, WITHDRAWAL, deletion, event, pause, retry_if, with
 struct Claiming<'a> {
     queue: &'a Queue,
     waits: bool,
+    shares: bool,
     attempt: Option<(Lease, Consumer)>,
 }
 
@@ -29,13 +32,44 @@ impl Queue {
     /// The call outlasts any outage if it has a timeout, or its client has reached a server before.
     /// Dropping the future loses no item.
     ///
+    /// While this handle's claims keep ending without an acknowledgement, those without a timeout come a second apart.
+    ///
     /// # Errors
     /// [`ErrorCode::Timeout`] if no item was available in time; [`ErrorCode::Conflict`] for other settings
     /// than the stored ones; `Unavailable` or `Timeout` if the client has never reached a server, after
     /// `timeout` or else the request timeout.
     pub async fn claim(&self, timeout: Option<Duration>) -> Result<Claim, Error> {
+        if timeout.is_none() {
+            let closing = &self.client.inner.closing;
+            closing.run_until_cancelled(self.keep_pace()).await;
+        }
+        self.claim_unless(std::future::pending(), timeout, false)
+            .await
+    }
+
+    async fn keep_pace(&self) {
+        let mut successes = self.pace.subscribe();
+        loop {
+            let mut admission = Ok(());
+            self.pace.send_if_modified(|pace| {
+                admission = pace.admit(now());
+                false
+            });
+            let Err(resumes) = admission else { return };
+            let _ = tokio::time::timeout_at(resumes.into(), successes.changed()).await;
+        }
+    }
+
+    /// Claims like [`Queue::claim`]. When `recall` resolves, it takes back any claim and fails with `Cancelled`.
+    pub(super) async fn claim_unless(
+        &self,
+        recall: impl Future<Output = ()>,
+        timeout: Option<Duration>,
+        shares: bool,
+    ) -> Result<Claim, Error> {
         let mut claiming = Box::new(Claiming {
             queue: self,
+            shares,
             waits: timeout != Some(Duration::ZERO),
             attempt: None,
         });
@@ -48,7 +82,11 @@ impl Queue {
             .any(|servers| servers.reachability().was_reached());
         let contact = Contact::new(timeout, was_reached);
         let attempts = Box::pin(claiming.attempts(&contact));
-        let result = contact.within(inner, &failure, attempts).await;
+        let result = tokio::select! {
+            biased;
+            () = recall => Err(self.error(ErrorCode::Cancelled, "the claim was recalled")),
+            result = contact.within(inner, &failure, attempts) => result,
+        };
         claiming.await_undo().await;
         withdraw(claiming.attempt.take().map(|(lease, _)| lease)).await;
         result?.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
@@ -64,13 +102,16 @@ impl Queue {
         let mut step = consumer.read();
         loop {
             step = match step {
-                Step::Run(txn) => consumer.responded(&self.run(txn, waits).await?),
+                Step::Run(txn) => consumer.responded(&self.send(txn, waits).await?),
                 Step::Reconfigure => {
                     let store = || self.store_settings(&self.stated);
                     consumer.reconfigure(retry_if(waits, true, inner, store).await?)
                 }
                 Step::Recover => {
-                    retry_if(waits, true, inner, || self.recover(consumer.settings())).await?;
+                    retry_if(waits, true, inner, || {
+                        self.recover(consumer.settings(), BATCH)
+                    })
+                    .await?;
                     consumer.read()
                 }
                 Step::AwaitItem(revision) => {
@@ -113,7 +154,8 @@ impl Claiming<'_> {
                 None => contact.call(inner, || grant(inner, queue.ttl)).await?,
             };
             let (keys, rng) = (queue.keys.clone(), inner.fork_rng());
-            let consumer = Consumer::new(keys, settings.clone(), lease.id(), waits, rng);
+            let consumer =
+                Consumer::new(keys, settings.clone(), lease.id(), waits, rng).sharing(self.shares);
             let (lease, consumer) = self.attempt.insert((lease, consumer));
             let outcome = tokio::select! {
                 biased;
@@ -167,9 +209,9 @@ impl Claiming<'_> {
         let queue = self.queue.clone();
         let undo = async move {
             // Repeating the claim settles its outcome, so that the first request cannot follow the undo.
-            if let Some(token) = token_of(&queue.run(claim, false).await?, lease.id()) {
+            if let Some(token) = token_of(&queue.send(claim, false).await?, lease.id()) {
                 queue
-                    .run(record.undo(&queue.keys, token, lease.id()), false)
+                    .send(record.undo(&queue.keys, token, lease.id()), false)
                     .await?;
             }
             lease.revoke().await

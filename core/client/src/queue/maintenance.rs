@@ -1,14 +1,17 @@
 //! Inspecting and controlling a queue: its status, its condition, its dead letters, and recovery from dead consumers.
 
+use futures::future::try_join_all;
 use quorate_types::{Error, ErrorCode};
 
 use super::{Item, Queue};
+use crate::driver::leases::revoke_quietly;
 use crate::engine::layout::check_name;
 use crate::engine::protocol::ranges;
 use crate::engine::queue::Counts;
 use crate::engine::queue::item::{self, Record};
-use crate::engine::queue::keys::{DEAD, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
+use crate::engine::queue::keys::{DEAD, DELAYS, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
 use crate::engine::queue::marker::Written;
+use crate::engine::queue::orphans::Search;
 use crate::engine::queue::settings::Settings;
 use crate::kv::{KeyValue, Op, OpResult, RangeOptions, Txn, prefix_end};
 
@@ -19,6 +22,8 @@ const KEYS_PER_PAGE: u32 = 10_000;
 const VALUES_PER_PAGE: u32 = 16;
 /// Below etcd's limit of 128 operations.
 const DELETES_PER_TXN: usize = 100;
+/// The items that are recovered or deleted at once. A consumer recovers no more before it claims one.
+pub(super) const BATCH: usize = 32;
 
 /// A queue's state at one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +33,8 @@ pub struct QueueStatus {
     pub ready: u64,
     /// Items that a consumer holds.
     pub claimed: u64,
+    /// Items that wait for the end of a delay.
+    pub delayed: u64,
     /// Items that were set aside after their last delivery.
     pub dead: u64,
     /// Consumers that wait for an item.
@@ -74,7 +81,7 @@ impl Queue {
                 return Err(self.error(ErrorCode::FailedPrecondition, cause));
             }
             let txn = merged.store(&self.keys).then([item::open(&self.keys)]);
-            if self.run(txn, false).await?.succeeded {
+            if self.send(txn, false).await?.succeeded {
                 return Ok(());
             }
         }
@@ -90,7 +97,7 @@ impl Queue {
         check_name("queue", &self.name)?;
         loop {
             let read = [SETTINGS, OPEN].map(|part| Op::get(self.keys.state(part)));
-            let result = self.run(Txn::new().then(read), false).await?;
+            let result = self.send(Txn::new().then(read), false).await?;
             let [stored, open] = ranges(&result);
             let txn = Settings::reset(&self.keys, stored.kvs.first(), open.count > 0);
             if self.client.txn(txn).await?.succeeded {
@@ -116,11 +123,11 @@ impl Queue {
     async fn status_with(&self, settings: &Settings) -> Result<QueueStatus, Error> {
         let count = |directory| Op::range(self.keys.directory(directory).count_only());
         let txn = Txn::new()
-            .then([RETURNED, DEAD, WAITERS].map(count))
+            .then([RETURNED, DEAD, WAITERS, DELAYS].map(count))
             .then(Counts::read(&self.keys, settings));
-        let result = self.run(txn, false).await?;
-        let [returned, dead, waiters] = ranges(&result);
-        let counts = Counts::new(settings, &result, 3);
+        let result = self.send(txn, false).await?;
+        let [returned, dead, waiters, delays] = ranges(&result);
+        let counts = Counts::new(settings, &result, 4);
         let mut ready = returned.count + counts.orphans;
         let mut pages = Pages::new(self.keys.items(), |range: RangeOptions| {
             let range = range.keys_only().limit(KEYS_PER_PAGE);
@@ -131,7 +138,8 @@ impl Queue {
         }
         Ok(QueueStatus {
             ready,
-            claimed: counts.owned,
+            claimed: counts.owned.saturating_sub(delays.count),
+            delayed: delays.count,
             dead: dead.count,
             waiting: waiters.count,
             open: counts.is_open(settings, ready),
@@ -148,7 +156,7 @@ impl Queue {
             return Err(self.error(ErrorCode::InvalidArgument, cause));
         }
         self.recovered_settings().await?;
-        let mut pages = self.dead_pages();
+        let mut pages = self.pages(DEAD, VALUES_PER_PAGE);
         let mut items = Vec::new();
         while items.len() < limit
             && let Some(page) = pages.next(self).await?
@@ -166,7 +174,7 @@ impl Queue {
     /// As [`Queue::status`]. Items move one at a time, so call it again after an error.
     pub async fn requeue_dead_letters(&self) -> Result<u64, Error> {
         self.recovered_settings().await?;
-        let mut pages = self.dead_pages();
+        let mut pages = self.pages(DEAD, VALUES_PER_PAGE);
         let mut requeued = 0;
         while let Some(page) = pages.next(self).await? {
             for dead in &page {
@@ -177,12 +185,13 @@ impl Queue {
         Ok(requeued)
     }
 
-    /// Deletes the ready items and the dead letters, and returns their number. Claimed items stay.
+    /// Deletes the ready and delayed items and the dead letters, and returns their number. Claimed items stay.
     ///
     /// # Errors
     /// As [`Queue::status`]. Items are deleted in batches, so call it again after an error.
     pub async fn purge(&self) -> Result<u64, Error> {
-        let mut purged = self.purge_dead_letters().await?;
+        // In this order, an item that becomes due meanwhile is deleted as a ready one.
+        let mut purged = self.purge_delayed().await? + self.purge_dead_letters().await?;
         self.keep_open().await?;
         let prefixes = [RETURNED, NAMES].map(|part| Op::delete_prefix(self.keys.state(part)));
         let start = self.client.txn(Txn::new().then(prefixes)).await?;
@@ -211,6 +220,26 @@ impl Queue {
         self.client.delete_prefix(self.keys.state(DEAD)).await
     }
 
+    async fn purge_delayed(&self) -> Result<u64, Error> {
+        self.read_settings(&self.stated).await?;
+        let delete = async |delay: &KeyValue| {
+            let result = self
+                .client
+                .txn(item::delete_delayed(&self.keys, delay))
+                .await?;
+            revoke_quietly(&self.client.inner.calls, delay.lease).await;
+            Ok::<_, Error>(u64::from(result.succeeded))
+        };
+        let (mut pages, mut purged) = (self.pages(DELAYS, BATCH as u32), 0);
+        while let Some(page) = pages.next(self).await? {
+            purged += try_join_all(page.iter().map(&delete))
+                .await?
+                .iter()
+                .sum::<u64>();
+        }
+        Ok(purged)
+    }
+
     /// Records that a condition is met, as the first claim does, unless the store has no room.
     async fn keep_open(&self) -> Result<(), Error> {
         loop {
@@ -221,7 +250,7 @@ impl Queue {
             let txn = Txn::new()
                 .when([stored.are_current(&self.keys)])
                 .then([item::open(&self.keys)]);
-            match self.run(txn, false).await {
+            match self.send(txn, false).await {
                 Ok(result) if !result.succeeded => {}
                 Err(error) if error.code() != ErrorCode::ResourceExhausted => return Err(error),
                 _ => return Ok(()),
@@ -229,14 +258,24 @@ impl Queue {
         }
     }
 
-    /// Ends the deliveries whose consumer has died.
-    pub(super) async fn recover(&self, settings: &Settings) -> Result<(), Error> {
-        let listed = self.run(item::list_claims(&self.keys), false).await?;
-        for key in item::orphans(&self.keys, &listed) {
-            if let Some(claimed) = self.client.get(key).await? {
-                let txn = item::recover(&self.keys, settings, &claimed);
-                self.run(txn, false).await?;
+    /// Ends the first `most` deliveries whose consumer has died, and delays that have passed.
+    pub(super) async fn recover(&self, settings: &Settings, mut most: usize) -> Result<(), Error> {
+        let mut search = Search::new(&self.keys);
+        while let Some(txn) = search.read().filter(|_| most > 0) {
+            let mut orphans = search.responded(&self.send(txn, false).await?);
+            orphans.truncate(most);
+            most -= orphans.len();
+            for batch in orphans.chunks(BATCH) {
+                try_join_all(batch.iter().map(|key| self.recover_one(settings, key))).await?;
             }
+        }
+        Ok(())
+    }
+
+    async fn recover_one(&self, settings: &Settings, key: &[u8]) -> Result<(), Error> {
+        if let Some(claimed) = self.client.get(key).await? {
+            self.send(item::recover(&self.keys, settings, &claimed), false)
+                .await?;
         }
         Ok(())
     }
@@ -244,7 +283,11 @@ impl Queue {
     /// Reads the settings without storing any, and recovers items if the user may write and the store has room.
     async fn recovered_settings(&self) -> Result<Settings, Error> {
         let (stored, merged) = self.read_settings(&self.stated).await?;
-        match self.recover(&stored).await.map_err(|e| (e.code(), e)) {
+        match self
+            .recover(&stored, usize::MAX)
+            .await
+            .map_err(|e| (e.code(), e))
+        {
             Ok(()) | Err((ErrorCode::PermissionDenied | ErrorCode::ResourceExhausted, _)) => {
                 Ok(merged)
             }
@@ -252,12 +295,14 @@ impl Queue {
         }
     }
 
-    fn dead_pages(&self) -> Pages<impl Fn(RangeOptions) -> RangeOptions + use<>> {
-        let prefix = self.keys.state(DEAD);
+    fn pages(
+        &self,
+        directory: &str,
+        size: u32,
+    ) -> Pages<impl Fn(RangeOptions) -> RangeOptions + use<>> {
+        let prefix = self.keys.state(directory);
         let end = prefix_end(&prefix);
-        Pages::new((prefix, end), |range: RangeOptions| {
-            range.limit(VALUES_PER_PAGE)
-        })
+        Pages::new((prefix, end), move |range: RangeOptions| range.limit(size))
     }
 }
 

@@ -5,9 +5,12 @@
 //! let queue = client.queue("thumbnails").max_deliveries(3);
 //! queue.put("cat.png").await?;
 //!
-//! let claim = queue.claim(None).await?;
-//! println!("delivery {} of {:?}", claim.deliveries(), claim.value());
-//! claim.ack().await?;
+//! queue
+//!     .run(async |claim| {
+//!         println!("delivery {} of {:?}", claim.deliveries(), claim.value());
+//!         Ok::<(), std::io::Error>(())
+//!     })
+//!     .await?;
 //! # Ok(())
 //! # }
 //! ```
@@ -16,9 +19,11 @@
 
 mod claim;
 mod claiming;
+mod delays;
 mod idle_leases;
 mod maintenance;
 mod put;
+mod run;
 mod write_once;
 
 use std::fmt;
@@ -27,15 +32,20 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use quorate_types::{Error, ErrorCode};
+use tokio::sync::watch;
 
-pub use self::claim::{Claim, Item, UndeliveredClaim};
+pub use self::claim::{Claim, Item, ReleaseOptions, UndeliveredClaim};
 use self::idle_leases::IdleLeases;
 pub use self::maintenance::{MAX_DEAD_LETTERS, QueueStatus};
 pub use self::put::{ItemOptions, MAX_ITEM_BYTES};
+pub use self::run::MAX_CONCURRENCY;
+use self::run::RunOptions;
 pub(crate) use self::write_once::Markers;
 use crate::Client;
 use crate::engine::layout::check_name;
+pub use crate::engine::queue::item::MAX_DELAY;
 use crate::engine::queue::keys::{Keys, SETTINGS};
+use crate::engine::queue::pace::Pace;
 pub use crate::engine::queue::settings::DEFAULT_MAX_DELIVERIES;
 use crate::engine::queue::settings::{
     AT_SIZE, KIND, MAX_DELIVERIES, ON_ITEM, ON_RELEASE, PRIORITY, Settings,
@@ -62,6 +72,8 @@ pub struct Queue {
     /// The stored settings, once they are known to include the stated ones.
     stored: Arc<Mutex<Option<Settings>>>,
     idle_leases: Arc<IdleLeases>,
+    pace: watch::Sender<Pace>,
+    running: RunOptions,
 }
 
 impl Client {
@@ -77,6 +89,8 @@ impl Client {
             stated: Settings::default(),
             stored: Arc::default(),
             idle_leases: Arc::default(),
+            pace: watch::Sender::default(),
+            running: RunOptions::default(),
         }
     }
 }
@@ -148,7 +162,7 @@ impl Queue {
     }
 
     /// Runs a transaction that may be repeated; with `retry`, through any outage.
-    async fn run(&self, txn: Txn, retry: bool) -> Result<TxnResult, Error> {
+    async fn send(&self, txn: Txn, retry: bool) -> Result<TxnResult, Error> {
         patient_txn(&self.client.inner, &txn.into_wire()?, retry).await
     }
 
@@ -174,7 +188,7 @@ impl Queue {
                 *self.stored.lock() = Some(stored.clone());
                 return Ok(stored);
             }
-            self.run(merged.store(&self.keys), false).await?;
+            self.send(merged.store(&self.keys), false).await?;
         }
     }
 

@@ -1,11 +1,12 @@
 //! Adding items to a queue.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_types::{Error, ErrorCode};
 
 use super::{Queue, check_label};
 use crate::engine::queue::item;
+use crate::engine::queue::keys::Keys;
 use crate::engine::queue::marker::Written;
 use crate::engine::queue::settings::{FIFO, KIND};
 
@@ -19,10 +20,11 @@ pub struct ItemOptions {
     priority: Option<u16>,
     name: Option<String>,
     idempotency_key: Option<String>,
+    delay: Duration,
 }
 
 impl ItemOptions {
-    /// Priority 0, no name and no idempotency key.
+    /// Priority 0, no name, no delay and no idempotency key.
     pub fn new() -> Self {
         Self::default()
     }
@@ -36,6 +38,12 @@ impl ItemOptions {
     /// A name for consumers and for [`Queue::opens_on_item`]. It need not be unique.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
+        self
+    }
+
+    /// The item is delivered only after this time, at most [`MAX_DELAY`](super::MAX_DELAY). No host's clock matters.
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.delay = delay;
         self
     }
 
@@ -70,6 +78,7 @@ impl Queue {
         let (name, idempotency_key) = (options.name.as_deref(), options.idempotency_key.as_deref());
         check_label("item name", name)?;
         check_label("idempotency key", idempotency_key)?;
+        let delay = item::check_delay(options.delay)?;
         if value.len() > MAX_ITEM_BYTES {
             let bytes = value.len();
             let cause = format!("the item has {bytes} bytes; the maximum is {MAX_ITEM_BYTES}");
@@ -95,13 +104,23 @@ impl Queue {
             } else {
                 // The first put makes it a FIFO queue, unless another handle states a kind first.
                 settings.set(KIND, FIFO);
-                self.run(settings.store(&self.keys), false).await?;
+                self.send(settings.store(&self.keys), false).await?;
                 settings = self.store_settings(&self.stated).await?;
                 continue;
             };
-            let name_key = name.map(|name| self.keys.name_of_new(name, tag));
-            let txn = item::put(&self.keys, &settings, key, &value, name_key);
-            match self.write_once(txn, idempotency_key).await? {
+            let written = if delay.is_zero() {
+                let name_key = name.map(|name| self.keys.name_of_new(name, tag));
+                let txn = item::put(&self.keys, &settings, key, &value, name_key);
+                self.write_once(txn, idempotency_key).await
+            } else {
+                let txn = |timer, revision| {
+                    let id =
+                        Keys::id_of_delayed(options.priority.unwrap_or(0), revision, tag, name);
+                    item::put_delayed(&self.keys, &settings, id, &value, timer)
+                };
+                Box::pin(self.write_delayed(delay, txn, idempotency_key)).await
+            };
+            match written? {
                 Written::Rejected => settings = self.store_settings(&self.stated).await?,
                 written => return Ok(written == Written::Applied),
             }

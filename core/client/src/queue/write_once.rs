@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use antidote::Mutex;
-use quorate_proto::etcdserverpb::LeaseGrantRequest;
+use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
 use quorate_types::{Error, ErrorCode};
 
 use super::Queue;
@@ -59,6 +59,13 @@ impl Drop for Slot<'_> {
     }
 }
 
+/// The server chooses the id. The lease of a repeated request has no keys, and expires.
+pub(super) async fn grant_unrenewed(inner: &Inner, ttl: i64) -> Result<LeaseGrantResponse, Error> {
+    let request = LeaseGrantRequest { ttl, id: 0 };
+    let operation = Operation::plain("grant lease");
+    inner.calls.send(operation, Repeat::Safe, &request).await
+}
+
 /// The id of the lease in `current`, or of a new one that replaces it.
 async fn marker_lease(
     inner: &Inner,
@@ -74,10 +81,7 @@ async fn marker_lease(
         return Ok(lease.id);
     }
     let usable_until = boot_time() + LEASE_USE;
-    // The server chooses the id. The lease of a repeated request has no keys, and expires.
-    let request = LeaseGrantRequest { ttl, id: 0 };
-    let operation = Operation::plain("grant lease");
-    let granted = inner.calls.send(operation, Repeat::Safe, &request).await?;
+    let granted = grant_unrenewed(inner, ttl).await?;
     *current.lock() = Some(MarkerLease {
         id: granted.id,
         usable_until,
@@ -92,6 +96,16 @@ impl Queue {
         &self,
         txn: Txn,
         idempotency_key: Option<&str>,
+    ) -> Result<Written, CallError> {
+        self.write_marked(txn, idempotency_key, false).await
+    }
+
+    /// If `txn` `has_timer`, the error `NotFound` means that the timer has ended, and nothing was written.
+    pub(super) async fn write_marked(
+        &self,
+        txn: Txn,
+        idempotency_key: Option<&str>,
+        has_timer: bool,
     ) -> Result<Written, CallError> {
         let inner = &self.client.inner;
         let slot = Slot::take(inner);
@@ -135,6 +149,7 @@ impl Queue {
                     let resolved = within(inner, Some(RESOLUTION_TIMEOUT), "no response", repeated);
                     Box::pin(resolved).await.map_err(|cause| {
                         let code = match cause.code() {
+                            ErrorCode::NotFound if has_timer => return CallError::not_taken(cause),
                             ErrorCode::Closed => ErrorCode::Closed,
                             _ => error.code(),
                         };

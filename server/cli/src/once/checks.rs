@@ -9,9 +9,9 @@ use quorate::kv::RangeOptions;
 use quorate::lock::LockGuard;
 use quorate::{Client, Error};
 use quorate_server_base::failure::warn;
+use quorate_timetable::period::{CLOCK_CHANGE, Period};
 use serde::{Deserialize, Serialize};
 
-use super::period::{CLOCK_CHANGE, Period};
 use super::{from_millis, millis, shown};
 
 /// How many times of each kind are compared with the period.

@@ -1,7 +1,6 @@
 //! `quorate once`: runs a command on one of the hosts that fire for the same scheduled time.
 
 mod checks;
-mod period;
 
 use std::io::{IsTerminal, stderr};
 use std::process::ExitCode;
@@ -10,14 +9,13 @@ use std::time::{Duration, SystemTime};
 use chrono::Utc;
 use clap::{ArgGroup, Args};
 use futures::FutureExt;
-use jiff::tz::TimeZone;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::readable;
+use quorate_timetable::period::{self, Period, TimeZone};
 
 use serde_json::json;
 
 use self::checks::Firing;
-use self::period::Period;
 use super::command::Signals;
 use super::output::Format;
 use super::{Context, Ending, date, held, seconds, seconds_or_zero};

@@ -41,7 +41,7 @@ pub(crate) enum Step {
     Run(Txn),
     /// The settings have changed. Pass them to [`Consumer::reconfigure`].
     Reconfigure,
-    /// Recover the items of dead consumers, and call [`Consumer::read`].
+    /// Recover some items of dead consumers or ended delays, and call [`Consumer::read`].
     Recover,
     /// Call [`Consumer::read`] after an event from this revision on that [`Keys::may_supply`] an item.
     AwaitItem(i64),
@@ -80,6 +80,10 @@ pub(crate) struct Consumer {
     timer_has_fired: bool,
     /// Whether the last timer was set to confirm a suspicion.
     is_confirming: bool,
+    /// Whether it has recovered items. It then prefers an available item, because many more may be due.
+    has_recovered: bool,
+    /// Whether its process works on other items meanwhile.
+    shares: bool,
 }
 
 fn saturate(number: impl TryInto<u32>) -> u32 {
@@ -116,7 +120,13 @@ impl Consumer {
             suspect: None,
             timer_has_fired: false,
             is_confirming: false,
+            has_recovered: false,
+            shares: false,
         }
+    }
+
+    pub(crate) fn sharing(self, shares: bool) -> Self {
+        Self { shares, ..self }
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -231,7 +241,9 @@ impl Consumer {
         let is_check = std::mem::take(&mut self.timer_has_fired);
         // All readers see an orphan, and one of them is enough to recover it.
         let is_chosen = result.revision % (i64::from(self.rank) + 1) == 0;
-        if counts.orphans > 0 && (is_chosen || is_check || !self.waits) {
+        let has_item = self.has_recovered && rank < front.items.len();
+        if counts.orphans > 0 && !has_item && (is_chosen || is_check || !self.waits) {
+            self.has_recovered = true;
             return Step::Recover;
         }
         if self.waits && created.is_none() && rank > 0 {
@@ -256,6 +268,10 @@ impl Consumer {
         let mut items = front.items;
         if !counts.is_open(&self.settings, items.len() as u64) {
             items.clear();
+            // The orphans may open it.
+            if std::mem::take(&mut self.has_recovered) && counts.orphans > 0 {
+                return Step::Recover;
+            }
         }
 
         let mut also = Vec::new();
@@ -314,15 +330,11 @@ impl Consumer {
             return self.join();
         };
         let mut record = if candidate.is_new {
-            Record {
-                id: candidate.id,
-                deliveries: 0,
-                value: source.value.clone(),
-            }
+            Record::new(candidate.id, source.value.clone())
         } else {
             Record::decode(candidate.id, &source.value)
         };
-        record.deliveries = record.deliveries.saturating_add(1);
+        record.begin_delivery(&self.settings, self.shares);
         let txn = record.claim(&self.keys, &self.settings, source, self.lease, also);
         self.state = State::Claiming(record, txn.clone());
         Step::Run(txn)

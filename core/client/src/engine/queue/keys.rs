@@ -9,6 +9,7 @@ use crate::watch::{EventKind, KeyEvent};
 // A waiting consumer watches from `OPEN` to `SETTINGS`, so the busy directories sort outside of that range.
 pub(crate) const CLAIMED: &str = "claimed/";
 pub(crate) const DEAD: &str = "dead/";
+pub(crate) const DELAYS: &str = "delays/";
 pub(crate) const IDEMPOTENCY: &str = "idempotency/";
 pub(crate) const MARKERS: &str = "markers/";
 pub(crate) const NAMES: &str = "names/";
@@ -56,6 +57,11 @@ impl ItemId {
 
 fn escape(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F")
+}
+
+fn suffix(tag: i64, name: Option<&str>) -> String {
+    let name = name.map(|name| format!("-{}", escape(name)));
+    format!("-{tag:x}{}", name.unwrap_or_default())
 }
 
 /// Splits off exactly `count` leading digits.
@@ -122,6 +128,19 @@ impl Keys {
         Some(ItemId(format!("{priority}-{revision:019}-{number}")))
     }
 
+    /// The id of an item that is put with a delay, and so never has a key among the new ones.
+    pub(crate) fn id_of_delayed(
+        priority: u16,
+        revision: i64,
+        tag: i64,
+        name: Option<&str>,
+    ) -> ItemId {
+        ItemId(format!(
+            "{priority:05}-{revision:019}-0{}",
+            suffix(tag, name)
+        ))
+    }
+
     /// The key of a new item of a FIFO queue. Go's keys have no tag, so its producers never overwrite one.
     pub(crate) fn fifo_item(&self, unix_nanos: u128, tag: i64, name: Option<&str>) -> Vec<u8> {
         self.tagged(&format!("{unix_nanos:019}"), tag, name)
@@ -152,10 +171,7 @@ impl Keys {
     }
 
     fn tagged(&self, number: &str, tag: i64, name: Option<&str>) -> Vec<u8> {
-        let name = name
-            .map(|name| format!("-{}", escape(name)))
-            .unwrap_or_default();
-        format!("{}{number}-{tag:x}{name}", self.items).into()
+        format!("{}{number}{}", self.items, suffix(tag, name)).into()
     }
 
     /// The keys that stand for the ready items of this name.

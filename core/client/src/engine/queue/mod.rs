@@ -10,11 +10,16 @@
 //!                                 requeue
 //! ```
 //! An item is in exactly one key at every revision, and each arrow is one transaction.
+//!
+//! A *delayed* item is a claimed one whose owner is a timer: a lease that nobody renews. So the server's clock measures
+//! the delay, and every release of the SDK delivers the item afterwards.
 
 pub(crate) mod consumer;
 pub(crate) mod item;
 pub(crate) mod keys;
 pub(crate) mod marker;
+pub(crate) mod orphans;
+pub(crate) mod pace;
 pub(crate) mod settings;
 mod snapshot;
 

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use super::consumer::{Consumer, STALL_TIMEOUT, Step};
 use super::item::{self, Record};
-use super::keys::{CLAIMED, DEAD, Keys, RETURNED, SETTINGS, WAITERS};
+use super::keys::{CLAIMED, DEAD, DELAYS, Keys, RETURNED, SETTINGS, WAITERS};
 use super::marker::{Marker, Written};
+use super::orphans::Search;
 use super::settings::{AT_SIZE, KIND, MAX_DELIVERIES, ON_RELEASE, PRIORITY, Settings};
 use crate::engine::model_store::ModelStore;
 use crate::engine::protocol::ranges;
@@ -115,6 +116,29 @@ impl World {
         self.put.push(value);
     }
 
+    fn put_delayed(&mut self) {
+        let tag = self.id();
+        let (id, value) = (
+            Keys::id_of_delayed(0, self.store.revision, tag, None),
+            format!("0 {tag:04}"),
+        );
+        let txn = item::put_delayed(
+            &self.keys,
+            &self.settings,
+            id,
+            value.as_bytes(),
+            -1_000_000 - tag,
+        );
+        assert_eq!(self.write_once(0, txn), Written::Applied);
+        self.put.push(value);
+    }
+
+    fn end_delays(&mut self, count: usize) {
+        for timer in Vec::from_iter(self.under(DELAYS).take(count).map(|kv| kv.lease)) {
+            self.change(|store| store.revoke(timer));
+        }
+    }
+
     fn put_foreign_keys(&mut self) {
         let put = |n| Op::put(format!("jobs/0/{n:019}"), "foreign");
         self.send(Txn::new().then((0..5).map(put)));
@@ -150,9 +174,12 @@ impl World {
         let next = match step {
             Step::Run(txn) => self.send(txn).map(|result| consumer.responded(&result)),
             Step::Recover => {
-                let listed = self.send(item::list_claims(&self.keys)).unwrap();
-                for key in item::orphans(&self.keys, &listed) {
-                    let claimed = &self.store.keys[&*key];
+                let keys = self.keys.clone();
+                let mut search = Search::new(&keys);
+                let listed = self.send(search.read().unwrap()).unwrap();
+                // As if there were too many for one step.
+                for key in search.responded(&listed).iter().take(2) {
+                    let claimed = &self.store.keys[&**key];
                     self.send(item::recover(&self.keys, &self.settings, claimed));
                 }
                 Some(consumer.read())
@@ -186,10 +213,12 @@ impl World {
         let Some((_, Step::Claimed(record, token))) = self.consumers.get(&lease) else {
             return false;
         };
-        assert!(u64::from(record.deliveries) <= self.settings.max_deliveries());
+        assert!(u64::from(record.header.deliveries) <= self.settings.max_deliveries());
         let value = text(&record.value);
         let txn = if acks {
             record.ack(&self.keys, *token, lease)
+        } else if token % 2 == 0 && !record.is_spent(&self.settings) {
+            record.postpone(&self.keys, *token, lease, -token)
         } else {
             record.release(&self.keys, &self.settings, *token, lease)
         };
@@ -272,6 +301,8 @@ fn no_fault_loses_or_doubles_an_item_or_leaves_it_waiting() {
                 }
                 12..20 => world.fire_timer(lease),
                 20..40 => drop(world.end_claim(lease, choice % 2 == 0)),
+                40 => world.put_delayed(),
+                41 => world.end_delays(1),
                 _ => drop(world.advance(lease)),
             }
             world.assert_each_item_is_in_one_place();
@@ -284,6 +315,7 @@ fn no_fault_loses_or_doubles_an_item_or_leaves_it_waiting() {
                 world.add_consumers(1);
             }
         }
+        world.end_delays(usize::MAX);
         world.settle(true);
         world.assert_each_item_is_in_one_place();
         let ended = world.acked.len() + world.values_in(DEAD).len();

@@ -1,23 +1,52 @@
-//! Rounds a time down to the start of its period, in UTC or in a time zone.
+//! The starts of periods, which count from 1970 on the clock of a time zone.
 
 use std::time::{Duration, SystemTime};
 
-use jiff::tz::{TimeZone, TimeZoneDatabase};
+pub use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
 use quorate_types::input;
 
 /// The usual step of summer time.
-pub(super) const CLOCK_CHANGE: Duration = Duration::from_secs(3600);
+pub const CLOCK_CHANGE: Duration = Duration::from_secs(3600);
 
-pub(super) struct Period {
-    pub(super) length: Duration,
-    pub(super) zone: TimeZone,
+/// A length of time in a zone.
+#[derive(Clone, Debug)]
+pub struct Period {
+    /// It must not be zero.
+    pub length: Duration,
+    /// The zone whose clock it follows.
+    pub zone: TimeZone,
 }
 
 impl Period {
     /// Rounds down and not to the nearest: a scheduler fires at or after its time by the same clock, whatever its skew.
-    pub(super) fn start(&self, time: SystemTime) -> SystemTime {
+    #[must_use]
+    pub fn start(&self, time: SystemTime) -> SystemTime {
         self.checked_start(time).unwrap_or(SystemTime::UNIX_EPOCH)
+    }
+
+    /// The first start after `time`.
+    pub(crate) fn next_after(&self, time: SystemTime) -> Option<SystemTime> {
+        if self.length <= CLOCK_CHANGE {
+            let next = self.checked_start(self.checked_start(time)?.checked_add(self.length)?)?;
+            return Some(if next > time {
+                next
+            } else {
+                next + self.length
+            });
+        }
+        // A change of the clocks can reorder the starts next to it.
+        let now = Timestamp::try_from(time).ok()?;
+        let offset = SignedDuration::from_secs(self.zone.to_offset(now).seconds().into());
+        let length = i128::try_from(self.length.as_nanos()).ok()?;
+        let current = (now.as_duration() + offset).as_nanos().div_euclid(length);
+        let start = |number: i128| {
+            let local = Timestamp::from_nanosecond(number * length).ok()?;
+            self.zone.to_timestamp(Offset::UTC.to_datetime(local)).ok()
+        };
+        let starts = (current - 1..=current + 2).filter_map(start);
+        starts.filter(|start| *start > now).min()?.try_into().ok()
     }
 
     fn checked_start(&self, time: SystemTime) -> Option<SystemTime> {
@@ -38,7 +67,10 @@ impl Period {
 }
 
 /// Prefers the host's database, which its scheduler follows too. A container may have none, so one is built in.
-pub(super) fn time_zone(name: &str) -> Result<TimeZone, &'static str> {
+///
+/// # Errors
+/// If neither has the zone.
+pub fn time_zone(name: &str) -> Result<TimeZone, &'static str> {
     let name = input::trim(name);
     let zone = TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name));
     let zone = zone.ok().filter(|zone| !zone.is_unknown());

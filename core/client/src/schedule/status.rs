@@ -1,0 +1,154 @@
+//! Reading a job's state, and asking for a run: for the command line and the sandboxes.
+
+use std::time::{Duration, SystemTime};
+
+use quorate_timetable::records::{
+    DONE, REPLICAS, RUNNING, RunRecord, SCHEDULE, StoredSchedule, decode, encode, time_of,
+};
+use quorate_timetable::{from_millis, millis};
+use quorate_types::{Error, ErrorCode};
+
+use crate::Client;
+use crate::engine::once::{Occurrence, UNFINISHED};
+use crate::engine::protocol::{first, ranges};
+use crate::engine::schedule::Unfinished;
+use crate::kv::{Compare, KeyValue, Op, Order, RangeOptions, SortBy, Txn, prefix_end};
+use crate::once::KEPT_RUNS;
+use crate::waiting::{event, patient_txn, within};
+
+/// The state of a job that a schedule or `run_once` runs.
+#[derive(Clone, Debug)]
+pub struct JobStatus {
+    /// `None` if only `run_once` runs it.
+    pub schedule: Option<StoredSchedule>,
+    /// The replicas that are alive, also those that stand by.
+    pub replicas: u64,
+    /// The runs in progress, and then the latest completed ones, newest first.
+    pub runs: Vec<JobRun>,
+}
+
+/// A run in progress, which has no outcome, or a completed time.
+#[derive(Clone, Debug)]
+pub struct JobRun {
+    /// The scheduled time.
+    pub scheduled: SystemTime,
+    /// The stored record.
+    pub record: RunRecord,
+}
+
+impl JobRun {
+    fn new(kv: &KeyValue, is_done: bool) -> Self {
+        let mut record: RunRecord = decode(&kv.value).unwrap_or_default();
+        if is_done {
+            // Release 0.4.0 records only successes.
+            (record.outcome).get_or_insert(quorate_timetable::records::Outcome::Succeeded);
+        }
+        let scheduled = from_millis(time_of(&kv.key).unwrap_or(0));
+        Self { scheduled, record }
+    }
+}
+
+/// For the command line and the bindings' sandboxes. Not a stable API.
+#[doc(hidden)]
+impl Client {
+    /// The job's schedule, and its latest `runs` completed times.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`] for an invalid name; `Unavailable`, `Timeout`.
+    pub async fn job_status(&self, name: &str, runs: u32) -> Result<JobStatus, Error> {
+        let job = Occurrence::new(name, SystemTime::UNIX_EPOCH)?;
+        let directory = |part| RangeOptions::prefix(job.key(part));
+        let newest = |part, most| {
+            directory(part)
+                .sort(SortBy::Key, Order::Descending)
+                .limit(most)
+        };
+        let reads = [
+            directory(REPLICAS).count_only(),
+            newest(RUNNING, KEPT_RUNS),
+            newest(DONE, runs.clamp(1, KEPT_RUNS)),
+        ];
+        let txn = Txn::new().then([Op::get(job.key(SCHEDULE))]);
+        let result = self.txn(txn.then(reads.map(Op::range))).await?;
+        let [schedule, replicas, running, done] = ranges(&result);
+        let running = running.kvs.iter().map(|kv| JobRun::new(kv, false));
+        Ok(JobStatus {
+            schedule: schedule.kvs.first().and_then(|kv| decode(&kv.value)),
+            replicas: replicas.count,
+            runs: running
+                .chain(done.kvs.iter().map(|kv| JobRun::new(kv, true)))
+                .collect(),
+        })
+    }
+
+    /// Lets a replica of the schedule run `time` now, and returns its record; if it is done already, that record. The
+    /// default is the first scheduled time after the present and all recorded ones. It waits for a first replica.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Timeout`] after `timeout`; a run that was asked for still takes place. `InvalidArgument`.
+    pub async fn fire_schedule(
+        &self,
+        name: &str,
+        time: Option<SystemTime>,
+        timeout: Option<Duration>,
+    ) -> Result<JobRun, Error> {
+        let job = Occurrence::new(name, time.unwrap_or(SystemTime::UNIX_EPOCH))?;
+        let (inner, directory) = (&self.inner, job.key("").into_bytes());
+        let change = |after: i64| {
+            event(
+                inner,
+                directory.clone(),
+                prefix_end(&directory),
+                after + 1,
+                |_| true,
+            )
+        };
+        let read = async |key: String| {
+            patient_txn(inner, &Txn::new().then([Op::get(key)]).into_wire()?, true).await
+        };
+        let started = async {
+            loop {
+                let result = read(job.key(SCHEDULE)).await?;
+                match first(&result, 0).and_then(|kv| decode::<StoredSchedule>(&kv.value)) {
+                    Some(stored) => return Ok(stored),
+                    None => change(result.revision).await?,
+                }
+            }
+        };
+        let failure = format!("job {name:?}: no replica has called run()");
+        let stored = within(inner, timeout, &failure, Box::pin(started)).await?;
+        let occurrence = match time {
+            Some(_) => job.clone(),
+            None => job.at(self.next_unrecorded(name, &stored).await?),
+        };
+        let mut request = Unfinished::default();
+        request.requested = true;
+        let request = Txn::new()
+            .when([occurrence.done(), occurrence.entry(UNFINISHED)].map(Compare::missing))
+            .then([Op::put(occurrence.entry(UNFINISHED), encode(&request))]);
+        let done = async {
+            patient_txn(inner, &request.into_wire()?, true).await?;
+            loop {
+                let result = read(occurrence.done()).await?;
+                match first(&result, 0) {
+                    Some(record) => return Ok(JobRun::new(record, true)),
+                    None => change(result.revision).await?,
+                }
+            }
+        };
+        let failure = format!("job {name:?}: the run was asked for, but has not ended");
+        within(inner, timeout, &failure, Box::pin(done)).await
+    }
+
+    async fn next_unrecorded(&self, name: &str, stored: &StoredSchedule) -> Result<i64, Error> {
+        let runs = self.job_status(name, 1).await?.runs;
+        let after = runs
+            .iter()
+            .fold(SystemTime::now(), |after, run| after.max(run.scheduled));
+        let next = stored
+            .timetable()
+            .and_then(|times| times.next_after(millis(after)));
+        let none = || format!("job {name:?}: its schedule has no more times");
+        next.ok_or_else(|| Error::new(ErrorCode::FailedPrecondition, none()))
+    }
+}
