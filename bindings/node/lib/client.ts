@@ -42,6 +42,8 @@ import { Queue } from './queue.js';
 import type { QueueOptions } from './queue.js';
 import { register } from './registration.js';
 import type { RegisterOptions, Registration } from './registration.js';
+import { Schedule } from './schedule.js';
+import type { ScheduleOptions } from './schedule.js';
 import { Stream } from './stream.js';
 import { testing } from './testing.js';
 import { leaseId, RANGE, transaction, writing } from './txn.js';
@@ -420,6 +422,12 @@ export class Client implements AsyncDisposable {
   doubleBarrier(name: string, participants: number | string, options?: Omit<Ttl, 'signal'>): DoubleBarrier {
     const { ttlMs } = known(options, ['ttlMs']);
     return new DoubleBarrier(this.#core, this.#keeper, name, count('count', participants), ttlMs);
+  }
+
+  /** A job that runs each of its times on one of all replicas. `when` is a cron expression of five fields, or of six
+   * with seconds first; or a period, as milliseconds or text such as `'15m'`. Nothing happens until its `run`. */
+  schedule(name: string, when: Duration, options?: ScheduleOptions): Schedule {
+    return new Schedule(this.#core, this.#keeper, name, when, options);
   }
 
   /** The run of a job for one scheduled time: a `Date`, or milliseconds since 1970. Every replica must

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import type { Leader } from '../native/index.js';
-import { CancelledError, causes, QuorateError } from './errors.js';
+import { codeBehind } from './errors.js';
 import { Leadership } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, startLimits } from './limits.js';
@@ -10,14 +10,6 @@ import { call, type native, run, type Timeout, type Waiting } from './native.js'
 import { callable, known } from './options.js';
 import { Stream } from './stream.js';
 import type { Bytes } from './txn.js';
-
-/** The number of the SDK's error among the causes of an error. Any other abort counts as a cancellation. */
-function codeBehind(error: unknown): number | undefined {
-  const chain = causes(error).reverse();
-  const isAbort = chain.some((cause) => cause.name === 'AbortError');
-  return (chain.find((cause) => cause instanceof QuorateError) ?? (isAbort ? CancelledError.prototype : undefined))
-    ?.number;
-}
 
 /** The options of `Election.run`. */
 export interface LeadOptions extends Waiting {

@@ -1,5 +1,6 @@
 /** One hierarchy of errors, made from the stable error codes. */
 
+import { inspect } from 'node:util';
 import { errorCodes } from '../native/index.js';
 
 /** Any failure of Quorate. The message says what and where, in one line. */
@@ -106,6 +107,20 @@ export function causes(error: unknown): Error[] {
   const chain: Error[] = [];
   for (let at = error; isError(at) && chain.length < 4; at = at.cause) chain.push(at);
   return chain;
+}
+
+/** @internal The number of the SDK's error among the causes of an error. Any other abort counts as a cancellation. */
+export function codeBehind(error: unknown): number | undefined {
+  const chain = causes(error).reverse();
+  const isAbort = chain.some((cause) => cause.name === 'AbortError');
+  return (chain.find((cause) => cause instanceof QuorateError) ?? (isAbort ? CancelledError.prototype : undefined))
+    ?.number;
+}
+
+/** @internal A thrown value as the text that is stored with an item or a run. */
+export function summary(error: unknown): string {
+  if (isError(error)) return `${error.name}: ${error.message}`;
+  return typeof error === 'string' ? error : inspect(error, { breakLength: Infinity });
 }
 
 /** @internal Whether it is the error of a request that no server has completed. */

@@ -2,7 +2,7 @@
 
 import type { PutResult, TxnResult } from '../native/index.js';
 import { withChildren } from './children.js';
-import { causes, isOutage, LockLostError } from './errors.js';
+import { causes, isOutage, LockLostError, summary } from './errors.js';
 import { Held } from './held.js';
 import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
@@ -170,6 +170,11 @@ export abstract class Finishable extends Fenced implements AsyncDisposable {
    * was lost before. */
   async release(options?: Waiting): Promise<void> {
     await this.#end((cancel) => this.#guard.unlock(cancel), options);
+  }
+
+  /** @internal A released item keeps this error; a finished run counts as failed. */
+  setError(error: unknown): void {
+    this.#guard.setError(summary(error));
   }
 
   #end(how: (cancel: native.Cancel | undefined) => Promise<unknown>, options: Waiting | undefined): Promise<void> {

@@ -7,6 +7,7 @@ import type { Keeper } from './keeper.js';
 import { type HoldLimits, type Limited, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, count, type Duration, known } from './options.js';
+import { runTurns, type Stoppable } from './runner.js';
 import type { Bytes } from './txn.js';
 
 /** The settings of a queue. All but `ttlMs` and `limits` are stored with it: a handle that leaves one out follows the
@@ -36,6 +37,27 @@ export interface ItemOptions extends Waiting {
   name?: string | undefined;
   /** For at least an hour, another put with the same key adds nothing. */
   idempotencyKey?: string | undefined;
+  /** The item is delivered only after so many milliseconds. */
+  delayMs?: Duration | undefined;
+}
+
+/** The options of a queue's `run`. */
+export interface WorkerOptions extends Stoppable {
+  /** How many items are worked on at once: 1 by default, at most 1,024. */
+  concurrency?: number | string | undefined;
+  /** The delay of an item after its first failure; 1,000 ms by default. It doubles with each delivery, and a random
+   * part of up to half is taken off. */
+  retryDelayMs?: Duration | undefined;
+  /** The limit of that doubling; 300,000 ms by default. */
+  maxRetryDelayMs?: Duration | undefined;
+}
+
+/** The options of a claim's `release`. */
+export interface ReleaseOptions extends Waiting {
+  /** The item is delivered again only after so many milliseconds. */
+  delayMs?: Duration | undefined;
+  /** An error or a text, which becomes the item's `lastError`. */
+  error?: unknown;
 }
 
 /** A work queue. An item stays until a consumer acknowledges it, so it is delivered at least once. */
@@ -56,7 +78,7 @@ export class Queue {
 
   /** Adds an item. Resolves to `false` if its `idempotencyKey` was used before. */
   async put(value: Bytes, options?: ItemOptions): Promise<boolean> {
-    const { signal, priority, ...rest } = known(options, ['priority', 'name', 'idempotencyKey', 'signal']);
+    const { signal, priority, ...rest } = known(options, ['priority', 'name', 'idempotencyKey', 'delayMs', 'signal']);
     const item = { ...rest, priority: priority === undefined ? undefined : count('priority', priority) };
     return run((cancel) => this.#queue.put(value, item, cancel), signal);
   }
@@ -69,11 +91,28 @@ export class Queue {
     return new Claim(claimed, keeper);
   }
 
+  /** Calls `handler` for each item, through any outage, until it is stopped. Acknowledges the item when that returns.
+   * An error of `handler` is logged and stored with the item, which returns after a delay. Rejects with `ClosedError`
+   * when the client is closed. */
+  async run(handler: (claim: Claim) => unknown, options?: WorkerOptions): Promise<void> {
+    const { signal, ...settings } = known(options, ['concurrency', 'retryDelayMs', 'maxRetryDelayMs', 'signal']);
+    const start = () => this.#queue.runner(settings, startLimits(this.#limits));
+    await runTurns(start, (turn) => new Claim(turn as native.Claimed, this.#keeper), handler, signal);
+  }
+
   /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;
-   * releases the item if it throws. The options apply only to the wait for the item. */
+   * releases the item with the error if it throws. The options apply only to the wait for the item. */
   async process<T>(handler: (claim: Claim) => T, options?: Timeout): Promise<Awaited<T>> {
     callable('handler', handler);
-    return (await this.claim(options)).finishAfter(handler);
+    const claim = await this.claim(options);
+    return claim.finishAfter(async (): Promise<Awaited<T>> => {
+      try {
+        return await handler(claim);
+      } catch (error) {
+        claim.setError(error);
+        throw error;
+      }
+    });
   }
 
   /** Claims one item after another, until the client closes. The loop's body must `ack`: a claim that it leaves
@@ -125,7 +164,7 @@ export class Queue {
     return run((cancel) => this.#queue.requeueDeadLetters(cancel), signal);
   }
 
-  /** Deletes the items that are ready or set aside. Resolves to their number. */
+  /** Deletes the items that are ready, delayed or set aside. Resolves to their number. */
   async purge(options?: Waiting): Promise<number> {
     const { signal } = known(options, ['signal']);
     return run((cancel) => this.#queue.purge(cancel), signal);
@@ -140,6 +179,7 @@ export class Queue {
 
 /** A claimed item. It comes back to the queue if the claim is released, disposed or lost before `ack`. */
 export class Claim extends Finishable {
+  readonly #guard: native.Guard;
   readonly value: Buffer;
   /** The name that the item was put with. */
   readonly name: string | null;
@@ -147,11 +187,24 @@ export class Claim extends Finishable {
   readonly priority: number;
   /** 1 on the first delivery. */
   readonly deliveries: number;
+  /** Why the item's last delivery has failed, if its consumer has said so or died. */
+  readonly lastError: string | null;
 
   /** @internal */
   constructor({ guard, item }: native.Claimed, keeper: Keeper) {
     super(guard, keeper, 'the claim on an item of the queue');
     ({ value: this.value, name: this.name, priority: this.priority, deliveries: this.deliveries } = item);
+    this.lastError = item.lastError;
+    this.#guard = guard;
+  }
+
+  /** Returns the item to the queue, or sets it aside after its last delivery. Does nothing once the claim has ended.
+   * Rejects with `LockLostError` if it was lost before. */
+  override async release(options?: ReleaseOptions): Promise<void> {
+    const { delayMs, error, signal } = known(options, ['delayMs', 'error', 'signal']);
+    if (delayMs !== undefined) call(() => this.#guard.setDelay(delayMs));
+    if (error !== undefined && error !== null) this.setError(error);
+    await super.release({ signal });
   }
 
   /** Removes the item for good. Rejects with `LockLostError` if the claim was lost or released before. After

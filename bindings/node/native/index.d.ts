@@ -177,6 +177,10 @@ export declare class Core {
   policyKnown(service: string, cancel?: Cancel | undefined | null): Promise<undefined>
   /** A work queue. */
   queue(name: string, settings: QueueSettings): Queue
+  /** A job and its times. */
+  schedule(name: string, when: string, settings: ScheduleSettings): Schedule
+  /** For the sandbox: lets a replica run a time now, by default the next one, and waits for the end. */
+  fireSchedule(name: string, scheduledMs: number | undefined | null, timeoutMs: number): Promise<Fired>
   /** Starts to load a configuration; JavaScript accepts or rejects its candidates. */
   config(prefix: string, document: boolean, json: boolean, hasValidator: boolean, timeoutMs?: number | undefined | null): Config
   /** Holds a barrier under a lease. */
@@ -231,6 +235,10 @@ export declare class Guard {
   unlock(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Acknowledges a claim, records a run as done, or leaves a double barrier. */
   finish(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Names the error of the work. A released item keeps it; a finished run counts as failed. */
+  setError(error: string): void
+  /** Sets how long a claim's item waits after its release. */
+  setDelay(delayMs: number): void
 }
 
 /** r" Leadership that is held. */
@@ -309,6 +317,8 @@ export declare class Queue {
   put(value: string | Uint8Array, item: ItemDescription, cancel?: Cancel | undefined | null): Promise<boolean>
   /** Waits for the next item and claims it. */
   claim(timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Claimed>
+  /** The loop of one call of `run`. */
+  runner(settings: RunSettings, limits?: Limits | undefined | null): Runner
   /** Opens a conditional queue. */
   release(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Counts the items and the waiting consumers. */
@@ -349,6 +359,26 @@ export declare class Registration {
   checks(intervalMs: number): Stream
   /** Changes what is given. */
   update(change: InstanceChange, cancel?: Cancel | undefined | null): Promise<undefined>
+}
+
+/** The turns of one call of `run`. */
+export declare class Runner {
+  /** The number of turns that may run at once. */
+  get lanes(): number
+  /** Starts no more turns. */
+  stop(): void
+  /** Waits for the next turn, through any outage; gives nothing after a stop. */
+  next(): Promise<Turn | undefined | null>
+  /** Logs the function's error, and notes its summary. `number` is that of the error code behind it. */
+  failed(turn: Guard, summary: string, message: string, number?: number | undefined | null): Promise<undefined>
+  /** Logs that a turn's completion has failed. */
+  unconfirmed(turn: Guard, message: string): void
+}
+
+/** A job and its times. */
+export declare class Schedule {
+  /** The loop of one call of `run`. */
+  runner(limits?: Limits | undefined | null): Runner
 }
 
 /** A followed service: picks without looking it up by name. */
@@ -561,6 +591,16 @@ export interface DeleteOperation {
 /** All codes. */
 export declare function errorCodes(): Array<CodeInfo>
 
+/** The end of a run that a sandbox has asked for. */
+export interface Fired {
+  /** The scheduled time in Unix milliseconds. */
+  scheduledMs: number
+  /** `succeeded`, `failed` or `interrupted`. */
+  outcome?: string
+  /** The error of a failed job. */
+  error?: string
+}
+
 /** How much to trust a view. */
 export interface Freshness {
   /**
@@ -666,6 +706,8 @@ export interface ItemDescription {
   name?: string
   /** A later put with the same key adds nothing. */
   idempotencyKey?: string
+  /** The item is delivered only after this time. */
+  delayMs?: number
 }
 
 /** Whether a response carries a server's error. */
@@ -841,6 +883,8 @@ export interface QueueItem {
   priority: number
   /** How many times it has been claimed. */
   deliveries: number
+  /** Why its last delivery has failed, if its consumer has said so or died. */
+  lastError: string | null
 }
 
 /** The settings of a queue; one that is left out follows the stored one. */
@@ -863,6 +907,8 @@ export interface QueueSettings {
 export interface QueueStatus {
   /** Items that wait for a consumer. */
   ready: number
+  /** Items that wait for the end of their delay. */
+  delayed: number
   /** Items that a consumer holds. */
   claimed: number
   /** Items that were set aside. */
@@ -987,6 +1033,28 @@ export interface Routing {
   retryOn: readonly Outcome[] | null
 }
 
+/** The options of a queue's `run`. */
+export interface RunSettings {
+  /** How many items are worked on at once. */
+  concurrency?: number
+  /** The delay of an item after its first failure. */
+  retryDelayMs?: number
+  /** The limit of that delay's doubling. */
+  maxRetryDelayMs?: number
+}
+
+/** The options of a schedule. */
+export interface ScheduleSettings {
+  /** The IANA name of the time zone. */
+  zone?: string
+  /** How late a missed time still runs. */
+  graceMs?: number
+  /** Whether a run may start while earlier ones go on. */
+  overlap?: boolean
+  /** The time to live of a run. */
+  ttlMs?: number
+}
+
 /** A server, as it sees itself. */
 export interface ServerInfo {
   /** The program's version. */
@@ -1086,6 +1154,16 @@ export interface Transaction {
   then: Array<Operation>
   /** What to do if one does not. */
   otherwise: Array<Operation>
+}
+
+/** One call of the program's function. */
+export interface Turn {
+  /** The guard of the claim or run. */
+  guard: Guard
+  /** The item, in a queue. */
+  item?: QueueItem
+  /** The time in Unix milliseconds, in a schedule. */
+  scheduledMs?: number
 }
 
 /** What a transaction did. */

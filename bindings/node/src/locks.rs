@@ -138,6 +138,19 @@ impl Guard {
         self.deliveries
             .call(env, cancel, self.holding.finish(timeout))
     }
+
+    /// Names the error of the work. A released item keeps it; a finished run counts as failed.
+    #[napi]
+    pub fn set_error(&self, error: String) {
+        self.fence.set_error(&error);
+    }
+
+    /// Sets how long a claim's item waits after its release.
+    #[napi]
+    pub fn set_delay(&self, delay_ms: f64) -> Result<()> {
+        let delay = milliseconds(delay_ms)?;
+        self.fence.set_delay(delay).map_err(|error| raise(&error))
+    }
 }
 
 impl IntoJs for Option<LockGuard> {

@@ -12,6 +12,7 @@ use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::Result;
 use crate::limits::{self, Limits};
 use crate::locks::Guard;
+use crate::runner::Runner;
 use crate::values::{buffer, number};
 
 /// The settings of a queue; one that is left out follows the stored one.
@@ -43,6 +44,19 @@ pub struct ItemDescription {
     /// A later put with the same key adds nothing.
     #[napi(ts_type = "string")]
     pub idempotency_key: Option<Text>,
+    /// The item is delivered only after this time.
+    pub delay_ms: Option<f64>,
+}
+
+/// The options of a queue's `run`.
+#[napi(object, object_to_js = false)]
+pub struct RunSettings {
+    /// How many items are worked on at once.
+    pub concurrency: Option<f64>,
+    /// The delay of an item after its first failure.
+    pub retry_delay_ms: Option<f64>,
+    /// The limit of that delay's doubling.
+    pub max_retry_delay_ms: Option<f64>,
 }
 
 /// An item of a work queue.
@@ -56,15 +70,18 @@ pub struct QueueItem<'env> {
     pub priority: u32,
     /// How many times it has been claimed.
     pub deliveries: u32,
+    /// Why its last delivery has failed, if its consumer has said so or died.
+    pub last_error: Option<String>,
 }
 
 impl<'env> QueueItem<'env> {
-    fn new(env: &'env Env, item: queue::Item) -> Result<Self> {
+    pub(crate) fn new(env: &'env Env, item: queue::Item) -> Result<Self> {
         Ok(Self {
             value: buffer(env, &item.value)?,
             name: item.name,
             priority: item.priority.into(),
             deliveries: item.deliveries,
+            last_error: item.last_error,
         })
     }
 }
@@ -101,6 +118,8 @@ impl IntoJs for queue::UndeliveredClaim {
 pub struct QueueStatus {
     /// Items that wait for a consumer.
     pub ready: f64,
+    /// Items that wait for the end of their delay.
+    pub delayed: f64,
     /// Items that a consumer holds.
     pub claimed: f64,
     /// Items that were set aside.
@@ -115,6 +134,7 @@ impl IntoJs for queue::QueueStatus {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         let status = QueueStatus {
             ready: number(self.ready),
+            delayed: number(self.delayed),
             claimed: number(self.claimed),
             dead: number(self.dead),
             waiting: number(self.waiting),
@@ -197,6 +217,9 @@ impl Queue {
         if let Some(key) = item.idempotency_key {
             options = options.idempotency_key(key.0);
         }
+        if let Some(delay) = item.delay_ms {
+            options = options.delay(milliseconds(delay)?);
+        }
         self.run(env, cancel, |queue| async move {
             queue.put_with(value.0, options).await
         })
@@ -221,6 +244,22 @@ impl Queue {
                 .await
                 .map(queue::Claim::undelivered)
         })
+    }
+
+    /// The loop of one call of `run`.
+    #[napi]
+    pub fn runner(&self, settings: RunSettings, limits: Option<&mut Limits>) -> Result<Runner> {
+        let mut queue = self.queue.clone().limits(limits::take(limits));
+        if let Some(items) = settings.concurrency {
+            queue = queue.concurrency(count("concurrency", items)?);
+        }
+        if let Some(delay) = settings.retry_delay_ms {
+            queue = queue.retry_delay(milliseconds(delay)?);
+        }
+        if let Some(delay) = settings.max_retry_delay_ms {
+            queue = queue.max_retry_delay(milliseconds(delay)?);
+        }
+        Runner::new(queue.runner())
     }
 
     /// Opens a conditional queue.

@@ -1,4 +1,4 @@
-/** Delays a termination signal until the process's registered servers have drained. */
+/** Delays a termination signal until the process's registered servers and workers have drained. */
 
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
@@ -9,12 +9,14 @@ const DUPLICATE_MS = 200;
 /** Time for a program whose servers have closed to end by itself, with its own exit code. */
 const EXIT_GRACE_MS = 1_000;
 
-/** A server to close at a signal. */
+/** A server to close, or a worker to stop, at a signal. */
 export interface Subscriber {
   /** Whether the server has closed in time. Never rejects. */
   stop(isFatal: boolean): Promise<unknown>;
   /** Whether it is left alone when the program handles the signal. */
   onlyIfFatal: boolean;
+  /** Whether any second signal ends the process at once. By default only SIGINT does. */
+  endsAtSecondSignal?: boolean;
 }
 
 const bySignal = new Map<NodeJS.Signals, { all: Set<Subscriber>; listener: (name?: string) => void }>();
@@ -49,7 +51,9 @@ function receive(signal: NodeJS.Signals, all: Subscriber[], isFatal: boolean): v
   } else if (endingSince === undefined) {
     endingSince = performance.now();
     void drainAndRaise(signal, all);
-  } else if (signal === 'SIGINT' && performance.now() - endingSince > DUPLICATE_MS) raise(signal);
+  } else if (signal === 'SIGINT' || all.some(({ endsAtSecondSignal }) => endsAtSecondSignal)) {
+    if (performance.now() - endingSince > DUPLICATE_MS) raise(signal);
+  }
 }
 
 async function drainAndRaise(signal: NodeJS.Signals, all: Subscriber[]): Promise<void> {

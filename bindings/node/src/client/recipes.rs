@@ -1,6 +1,4 @@
-//! Barriers and scheduled runs, and opening queues and configurations.
-
-use std::time::UNIX_EPOCH;
+//! Barriers and scheduled runs, and opening queues, schedules and configurations.
 
 use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
@@ -13,10 +11,11 @@ use super::Core;
 use crate::arguments::{Text, count, milliseconds};
 use crate::config::Config;
 use crate::delivery::Cancel;
-use crate::errors::{Result, invalid, raise};
+use crate::errors::{Result, raise};
 use crate::limits::{self, Limits};
 use crate::locks::Guard;
 use crate::queue::{Queue, QueueSettings};
+use crate::schedule::{Fired, Schedule, ScheduleSettings, scheduled_time};
 
 #[napi]
 impl Core {
@@ -28,6 +27,33 @@ impl Core {
         settings: QueueSettings,
     ) -> Result<Queue> {
         Queue::new(&self.deliveries, self.client.queue(name.0), settings)
+    }
+
+    /// A job and its times.
+    #[napi]
+    pub fn schedule(
+        &self,
+        #[napi(ts_arg_type = "string")] name: Text,
+        #[napi(ts_arg_type = "string")] when: Text,
+        settings: ScheduleSettings,
+    ) -> Result<Schedule> {
+        Schedule::new(self.client.schedule(name.0, when.0), settings)
+    }
+
+    /// For the sandbox: lets a replica run a time now, by default the next one, and waits for the end.
+    #[napi]
+    pub fn fire_schedule<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        scheduled_ms: Option<f64>,
+        timeout_ms: f64,
+    ) -> Result<PromiseRaw<'env, Fired>> {
+        let time = scheduled_ms.map(scheduled_time).transpose()?;
+        let timeout = Some(milliseconds(timeout_ms)?);
+        self.run(env, None, |client| async move {
+            client.fire_schedule(&name.0, time, timeout).await
+        })
     }
 
     /// Starts to load a configuration; JavaScript accepts or rejects its candidates.
@@ -144,13 +170,7 @@ impl Core {
         limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Option<Guard>>> {
-        let scheduled = milliseconds(scheduled_ms).ok();
-        let scheduled = scheduled.and_then(|since| UNIX_EPOCH.checked_add(since));
-        let scheduled = scheduled.ok_or_else(|| {
-            invalid(format!(
-                "the scheduled time must be a valid Date or milliseconds since 1970, got {scheduled_ms}"
-            ))
-        })?;
+        let scheduled = scheduled_time(scheduled_ms)?;
         let mut once = self
             .client
             .once(name.0, scheduled)

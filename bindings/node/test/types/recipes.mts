@@ -1,5 +1,15 @@
 // Compiled, never run: the recipes as a TypeScript program uses them.
-import type { Client, ConfigFreshness, ConfigRejection, QueueItem, QueueStatus, Registration } from 'quorate';
+import type {
+  Client,
+  ConfigFreshness,
+  ConfigRejection,
+  QueueItem,
+  QueueStatus,
+  Registration,
+  Schedule,
+  ScheduledRun,
+  WorkerOptions,
+} from 'quorate';
 
 export async function guards(client: Client, signal: AbortSignal): Promise<void> {
   await using reader = await client.lock('ledger', { shared: true, signal });
@@ -23,6 +33,19 @@ export async function queues(client: Client, signal: AbortSignal): Promise<void>
   const status: QueueStatus = await queue.status();
   const dead: QueueItem[] = await queue.deadLetters({ limit: 10 });
   console.log(added, length, claim.name?.length, status, dead);
+}
+
+export async function workers(client: Client, signal: AbortSignal): Promise<void> {
+  const queue = client.queue('jobs');
+  await queue.put('work', { delayMs: '1m' });
+  const options: WorkerOptions = { concurrency: 4, retryDelayMs: 500, maxRetryDelayMs: '1h', signal };
+  await queue.run((claim) => claim.release({ delayMs: 100, error: claim.lastError ?? new Error('busy') }), options);
+  const delayed: number = (await queue.status()).delayed;
+  const daily: Schedule = client.schedule('report', '30 2 * * *', { zone: 'Europe/London', graceMs: '1h' });
+  await daily.run((run: ScheduledRun) => run.put('last', run.scheduled.toISOString()), { signal });
+  await client.schedule('poll', 5000, { overlap: true, ttlMs: 3000, limits: { maxHoldMs: '1m' } }).run(() => delayed);
+  // @ts-expect-error A schedule has no concurrency.
+  await daily.run(() => {}, { concurrency: 2 });
 }
 
 export async function configuration(client: Client): Promise<void> {
