@@ -5,7 +5,7 @@
 //! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
-//! - [`queue`], [`barrier`], [`once`], [`config`]: the recipes;
+//! - [`queue`], [`barrier`], [`once`], [`schedule`], [`config`]: the recipes, whose loops are [`runner`] and [`turns`];
 //! - [`pick`], [`attempts`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
@@ -35,7 +35,9 @@ mod per_process;
 mod pick;
 mod queue;
 mod registration;
+mod runner;
 mod runtime;
+mod schedule;
 mod security;
 mod serving;
 mod signals;
@@ -78,11 +80,15 @@ mod _quorate {
     #[pymodule_export]
     use crate::pick::{Pick, Service, grpc_outcome, http_outcome};
     #[pymodule_export]
-    use crate::queue::{PendingClaim, Queue};
+    use crate::queue::Queue;
     #[pymodule_export]
     use crate::registration::{Check, Registration, bare_address};
     #[pymodule_export]
+    use crate::runner::{PendingTurn, Runner};
+    #[pymodule_export]
     use crate::runtime::{begin_exit, close_all, close_at_c_exit, end_with, note_exit_code};
+    #[pymodule_export]
+    use crate::schedule::{Schedule, fire_schedule};
     #[pymodule_export]
     use crate::serving::Serving;
     #[pymodule_export]

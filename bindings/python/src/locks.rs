@@ -8,7 +8,8 @@ use quorate::lease;
 use quorate::lock::{self, LockGuard};
 use quorate::{Error, ErrorCode};
 
-use crate::arguments::{Bytes, LeaseId, Seconds};
+use crate::arguments::{Bytes, LeaseId, Seconds, duration};
+use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::{Operation, Shared};
 use crate::txn::{self, Compare, Op};
@@ -38,6 +39,15 @@ impl Fence {
 
     fn set_remote(&self) -> PyResult<()> {
         self.0.get().map(lock::Fence::set_remote)
+    }
+
+    fn set_error(&self, error: &str) -> PyResult<()> {
+        self.0.get().map(|fence| fence.set_error(error))
+    }
+
+    fn set_delay(&self, delay: Seconds) -> PyResult<()> {
+        let result = self.0.get()?.set_delay(duration(delay)?);
+        result.map_err(|error| raise(&error))
     }
 
     fn interrupt(&self) -> PyResult<()> {

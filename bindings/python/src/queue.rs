@@ -1,18 +1,14 @@
-//! Work queues. A claim is a [`Guard`] together with its item.
+//! Work queues. A claim is a guard together with its item.
 
-use antidote::Mutex;
-use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
-use quorate::queue::{self, ItemOptions, UndeliveredClaim};
-use quorate_bridge::Inherited;
+use quorate::queue::{self, ItemOptions};
 
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
-use crate::errors::raise;
 use crate::limits::Limits;
-use crate::locks::Guard;
 use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
+use crate::runner::{PendingTurn, Runner};
 use crate::values;
 
 /// A queue with its settings.
@@ -68,8 +64,12 @@ impl Queue {
         priority: Option<&Bound<'_, PyAny>>,
         name: Option<String>,
         idempotency_key: Option<String>,
+        delay: Option<Seconds>,
     ) -> PyResult<Operation> {
         let mut options = ItemOptions::new();
+        if let Some(delay) = delay {
+            options = options.delay(duration(delay)?);
+        }
         if let Some(priority) = priority {
             options = options.priority(count("priority", priority)?);
         }
@@ -90,8 +90,26 @@ impl Queue {
         let timeout = timeout.map(duration).transpose()?;
         self.0.run(
             |queue| async move { Ok(queue.limits(limits).claim(timeout).await?.undelivered()) },
-            |py, claim| object(py, PendingClaim(Inherited::new(Mutex::new(Some(claim))))),
+            |py, claim| object(py, PendingTurn::new(claim.into())),
         )
+    }
+
+    fn runner(
+        &self,
+        concurrency: &Bound<'_, PyAny>,
+        retry_delay: Seconds,
+        max_retry_delay: Seconds,
+        limits: &Limits,
+    ) -> PyResult<Runner> {
+        let queue = (self.0.cloned()?.limits(limits.get()))
+            .concurrency(count("concurrency", concurrency)?)
+            .retry_delay(duration(retry_delay)?)
+            .max_retry_delay(duration(max_retry_delay)?);
+        Runner::new(queue.runner())
+    }
+
+    fn stop(&self) -> PyResult<()> {
+        self.0.get().map(queue::Queue::stop)
     }
 
     fn release(&self) -> PyResult<Operation> {
@@ -129,20 +147,5 @@ impl Queue {
     fn reset(&self) -> PyResult<Operation> {
         let queue = self.0.cloned()?;
         Ok(Operation::unit(async move { queue.reset().await }))
-    }
-}
-
-/// A claim on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
-#[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct PendingClaim(Inherited<Mutex<Option<UndeliveredClaim>>>);
-
-#[pymethods]
-impl PendingClaim {
-    fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
-        let claim = self.0.get().map_err(|error| raise(&error))?.lock().take();
-        let claim =
-            claim.ok_or_else(|| PyRuntimeError::new_err("the claim was already delivered"))?;
-        let (guard, item) = claim.into_parts();
-        Ok((Guard::new(guard), values::queue_item(py, &item)?))
     }
 }

@@ -333,7 +333,13 @@ pub(crate) fn optional_lease_info(py: Python<'_>, info: Option<LeaseInfo>) -> Ob
 
 pub(crate) fn queue_item(py: Python<'_>, item: &Item) -> Object {
     let value = PyBytes::new(py, &item.value);
-    let fields = (value, item.name.as_deref(), item.priority, item.deliveries);
+    let fields = (
+        value,
+        item.name.as_deref(),
+        item.priority,
+        item.deliveries,
+        item.last_error.as_deref(),
+    );
     classes(py)?.queue_item.call1(py, fields)
 }
 
@@ -348,6 +354,7 @@ pub(crate) fn queue_status(py: Python<'_>, status: QueueStatus) -> Object {
         status.dead,
         status.waiting,
         status.open,
+        status.delayed,
     );
     classes(py)?.queue_status.call1(py, fields)
 }

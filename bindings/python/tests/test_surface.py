@@ -28,6 +28,8 @@ FACES = [
     (quorate.Participant, quorate.AsyncParticipant),
     (quorate.Once, quorate.AsyncOnce),
     (quorate.Run, quorate.AsyncRun),
+    (quorate.Schedule, quorate.AsyncSchedule),
+    (quorate.ScheduledRun, quorate.AsyncScheduledRun),
     (quorate.Config, quorate.AsyncConfig),
     (quorate.Stream, quorate.AsyncStream),
     (quorate.LostSignal, quorate.AsyncLostSignal),
@@ -59,6 +61,8 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
                 there[key] = parameter.replace(annotation="Callable[[], bool]")
             elif parameter.annotation == "Callable[[AsyncRun], object]":
                 there[key] = parameter.replace(annotation="Callable[[Run], object]")
+            elif parameter.annotation in ("Callable[[AsyncClaim], object]", "Callable[[AsyncScheduledRun], object]"):
+                there[key] = parameter.replace(annotation=parameter.annotation.replace("Async", ""))
             elif parameter.annotation == "Callable[[AsyncLeadership], Awaitable[T]]":
                 there[key] = parameter.replace(annotation="Callable[[Leadership], T]")
         assert list(here.values()) == list(there.values()), f"{sync.__name__}.{name}"
@@ -75,6 +79,7 @@ def test_whatever_waits_is_awaited() -> None:
         "barrier",
         "double_barrier",
         "once",
+        "schedule",
         "config",
         "lease",
         "register",

@@ -59,6 +59,7 @@ from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
 from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
 from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, with_lane
+from quorate._schedule import AsyncSchedule, AsyncScheduledRun, Schedule, ScheduledRun
 from quorate._snapshot import ConfigSnapshot
 from quorate._sync import Client
 from quorate._sync_handles import (
@@ -118,6 +119,8 @@ __all__ = [
     "AsyncQueue",
     "AsyncRegistration",
     "AsyncRun",
+    "AsyncSchedule",
+    "AsyncScheduledRun",
     "AsyncStream",
     "Barrier",
     "CacheState",
@@ -181,6 +184,8 @@ __all__ = [
     "Removed",
     "ResourceExhaustedError",
     "Run",
+    "Schedule",
+    "ScheduledRun",
     "ServerStatus",
     "Service",
     "ServiceEvent",

@@ -4,7 +4,7 @@ in the background."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from datetime import datetime
+from datetime import datetime, tzinfo
 from functools import partial
 
 from quorate import _closing, _loop, _quorate
@@ -26,6 +26,7 @@ from quorate._limits import HoldLimits, start_limits
 from quorate._once import AsyncOnce, AsyncRun
 from quorate._ownership import call_site, hand_over
 from quorate._queue import AsyncQueue
+from quorate._schedule import AsyncSchedule
 from quorate._values import (
     Duration,
     HasId,
@@ -271,6 +272,20 @@ class AsyncClient(BaseClient):
         """A barrier that ``count`` participants enter together and leave together. ``timeout``:
         seconds to wait when entering, and again at the end of a block."""
         return AsyncDoubleBarrier(self._core, name, count, ttl, timeout)
+
+    def schedule(
+        self,
+        name: str,
+        when: Duration,
+        zone: str | tzinfo = "UTC",
+        *,
+        grace: Duration = 300.0,
+        overlap: bool = False,
+        ttl: Duration = 10.0,
+        limits: HoldLimits | None = None,
+    ) -> AsyncSchedule:
+        """See ``Client.schedule``."""
+        return AsyncSchedule(self._core, name, when, zone, grace, overlap, ttl, limits)
 
     def once(
         self,

@@ -9,23 +9,14 @@ from typing import TypeVar
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncLeadership, AsyncStream, Entering, check_in_task
-from quorate._errors import CancelledError, LockLostError, QuorateError
-from quorate._jobs import await_job, call_job
+from quorate._errors import CancelledError, LockLostError
+from quorate._jobs import await_job, call_job, code_behind, printable
 from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Leadership, Stream, check_on_thread
 from quorate._values import Duration, Leader
 
 T = TypeVar("T")
-
-
-def _code_behind(error: BaseException | None, depth: int = 4) -> int:
-    """The number of the SDK's error among the causes of an error, or of all in a ``TaskGroup``'s; otherwise 0."""
-    if error is None or depth == 0:
-        return 0
-    if isinstance(group := getattr(error, "exceptions", None), tuple):
-        return min((_code_behind(member, depth - 1) for member in group), default=0)
-    return error.number if isinstance(error, QuorateError) else _code_behind(error.__cause__, depth - 1)
 
 
 class _Turn:
@@ -36,9 +27,9 @@ class _Turn:
         self.failure: Exception | None = None
 
     def continues(self, fence: _quorate.Fence, error: Exception | None = None) -> _quorate.Operation[bool]:
-        self.failure, code = error, _code_behind(error)
+        self.failure, code = error, code_behind(error)
         text = repr(error) if code or error is None else "".join(traceback.format_exception(error))
-        return self._turns.continues(fence, None if error is None else (code, text.encode(errors="replace").decode()))
+        return self._turns.continues(fence, None if error is None else (code, printable(text)))
 
     def __enter__(self) -> _Turn:
         return self

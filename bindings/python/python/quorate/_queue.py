@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncWork, Entering, check_in_task
+from quorate._errors import ForkedClientError
+from quorate._handles import Fenced
+from quorate._jobs import summary
 from quorate._limits import HoldLimits, start_limits
-from quorate._ownership import Handle, call_site, hand_over
+from quorate._ownership import call_site, hand_over
+from quorate._runner import Tasks, Threads
 from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration, QueueItem, QueueStatus
 
 
-class _Claimed(Handle):
+class _Claimed(Fenced):
     _consequence = "the item was returned to its queue"
     _item: QueueItem
 
@@ -33,6 +41,23 @@ class _Claimed(Handle):
         """How often the item was claimed, including this time."""
         return self._item.deliveries
 
+    @property
+    def last_error(self) -> str | None:
+        """Why the item's last delivery has failed, if its consumer has said so or died."""
+        return self._item.last_error
+
+    def _prepare_release(self, delay: Duration | None, error: BaseException | str | None) -> None:
+        if delay is not None:
+            self._fence.set_delay(delay)
+        if error is not None:
+            self._fence.set_error(summary(error))
+
+    def _releases_later(self, error: BaseException | None) -> bool:
+        # Every block ends here, also one whose release is put off.
+        with suppress(ForkedClientError):
+            self._prepare_release(None, error)
+        return super()._releases_later(error)
+
 
 class Claim(_Claimed, Work):
     """An item that no other consumer gets while the claim is held. A ``with`` block acknowledges it, unless an
@@ -47,8 +72,13 @@ class Claim(_Claimed, Work):
         ``UnavailableError`` or ``QuorateTimeoutError`` the outcome is unknown."""
         self._guard.finish(None).wait()
 
-    def release(self) -> None:
-        """Returns the item to the front of the queue, or sets it aside if this was its last delivery."""
+    def release(self, *, delay: Duration | None = None, error: BaseException | str | None = None) -> None:
+        """Returns the item to the front of the queue, or sets it aside if this was its last delivery.
+
+        ``delay``: seconds until it is delivered again; under ``Queue.run``, the retry delay by default.
+        ``error``: becomes its ``last_error``, as an exception that ends a block does.
+        """
+        self._prepare_release(delay, error)
         self._give_up()
 
 
@@ -65,8 +95,9 @@ class AsyncClaim(_Claimed, AsyncWork):
         """See ``Claim.ack``."""
         await _loop.run(self._guard.finish(None))
 
-    async def release(self) -> None:
+    async def release(self, *, delay: Duration | None = None, error: BaseException | str | None = None) -> None:
         """See ``Claim.release``."""
+        self._prepare_release(delay, error)
         await self._give_up()
 
 
@@ -76,6 +107,11 @@ class _BaseQueue:
         self._limits = limits
         self._queue = queue
         self.name = name
+
+    def stop(self) -> None:
+        """Makes every ``run`` of this object return once its items are finished, also a later one. This never waits,
+        so any thread and a signal handler can call it."""
+        self._queue.stop()
 
 
 class Queue(_BaseQueue):
@@ -88,13 +124,37 @@ class Queue(_BaseQueue):
         priority: int | None = None,
         name: str | None = None,
         idempotency_key: str | None = None,
+        delay: Duration | None = None,
     ) -> bool:
         """Adds an item. Returns ``False`` and adds nothing if ``idempotency_key`` was used recently.
 
         ``priority``: 0 to 65535 in a priority queue; lower numbers come first.
         ``name``: for the consumer, and for ``opens_on_item``.
+        ``delay``: seconds until it is delivered.
         """
-        return self._queue.put(value, priority, name, idempotency_key).wait()
+        return self._queue.put(value, priority, name, idempotency_key, delay).wait()
+
+    def run(
+        self,
+        job: Callable[[Claim], object],
+        *,
+        concurrency: int = 1,
+        retry_delay: Duration = 1.0,
+        max_retry_delay: Duration = 300.0,
+    ) -> None:
+        """Calls ``job(claim)`` for each item, through any outage. Returning acknowledges the item. An exception is
+        logged and stored with the item, which is delivered again after a delay.
+
+        ``concurrency``: items at once, on as many threads. The calling thread is one of them.
+        ``retry_delay``: seconds after the first failure, less a random part of up to half. It doubles with each
+        delivery, up to ``max_retry_delay``.
+
+        After ``stop()``, this finishes the items in hand and returns. On the main thread it does the same at SIGTERM
+        or Ctrl-C, unless the program handles that signal; a second signal ends the process. Raises ``ClosedError``
+        once the client is closed.
+        """
+        limits = start_limits(self._limits, check_on_thread)
+        Threads(self._core, self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
 
     def claim(self, *, timeout: Duration | None = None, keep: bool = False) -> Claim:
         """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
@@ -140,9 +200,28 @@ class AsyncQueue(_BaseQueue):
         priority: int | None = None,
         name: str | None = None,
         idempotency_key: str | None = None,
+        delay: Duration | None = None,
     ) -> bool:
         """See ``Queue.put``."""
-        return await _loop.run(self._queue.put(value, priority, name, idempotency_key))
+        return await _loop.run(self._queue.put(value, priority, name, idempotency_key, delay))
+
+    async def run(
+        self,
+        job: Callable[[AsyncClaim], object],
+        *,
+        concurrency: int = 1,
+        retry_delay: Duration = 1.0,
+        max_retry_delay: Duration = 300.0,
+        cancel_on_loss: bool = True,
+    ) -> None:
+        """See ``Queue.run``. Jobs run as tasks, and their results are awaited. Cancelling this cancels them. If the
+        event loop still runs a second after a signal has made this return, the signal has its usual effect.
+
+        ``cancel_on_loss``: cancel a job when its claim is lost.
+        """
+        limits = start_limits(self._limits, check_in_task)
+        runner = self._queue.runner(concurrency, retry_delay, max_retry_delay, limits)
+        await Tasks(self._core, runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
 
     def claim(
         self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from datetime import datetime
+from datetime import datetime, tzinfo
 from functools import partial
 
 from quorate import _closing, _quorate
@@ -16,6 +16,7 @@ from quorate._limits import HoldLimits, start_limits
 from quorate._once import Once, Run
 from quorate._ownership import call_site, hand_over
 from quorate._queue import Queue
+from quorate._schedule import Schedule
 from quorate._sync_handles import Lease, Lock, LockGuard, Registration, Stream, check_on_thread
 from quorate._values import (
     Duration,
@@ -240,6 +241,29 @@ class Client(BaseClient):
         """A barrier that ``count`` participants enter together and leave together. ``timeout``:
         seconds to wait when entering, and again at the end of a block."""
         return DoubleBarrier(self._core, name, count, ttl, timeout)
+
+    def schedule(
+        self,
+        name: str,
+        when: Duration,
+        zone: str | tzinfo = "UTC",
+        *,
+        grace: Duration = 300.0,
+        overlap: bool = False,
+        ttl: Duration = 10.0,
+        limits: HoldLimits | None = None,
+    ) -> Schedule:
+        """A job whose scheduled times each run on one of all replicas: ``schedule(...).run(job)``.
+
+        ``when``: a cron expression of five fields, or of six with seconds first; or a period, such
+        as ``"15m"``, seconds or a ``timedelta``, which counts from 1970 on the zone's clock.
+        ``zone``: a name such as ``"Europe/London"``, or a ``ZoneInfo``.
+        ``grace``: of the times that no replica could run, the latest still runs if it is no older
+        than so many seconds. 0 skips them all.
+        ``overlap``: start a run while earlier ones go on. Otherwise such a time counts as missed.
+        ``ttl``: seconds after which another replica takes over from one that died.
+        """
+        return Schedule(self._core, name, when, zone, grace, overlap, ttl, limits)
 
     def once(
         self,

@@ -272,6 +272,8 @@ class QueueItem:
     priority: int
     #: How often it was claimed.
     deliveries: int
+    #: Why its last delivery has failed, if its consumer has said so or died; at most 1 KiB.
+    last_error: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,6 +288,8 @@ class QueueStatus:
     waiting: int
     #: ``False`` until a conditional queue has opened.
     open: bool
+    #: Items whose delay has not ended.
+    delayed: int = 0
 
 
 @dataclass(frozen=True, slots=True)
