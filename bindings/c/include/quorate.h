@@ -2273,6 +2273,110 @@ typedef struct quorate_update_t {
 } quorate_update_t;
 
 /**
+ * The options of quorate_work_queue_run(). Initialise them with quorate_work_run_options_init().
+ */
+typedef struct quorate_work_run_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * How many items are worked on at once: 1 to 1024. Default: 1.
+   */
+  int64_t concurrency;
+  /**
+   * The delay of an item after its first failure. It doubles with each delivery, and a random part of
+   * up to half is taken off. 0 returns the item to the front at once. Default: 1000.
+   */
+  int64_t retry_delay_ms;
+  /**
+   * The limit of that doubling. Default: 300000.
+   */
+  int64_t max_retry_delay_ms;
+} quorate_work_run_options_t;
+
+/**
+ * An item of a work queue. More fields may follow in a newer library.
+ */
+typedef struct quorate_work_item_t {
+  /**
+   * The value, followed by a NUL.
+   */
+  const char *value;
+  /**
+   * The value's size, without that NUL.
+   */
+  size_t value_size;
+  /**
+   * The item's name, or NULL.
+   */
+  const char *name;
+  /**
+   * How often it has been delivered: 1 in its first claim.
+   */
+  uint32_t deliveries;
+  /**
+   * The item's priority; 0 in a FIFO queue.
+   */
+  uint16_t priority;
+  /**
+   * Why its last delivery has failed, if its consumer has said so or died; otherwise NULL.
+   */
+  const char *last_error;
+} quorate_work_item_t;
+
+/**
+ * The job of quorate_work_queue_run(). Returns QUORATE_OK, or the code of the call that has failed, or
+ * another code for a failure of its own. It must not keep or free `claim` or `item`, throw or jump out.
+ */
+typedef int32_t (*quorate_work_job_t)(struct quorate_lock_t *claim,
+                                      const struct quorate_work_item_t *item,
+                                      void *user_data);
+
+/**
+ * The options of quorate_run_schedule(). Initialise them with quorate_schedule_options_init().
+ */
+typedef struct quorate_schedule_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * The IANA name of the time zone, such as `Europe/London`. Default: NULL, which is UTC.
+   */
+  const char *zone;
+  /**
+   * Of the times that no replica could run, the latest still runs if it is no older than this. 0 skips
+   * them all. Default: 300000.
+   */
+  int64_t grace_ms;
+  /**
+   * If nonzero, up to 8 runs go on at once. Otherwise a time that comes during a run counts as missed.
+   */
+  int64_t overlap;
+  /**
+   * How long after this program's death another replica takes over. Default: 10000.
+   */
+  int64_t ttl_ms;
+  /**
+   * The maximum hold time of a run; see quorate_hold_options_t. Default: 0, no limit.
+   */
+  int64_t max_hold_ms;
+  /**
+   * A health check whose failure has the same effect. Default: NULL.
+   */
+  const struct quorate_hold_check_t *check;
+} quorate_schedule_options_t;
+
+/**
+ * The job of quorate_run_schedule(), for the time `scheduled_ms` in milliseconds since 1970. It returns
+ * a code as a quorate_work_job_t does, and must not keep or free `run`, throw or jump out.
+ */
+typedef int32_t (*quorate_scheduled_job_t)(struct quorate_lock_t *run,
+                                           int64_t scheduled_ms,
+                                           void *user_data);
+
+/**
  * Which changes of keys to watch. Initialise it with quorate_watch_options_init().
  */
 typedef struct quorate_watch_options_t {
@@ -2361,33 +2465,11 @@ typedef struct quorate_work_item_options_t {
    * In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
    */
   int64_t priority;
+  /**
+   * The item is delivered only after this time. Default: 0.
+   */
+  int64_t delay_ms;
 } quorate_work_item_options_t;
-
-/**
- * An item of a work queue. More fields may follow in a newer library.
- */
-typedef struct quorate_work_item_t {
-  /**
-   * The value, followed by a NUL.
-   */
-  const char *value;
-  /**
-   * The value's size, without that NUL.
-   */
-  size_t value_size;
-  /**
-   * The item's name, or NULL.
-   */
-  const char *name;
-  /**
-   * How often it has been delivered: 1 in its first claim.
-   */
-  uint32_t deliveries;
-  /**
-   * The item's priority; 0 in a FIFO queue.
-   */
-  uint16_t priority;
-} quorate_work_item_t;
 
 /**
  * The counts of a work queue. More fields may follow in a newer library.
@@ -2413,6 +2495,10 @@ typedef struct quorate_work_queue_status_t {
    * Whether the queue hands out items.
    */
   bool open;
+  /**
+   * Items that wait for the end of a delay.
+   */
+  uint64_t delayed;
 } quorate_work_queue_status_t;
 
 /**
@@ -4391,6 +4477,63 @@ int64_t quorate_pick_attempt_timeout_ms(const struct quorate_pick_t *pick,
                                         int64_t elapsed_ms);
 
 /**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
+void quorate_work_run_options_init(struct quorate_work_run_options_t *options, size_t struct_size);
+
+/**
+ * Calls `job` with `user_data` for each item, through any outage. `options` may be NULL. The job runs on
+ * this thread and, for a `concurrency` above 1, on further ones that inherit its signal mask.
+ *
+ * QUORATE_OK acknowledges the item. Another code is logged and becomes the item's `last_error` (see
+ * quorate_job_set_error()), and the item returns after its retry delay. The job may also acknowledge
+ * or release the claim itself.
+ *
+ * Firing `cancel` stops the call: the items in hand are finished, and it returns QUORATE_OK.
+ *
+ * Errors: QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT, QUORATE_CONFLICT, QUORATE_UNAUTHENTICATED,
+ * QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED if a thread cannot be started.
+ */
+quorate_code_t quorate_work_queue_run(const struct quorate_work_queue_t *queue,
+                                      const struct quorate_work_run_options_t *options,
+                                      struct quorate_cancel_t *cancel,
+                                      quorate_work_job_t job,
+                                      void *user_data,
+                                      struct quorate_error_t **error);
+
+/**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
+void quorate_schedule_options_init(struct quorate_schedule_options_t *options, size_t struct_size);
+
+/**
+ * Calls `job` with `user_data` for each scheduled time that falls to this replica, through any outage.
+ * `when` is a cron expression of five fields, or of six with seconds first; or a period such as `15m`.
+ * `options` may be NULL. The job runs on this thread and, with `overlap`, on further ones.
+ *
+ * A code other than QUORATE_OK is logged and recorded (see quorate_job_set_error()), and the time is not
+ * repeated. A run starts again if it is lost, or if an outage has caused its failure.
+ *
+ * Threads, `cancel` and errors: as quorate_work_queue_run().
+ */
+quorate_code_t quorate_run_schedule(const struct quorate_client_t *client,
+                                    const char *name,
+                                    const char *when,
+                                    const struct quorate_schedule_options_t *options,
+                                    struct quorate_cancel_t *cancel,
+                                    quorate_scheduled_job_t job,
+                                    void *user_data,
+                                    struct quorate_error_t **error);
+
+/**
+ * Describes the failure that a job of quorate_work_queue_run() or quorate_run_schedule() is about to
+ * return; `lock` is its claim or run. The text is copied, and replaces the code's name in the log and in
+ * the stored error, which keeps 1 KiB. Only the first call counts. Does nothing with NULL.
+ */
+void quorate_job_set_error(const struct quorate_lock_t *lock,
+                           const char *text);
+
+/**
  * Picks an instance like quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
  * are above 0 and belong to this service handle.
  *
@@ -4702,7 +4845,22 @@ quorate_code_t quorate_claim_ack(struct quorate_lock_t *claim,
                                  struct quorate_error_t **error);
 
 /**
- * Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
+ * Releases a claim as quorate_lock_unlock() does, but its item returns only after `delay_ms`, with
+ * `last_error`, which may be NULL. A `delay_ms` of QUORATE_UNSET is no delay, or the retry delay under
+ * quorate_work_queue_run(). The delivery counts like any other. The handle still has to be freed.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT for an invalid delay or another kind of lock, which stays held;
+ * otherwise as quorate_lock_unlock(), and the item may then return without the delay.
+ */
+quorate_code_t quorate_claim_release(struct quorate_lock_t *claim,
+                                     int64_t delay_ms,
+                                     const char *last_error,
+                                     int64_t timeout_ms,
+                                     struct quorate_cancel_t *cancel,
+                                     struct quorate_error_t **error);
+
+/**
+ * Opens a conditional queue, whatever its conditions. To release a claim, use quorate_claim_release().
  *
  * Errors: as quorate_work_queue_put(); QUORATE_FAILED_PRECONDITION if the queue has no condition.
  */

@@ -910,6 +910,27 @@ class [[nodiscard]] Lock {
 
  protected:
   friend class Client;
+  /* Calls `job` with a guard that borrows `lent`. Turns an exception into the job's code and error. */
+  template <typename Guard>
+  static std::int32_t lend(quorate_lock_t *lent, Guard guard,
+                           const std::function<void(const Guard &)> &job) noexcept {
+    auto &handle = static_cast<Lock &>(guard).handle_;
+    handle.reset(lent);
+    quorate_code_t code = QUORATE_FAILED_PRECONDITION;
+    try {
+      job(guard);
+      code = QUORATE_OK;
+    } catch (const Error &error) {
+      code = error.code();
+      quorate_job_set_error(lent, error.what());
+    } catch (const std::exception &error) {
+      quorate_job_set_error(lent, error.what());
+    } catch (...) {
+      quorate_job_set_error(lent, "the job threw an exception");
+    }
+    static_cast<void>(handle.release());
+    return code;
+  }
   detail::Owned<quorate_lock_t, quorate_lock_free> handle_;
 };
 
@@ -1036,6 +1057,28 @@ class [[nodiscard]] Run : public Lock {
   }
 };
 
+/* See quorate_schedule_options_t. */
+struct ScheduleOptions {
+  std::optional<std::string> zone = {};
+  std::optional<milliseconds> grace = {};
+  bool overlap = false;
+  std::optional<milliseconds> ttl = {};
+  milliseconds max_hold = {};
+  const HoldCheck *check = nullptr;
+};
+
+/* The guard of a job of Client::run_schedule(). */
+class ScheduledRun : public Lock {
+ public:
+  /* The time that this run is for, which is the same on every replica. */
+  std::chrono::system_clock::time_point scheduled() const noexcept { return scheduled_; }
+
+ private:
+  friend class Client;
+  explicit ScheduledRun(milliseconds unix_time) : scheduled_(unix_time) {}
+  std::chrono::system_clock::time_point scheduled_;
+};
+
 namespace detail {
 
 template <typename Guard>
@@ -1095,31 +1138,55 @@ struct WorkQueueOptions {
 struct WorkItemOptions {
   std::optional<std::string> name = {}, idempotency_key = {};
   std::optional<std::int64_t> priority = {};
+  milliseconds delay = {};
+};
+
+/* See quorate_claim_release(). */
+struct ReleaseOptions {
+  std::optional<milliseconds> delay = {};
+  std::optional<std::string> error = {};
+};
+
+/* See quorate_work_run_options_t. */
+struct WorkRunOptions {
+  std::optional<std::int64_t> concurrency = {};
+  std::optional<milliseconds> retry_delay = {}, max_retry_delay = {};
 };
 
 struct WorkItem {
   explicit WorkItem(const quorate_work_item_t &from)
       : value(from.value, from.value_size), deliveries(from.deliveries), priority(from.priority) {
     if (from.name != nullptr) name = from.name;
+    if (from.last_error != nullptr) last_error = from.last_error;
   }
   std::string value;
   std::optional<std::string> name;
   std::uint32_t deliveries;
   std::uint16_t priority;
+  std::optional<std::string> last_error;
 };
 
 struct WorkQueueStatus {
   std::uint64_t ready, claimed, dead, waiting;
   bool open;
+  std::uint64_t delayed = 0;
 };
 
 /* A claimed item. It is delivered again if the claim is unlocked, lost or destroyed before ack(). */
 class [[nodiscard]] Claim : public Lock {
  public:
   const WorkItem &item() const noexcept { return item_; }
-  void ack(Wait wait = {}) {
+  void ack(Wait wait = {}) const {
     detail::call([&](auto error) {
       return quorate_claim_ack(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+  /* Returns the item to its queue, with a delay or an error. */
+  void release(const ReleaseOptions &given = {}, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_claim_release(handle_.get(), given.delay ? given.delay->count() : QUORATE_UNSET,
+                                   detail::optional_text(given.error), wait.limit_ms, wait.cancel,
+                                   error);
     });
   }
 
@@ -1142,6 +1209,7 @@ class WorkQueue {
     options.name = detail::optional_text(given.name);
     options.idempotency_key = detail::optional_text(given.idempotency_key);
     if (given.priority) options.priority = *given.priority;
+    options.delay_ms = given.delay.count();
     bool added = false;
     detail::call([&](auto error) {
       return quorate_work_queue_put(handle_.get(), value.data(), value.size(), &options,
@@ -1159,12 +1227,30 @@ class WorkQueue {
     });
     return Claim(std::move(claim), *item);
   }
+  /* Calls `job` for each item until `stop` is fired: see quorate_work_queue_run(). An exception from
+   * it fails only the item, whose last error becomes its what(). */
+  void run(std::function<void(const Claim &)> job, const Cancel *stop = nullptr,
+           const WorkRunOptions &given = {}) const {
+    quorate_work_run_options_t options;
+    quorate_work_run_options_init(&options, sizeof options);
+    if (given.concurrency) options.concurrency = *given.concurrency;
+    if (given.retry_delay) options.retry_delay_ms = given.retry_delay->count();
+    if (given.max_retry_delay) options.max_retry_delay_ms = given.max_retry_delay->count();
+    auto turn = [](quorate_lock_t *lent, const quorate_work_item_t *item, void *data) noexcept {
+      return Claim::lend(lent, Claim(nullptr, *item), *static_cast<decltype(job) *>(data));
+    };
+    detail::call([&](auto error) {
+      return quorate_work_queue_run(handle_.get(), &options, stop ? stop->get() : nullptr, turn,
+                                    &job, error);
+    });
+  }
   /* Opens a conditional queue. */
   void release(Wait wait = {}) const { call(quorate_work_queue_release, wait); }
   WorkQueueStatus status(Wait wait = {}) const {
     detail::Owned<quorate_work_queue_status_t, quorate_work_queue_status_free> status;
     call(quorate_work_queue_status, wait, detail::Into(status));
-    return {status->ready, status->claimed, status->dead, status->waiting, status->open};
+    return {status->ready, status->claimed, status->dead, status->waiting, status->open,
+            status->delayed};
   }
   std::vector<WorkItem> dead_letters(std::size_t limit = 100, Wait wait = {}) const {
     detail::Owned<quorate_work_item_list_t, quorate_work_item_list_free> list;
@@ -1802,6 +1888,26 @@ class Client {
     job(*run);
     run->done();
     return true;
+  }
+  /* Calls `job` for each time that falls to this replica, until `stop` is fired: see
+   * quorate_run_schedule(). An exception from it fails only the run, which records its what(). */
+  void run_schedule(const std::string &name, const std::string &when,
+                    std::function<void(const ScheduledRun &)> job, const Cancel *stop = nullptr,
+                    const ScheduleOptions &given = {}) const {
+    quorate_schedule_options_t options;
+    quorate_schedule_options_init(&options, sizeof options);
+    set_hold(options, given);
+    options.zone = detail::optional_text(given.zone);
+    if (given.grace) options.grace_ms = given.grace->count();
+    options.overlap = given.overlap;
+    auto turn = [](quorate_lock_t *lent, std::int64_t scheduled_ms, void *data) noexcept {
+      return Lock::lend(lent, ScheduledRun(milliseconds(scheduled_ms)),
+                        *static_cast<decltype(job) *>(data));
+    };
+    detail::call([&](auto error) {
+      return quorate_run_schedule(handle_.get(), detail::text(name), detail::text(when), &options,
+                                  stop ? stop->get() : nullptr, turn, &job, error);
+    });
   }
 
   Config config(const std::string &prefix, const ConfigOptions &given = {}, Wait wait = {}) const {

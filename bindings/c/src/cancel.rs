@@ -277,7 +277,7 @@ pub(crate) unsafe fn block<T: Send>(
     block_for(future, timeout(timeout_ms), cancel)
 }
 
-fn block_for<T: Send>(
+pub(crate) fn block_for<T: Send>(
     future: impl Future<Output = Result<T, Error>> + Send,
     at_most: Option<Duration>,
     cancel: Option<&Interrupt>,

@@ -10,6 +10,7 @@
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
+//! - [`leading`], [`runner`]: the loops that call a job for each leadership, item or scheduled time;
 //! - [`ownership`]: the threads that work under a guard; [`hold_check`]: the limits that end a guard;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
@@ -64,6 +65,7 @@ pub mod provider;
 pub mod queue;
 pub mod registration;
 pub mod route;
+pub mod runner;
 mod runtime;
 pub mod ticket;
 pub mod txn;

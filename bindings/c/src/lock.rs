@@ -2,6 +2,7 @@
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -43,6 +44,8 @@ pub(crate) enum Kind {
 pub(crate) struct State {
     pub(crate) holding: Holding<LockGuard>,
     pub(crate) fence: TrackedFence,
+    /// From quorate_job_set_error(). The core gets it only with the job's code, which decides whether it counts.
+    pub(crate) job_error: OnceLock<String>,
     kind: Kind,
     name: CString,
     key: Vec<u8>,
@@ -58,6 +61,7 @@ pub(crate) fn handle(
     let lost = guard.lost();
     give(State {
         fence: TrackedFence::new(guard.fence(), acquirer),
+        job_error: OnceLock::new(),
         kind,
         name: c_text(guard.name()),
         key: [guard.key(), b"\0"].concat(),

@@ -2,9 +2,11 @@
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;
+use std::time::Duration;
 
 use bumpalo::Bump;
 use quorate::Error;
+use quorate::lock::LockGuard;
 use quorate::queue::{Item, ItemOptions, Queue};
 use quorate_bridge::Inherited;
 
@@ -12,6 +14,7 @@ use crate::arguments::{
     self, Options, QUORATE_UNSET, bytes, initialise, milliseconds, optional_number, optional_text,
     place, text, timeout, write_optional,
 };
+use crate::call::lossy;
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
@@ -19,7 +22,7 @@ use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
 use crate::memory::{self, list, one};
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::ownership::acquirer;
 use crate::registration::c_text;
 
@@ -38,7 +41,7 @@ pub(crate) struct State {
 ///
 /// # Safety
 /// As [`borrow`].
-unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, Error> {
+pub(crate) unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, Error> {
     // SAFETY: as the caller promises.
     unsafe { borrow(queue) }?.queue.get().cloned()
 }
@@ -178,6 +181,8 @@ pub struct quorate_work_item_options_t {
     pub idempotency_key: *const c_char,
     /// In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
     pub priority: i64,
+    /// The item is delivered only after this time. Default: 0.
+    pub delay_ms: i64,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -190,6 +195,7 @@ unsafe impl Options for quorate_work_item_options_t {
             name: ptr::null(),
             idempotency_key: ptr::null(),
             priority: QUORATE_UNSET.into(),
+            delay_ms: 0,
         }
     }
 }
@@ -227,7 +233,7 @@ pub unsafe extern "C" fn quorate_work_queue_put(
             let queue = self::queue(queue)?;
             let value = bytes(value, value_size, "value")?.to_vec();
             let given = arguments::options(options)?;
-            let mut options = ItemOptions::new();
+            let mut options = ItemOptions::new().delay(milliseconds(given.delay_ms, "delay_ms")?);
             if let Some(name) = optional_text(given.name, "item's name")? {
                 options = options.name(name);
             }
@@ -258,15 +264,18 @@ pub struct quorate_work_item_t {
     pub deliveries: u32,
     /// The item's priority; 0 in a FIFO queue.
     pub priority: u16,
+    /// Why its last delivery has failed, if its consumer has said so or died; otherwise NULL.
+    pub last_error: *const c_char,
 }
 
-fn work_item(memory: &Bump, item: &Item) -> quorate_work_item_t {
+pub(crate) fn work_item(memory: &Bump, item: &Item) -> quorate_work_item_t {
     quorate_work_item_t {
         value: memory::bytes(memory, &item.value),
         value_size: item.value.len(),
         name: memory::optional_text(memory, item.name.as_deref()),
         deliveries: item.deliveries,
         priority: item.priority,
+        last_error: memory::optional_text(memory, item.last_error.as_deref()),
     }
 }
 
@@ -331,7 +340,41 @@ pub unsafe extern "C" fn quorate_claim_ack(
     }
 }
 
-/// Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
+/// Releases a claim as quorate_lock_unlock() does, but its item returns only after `delay_ms`, with
+/// `last_error`, which may be NULL. A `delay_ms` of QUORATE_UNSET is no delay, or the retry delay under
+/// quorate_work_queue_run(). The delivery counts like any other. The handle still has to be freed.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT for an invalid delay or another kind of lock, which stays held;
+/// otherwise as quorate_lock_unlock(), and the item may then return without the delay.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_claim_release(
+    claim: *mut quorate_lock_t,
+    delay_ms: i64,
+    last_error: *const c_char,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let holding = lock::guard(claim, Kind::Claim)?;
+            let release = || {
+                let fence = borrow(claim)?.fence.enter()?;
+                if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
+                    fence.set_delay(Duration::from_millis(delay))?;
+                }
+                if !last_error.is_null() {
+                    fence.set_error(&lossy(last_error));
+                }
+                holding.give_up(LockGuard::unlock)
+            };
+            begin_and_complete(release, timeout_ms, cancel)
+        })
+    }
+}
+
+/// Opens a conditional queue, whatever its conditions. To release a claim, use quorate_claim_release().
 ///
 /// Errors: as quorate_work_queue_put(); QUORATE_FAILED_PRECONDITION if the queue has no condition.
 #[unsafe(no_mangle)]
@@ -368,6 +411,8 @@ pub struct quorate_work_queue_status_t {
     pub waiting: u64,
     /// Whether the queue hands out items.
     pub open: bool,
+    /// Items that wait for the end of a delay.
+    pub delayed: u64,
 }
 
 /// Reads a work queue's counts. Free them with quorate_work_queue_status_free().
@@ -394,6 +439,7 @@ pub unsafe extern "C" fn quorate_work_queue_status(
                     dead: status.dead,
                     waiting: status.waiting,
                     open: status.open,
+                    delayed: status.delayed,
                 }));
             })
         })

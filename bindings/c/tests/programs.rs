@@ -73,6 +73,11 @@ fn holders() {
 }
 
 #[test]
+fn workers() {
+    passes("workers");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }

@@ -247,6 +247,38 @@ static void work_queues(const quorate::Client &client) {
   queue.reset();
 }
 
+static void workers(const quorate::Client &client) {
+  quorate::WorkQueueOptions settings;
+  settings.max_deliveries = 2;
+  quorate::WorkQueue queue = client.work_queue("cpp-workers", settings);
+  queue.put("tomorrow", {{}, {}, {}, 24h});
+  queue.put("bad");
+  queue.claim(60s).release({1ms, "busy"});
+  quorate::Cancel stop;
+  auto work = [&](const quorate::Claim &claim) {
+    if (claim.item().value == "stop") return stop.fire();
+    CHECK(claim.item().last_error == "busy");
+    queue.put("stop");
+    throw std::runtime_error("no such customer");
+  };
+  queue.run(work, &stop, {2});
+  CHECK(queue.dead_letters().at(0).last_error == "no such customer");
+  CHECK(queue.status().delayed == 1 && queue.status().ready == 0);
+
+  stop.reset();
+  std::vector<std::chrono::system_clock::time_point> times;
+  auto job = [&](const quorate::ScheduledRun &run) {
+    times.push_back(run.scheduled());
+    if (times.size() == 1) throw 1;
+    run.put("cpp-report", "sent");
+    stop.fire();
+  };
+  fails(QUORATE_INVALID_ARGUMENT, [&] { client.run_schedule("cpp-tick", "1s", job, &stop, {"Mars"}); });
+  client.run_schedule("cpp-tick", "1s", job, &stop, {"Europe/London", 0s});
+  CHECK(times.size() == 2 && times[0] < times[1]);
+  CHECK(!client.once("cpp-tick", times[0]) && !client.once("cpp-tick", times[1]));
+}
+
 static void configuration(const quorate::Client &client) {
   quorate::ConfigOptions options;
   options.json = true;
@@ -286,6 +318,7 @@ int main(int argc, char **argv) {
   guards(client);
   limits(client);
   work_queues(client);
+  workers(client);
   configuration(client);
   CHECK(client.connection_state() == QUORATE_CONNECTION_CONNECTED);
   client.close();
