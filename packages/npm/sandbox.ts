@@ -108,6 +108,17 @@ export class Sandbox implements AsyncDisposable {
     });
   }
 
+  /**
+   * Makes the schedule `name` run its next time now, or else `time`, and resolves to that time when the run has ended.
+   * Waits until the application has called `run`. Rejects with the stored error if the job has failed.
+   */
+  async fire(name: string, time?: Date | number): Promise<Date> {
+    this.#rejectCut();
+    const run = await this.#direct.core.fireSchedule(name, time === undefined ? time : Number(time), this.timeoutMs);
+    if (run.outcome !== 'succeeded') throw new Error(`the job '${name}' has failed: ${run.error ?? run.outcome}`);
+    return new Date(run.scheduledMs);
+  }
+
   /** Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`. */
   async cut(): Promise<void> {
     this.#relay.isCut = true;

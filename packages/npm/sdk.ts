@@ -7,7 +7,16 @@ export interface KeyValue {
   lease: bigint;
 }
 
+interface Fired {
+  scheduledMs: number;
+  outcome?: string;
+  error?: string;
+}
+
 export interface Client {
+  core: {
+    fireSchedule(name: string, scheduledMs: number | undefined, timeoutMs: number): Promise<Fired>;
+  };
   connectionState: string;
   connected(): Promise<void>;
   close(): Promise<void>;

@@ -109,6 +109,20 @@ test('a guard that nobody holds is an error', async () => {
   sandbox.timeoutMs = timeoutMs;
 });
 
+test('a schedule runs when it is fired', async () => {
+  const [stop, times] = [new AbortController(), []];
+  const job = ({ scheduled }) => {
+    if (times.push(scheduled) === 3) throw new RangeError('intended');
+  };
+  const running = client.schedule('yearly', '0 0 1 1 *').run(job, { signal: stop.signal });
+  const newYear = (later) => new Date(Date.UTC(new Date().getUTCFullYear() + later));
+  assert.deepEqual([await sandbox.fire('yearly'), await sandbox.fire('yearly')], [newYear(1), newYear(2)]);
+  await assert.rejects(sandbox.fire('yearly', newYear(5)), /RangeError: intended/);
+  assert.deepEqual(times, [1, 2, 5].map(newYear));
+  stop.abort();
+  await running;
+});
+
 test('a throwaway server stays separate', async () => {
   const server = await startServer();
   const other = new Client(server.endpoint);
