@@ -145,8 +145,12 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
 
     with connect(server, "root").lock("jobs/nightly"):
         call.each("putKey", "listKeys", "getKey", "deleteKey", "getKeyHistory", "deleteKeys", "listLocks", "getLock")
-    connect(server, "root").queue("thumbnails").put("cat.png")
+    connect(server, "root").queue("thumbnails", max_deliveries=1).put("cat.png")
     assert call("listQueues")["queues"]
+    connect(server, "root").queue("thumbnails", max_deliveries=1).claim(timeout=TIMEOUT).release()
+    assert call("listDeadLetters")["dead_letters"]
+    connect(server, "root").run_once("backup", 1, lambda run: None)
+    assert call("listJobs")["jobs"][0]["runs"]
     lease = connect(server, "root").lease(600, keep=True)
     call.each("getLease", "revokeLease", id=f"{lease.id:x}")
 

@@ -44,6 +44,7 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
       page('keys', 'Keys', () => import('../pages/keys'), seesKeys),
       page('locks', 'Locks', () => import('../pages/locks'), seesKeys),
       page('queues', 'Queues', () => import('../pages/queues'), seesKeys),
+      page('schedules', 'Schedules', () => import('../pages/schedules'), seesKeys),
     ],
   },
   {

@@ -31,6 +31,7 @@ const COLUMNS: Column<Schema<'Queue'>>[] = [
   },
   { header: 'Ready', align: 'right', cell: ({ ready }) => count(ready) },
   { header: 'Claimed', align: 'right', cell: ({ claimed }) => count(claimed) },
+  { header: 'Delayed', align: 'right', wide: true, cell: ({ delayed }) => count(delayed) },
   {
     header: 'Dead letters',
     align: 'right',

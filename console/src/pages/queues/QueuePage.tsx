@@ -28,6 +28,7 @@ export function QueuePage({ name }: { name: string }) {
               <Stats>
                 <Stat label="Ready" value={count(queue.ready)} hint="wait for a consumer" />
                 <Stat label="Claimed" value={count(queue.claimed)} hint="are held by a consumer" />
+                <Stat label="Delayed" value={count(queue.delayed)} hint="wait for their time" />
                 <Stat
                   label="Dead letters"
                   value={count(queue.dead)}
@@ -86,30 +87,32 @@ function conditions({ at_size, on_item }: { at_size?: number; on_item?: string }
 function DeadLetters({ queue }: { queue: Schema<'Queue'> }) {
   const prefix = `${queue.state_prefix}dead/`;
   const cursor = useCursor();
-  const page = useLive('/v1/keys', { query: { prefix, limit: 20, after: cursor.after } });
+  const page = useLive('/v1/queue/dead-letters', { query: { name: queue.name, limit: 20, after: cursor.after } });
   return (
     <Card flush title="Dead letters" description="The command quorate queue requeue returns them to the queue.">
       <Loaded query={page}>
-        {({ entries, next, total }) => (
+        {({ dead_letters, next, total }) => (
           <>
             <Table
               label="Dead letters"
-              rows={entries}
-              rowKey={({ name }) => spelled(name)}
+              rows={dead_letters}
+              rowKey={({ key }) => spelled(key)}
               empty={<Empty title="None" />}
               columns={[
                 {
                   header: 'Item',
-                  cell: ({ name }) => (
-                    <Link href={keyHref(name)}>
-                      <Name mono value={within(prefix, name)} />
+                  cell: ({ key }) => (
+                    <Link href={keyHref(key)}>
+                      <Name mono value={within(prefix, key)} />
                     </Link>
                   ),
                 },
-                { header: 'Size', align: 'right', cell: (one) => one.kind === 'key' && bytes(one.current.size) },
+                { header: 'Last error', cell: ({ last_error }) => <Text>{last_error ?? '–'}</Text> },
+                { header: 'Deliveries', align: 'right', wide: true, cell: ({ deliveries }) => count(deliveries) },
+                { header: 'Size', align: 'right', wide: true, cell: ({ size }) => bytes(size) },
               ]}
             />
-            <Pager cursor={cursor} next={next} shown={entries.length} total={total} />
+            <Pager cursor={cursor} next={next} shown={dead_letters.length} total={total} />
           </>
         )}
       </Loaded>

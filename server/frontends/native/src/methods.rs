@@ -175,6 +175,8 @@ pub(crate) const METHODS: Methods = Methods {
         "GET /v1/leases/{id}",
         "DELETE /v1/leases/{id}",
         "GET /v1/queues",
+        "GET /v1/queue/dead-letters",
+        "GET /v1/jobs",
         "GET /v1/roles",
         "POST /v1/roles",
         "GET /v1/role",

@@ -1,12 +1,14 @@
-//! Keys, leases, locks, queues, users and roles for operators: paged reads that need no quorum, and audited changes.
+//! Keys, leases, locks, queues, jobs, users and roles for operators: paged reads that need no quorum, and audited changes.
 //!
 //! These operations return the documents of the HTTP API, which has no gRPC counterpart for them.
 
+pub mod jobs;
 pub mod key_changes;
 pub mod keys;
 pub mod leases;
 pub mod locks;
 pub mod queues;
+pub mod search;
 pub mod users;
 
 use quorate_auth::{Access, Rights};

@@ -1,24 +1,15 @@
-//! Finds work queues and counts their items. docs/reference/recipes.md describes their keys.
+//! Counts the items of work queues, and lists their dead letters. docs/reference/recipes.md describes their keys.
 
-use std::collections::{BTreeSet, VecDeque};
-
-use quorate_auth::{Access, Rights};
+use quorate_auth::Rights;
 use quorate_proto::etcdserverpb::RangeRequest;
-use quorate_server_base::role_json::prefix_range;
+use quorate_server_base::bytes_json::{AnyBytes, to_hex};
 use quorate_server_base::service_error::ServiceError;
-use quorate_store::{EtcdError, Listed, Listing, ListingPage, Store, VisibleKeys};
-use serde::Serialize;
+use quorate_store::{EtcdError, Listed, Listing, Store, VisibleKeys};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::may_read_some;
+use super::search::{MAX_RECORD_BYTES, Recipe, Search, count, may_read_all, under};
 use crate::{Caller, Service};
-
-/// The state of the queue `FOLDER/NAME` is under `FOLDER/__quorate/queue/NAME/`.
-const STATE: &str = "__quorate/queue/";
-/// No index has the queues. One request visits this many keys and folders, and finds this many queues, at most.
-const MAX_VISITED: usize = 2_000;
-/// Maximum number of entries visited in one folder, so that a large one does not hide the others.
-const MAX_VISITED_IN_FOLDER: usize = 200;
 
 /// A page of work queues.
 #[derive(Serialize, ToSchema)]
@@ -44,10 +35,65 @@ struct Queue {
     ready: i64,
     /// Items that a consumer holds.
     claimed: i64,
+    /// Items that wait for the end of a delay.
+    delayed: i64,
     /// Items that were set aside after their last delivery.
     dead: i64,
     /// Consumers that wait for an item.
     waiting: i64,
+}
+
+/// A page of a queue's dead letters.
+#[derive(Serialize, ToSchema)]
+pub struct DeadLetterPage {
+    /// In the queue's order.
+    dead_letters: Vec<DeadLetter>,
+    /// Pass it as `after` for the next page; null on the last.
+    #[schema(required)]
+    next: Option<String>,
+    /// The number of dead letters on all pages.
+    total: usize,
+    /// Whether this is the member's own copy, which no quorum has confirmed.
+    stale: bool,
+}
+
+/// An item that was set aside after its last delivery.
+#[derive(Serialize, ToSchema)]
+struct DeadLetter {
+    /// The key of its record: a line of JSON, followed by the item's value.
+    key: AnyBytes,
+    /// The length of the item's value in bytes.
+    size: usize,
+    /// How often it was claimed.
+    deliveries: u32,
+    /// Why its last delivery has failed; null if its consumer has not said so.
+    #[schema(required)]
+    last_error: Option<String>,
+}
+
+/// The fields of a record's first line that are shown.
+#[derive(Default, Deserialize)]
+struct Header {
+    deliveries: u32,
+    error: Option<String>,
+}
+
+impl DeadLetter {
+    /// A record without a valid first line counts as the item's value, as in the SDKs.
+    fn new(key: &[u8], record: &[u8]) -> Self {
+        let end = record
+            .iter()
+            .take(MAX_RECORD_BYTES)
+            .position(|byte| *byte == b'\n');
+        let decode = |end: usize| Some((serde_json::from_slice(&record[..end]).ok()?, end + 1));
+        let (header, start): (Header, usize) = end.and_then(decode).unwrap_or_default();
+        Self {
+            key: key.into(),
+            size: record.len() - start,
+            deliveries: header.deliveries,
+            last_error: header.error,
+        }
+    }
 }
 
 impl Service {
@@ -55,133 +101,72 @@ impl Service {
     pub async fn list_queues(
         &self,
         caller: &Caller,
-        prefix: String,
-        after: String,
-        limit: usize,
+        search: Search,
     ) -> Result<QueuePage, ServiceError> {
-        let read = move |store: &Store, visible: &VisibleKeys| {
-            let (names, incomplete) = find(store, visible, &prefix)?;
-            let mut names = names.into_iter().filter(|name| *name > after);
-            let queues = names.by_ref().take(limit).map(|name| count(store, name));
-            let queues = queues.collect::<Result<Vec<_>, _>>()?;
-            let next = names
-                .next()
-                .and(queues.last())
-                .map(|last| last.name.clone());
-            Ok((queues, next, incomplete))
-        };
-        let ((mut queues, next, incomplete), reading) =
-            self.browse(caller, may_read_some, read).await?;
-        self.rights_of(&reading.identity, |rights: &Rights<'_>| {
-            let may_read = |prefix: String| {
-                let (key, end) = prefix_range(prefix.into_bytes());
-                rights.may_access(Access::Read, &key, &end)
-            };
-            queues.retain(|one| {
-                may_read(format!("{}/", one.name)) && may_read(one.state_prefix.clone())
-            });
-        })?;
+        let found = self.search(caller, Recipe::Queue, search, describe).await?;
         Ok(QueuePage {
-            queues,
-            next,
-            incomplete,
+            queues: found.entries,
+            next: found.next,
+            incomplete: found.incomplete,
+            stale: found.stale,
+        })
+    }
+
+    /// For a user who may read the keys of all the queue's dead letters.
+    pub async fn list_dead_letters(
+        &self,
+        caller: &Caller,
+        queue: &str,
+        start: Vec<u8>,
+        limit: usize,
+    ) -> Result<DeadLetterPage, ServiceError> {
+        let prefix = Recipe::Queue.state_prefix(queue) + "dead/";
+        let listing = Listing {
+            prefix: prefix.clone().into(),
+            delimiter: Vec::new(),
+            start,
+            limit,
+        };
+        let read = move |store: &Store, visible: &VisibleKeys| {
+            let (page, mut dead_letters) = (store.list(&listing, visible)?, Vec::new());
+            for entry in page.entries {
+                if let Listed::Key(key, _) = entry
+                    && let Some(record) = store.key_at(&key, 0)?
+                {
+                    dead_letters.push(DeadLetter::new(&key, &record.value));
+                }
+            }
+            Ok((dead_letters, page.next, page.total))
+        };
+        let is_allowed = |rights: &Rights<'_>| may_read_all(rights, &prefix);
+        let ((dead_letters, next, total), reading) = self.browse(caller, is_allowed, read).await?;
+        Ok(DeadLetterPage {
+            dead_letters,
+            next: next.as_deref().map(to_hex),
+            total,
             stale: reading.stale,
         })
     }
 }
 
-/// Splits after the last slash.
-fn split(name: &str) -> (&str, &str) {
-    name.split_at(name.rfind('/').map_or(0, |slash| slash + 1))
-}
-
-/// The names of a page's folders, without their final slashes.
-fn folders(page: ListingPage) -> impl Iterator<Item = String> {
-    page.entries.into_iter().filter_map(|entry| match entry {
-        Listed::Folder(mut name, _) => name.pop().and_then(|_| String::from_utf8(name).ok()),
-        Listed::Key(..) => None,
-    })
-}
-
-/// Searches the folders breadth first. Returns the names, and whether a bound has cut the search short.
-fn find(
-    store: &Store,
-    visible: &VisibleKeys,
-    prefix: &str,
-) -> Result<(BTreeSet<String>, bool), EtcdError> {
-    let list = |prefix: String, start: String, limit| {
-        let listing = Listing {
-            prefix: prefix.into(),
-            delimiter: b"/".into(),
-            start: start.into(),
-            limit,
-        };
-        store.list(&listing, visible)
+fn describe(store: &Store, name: &str) -> Result<Queue, EtcdError> {
+    let state_prefix = Recipe::Queue.state_prefix(name);
+    let keys_in = |part: &str| count(store, under(format!("{state_prefix}{part}/")));
+    let new = RangeRequest {
+        key: format!("{name}/0").into(),
+        range_end: format!("{name}/:").into(),
+        ..Default::default()
     };
-    let (mut names, mut visited, mut incomplete) = (BTreeSet::new(), 0, false);
-    let mut pending = VecDeque::from([prefix.to_owned()]);
-    while let Some(prefix) = pending.pop_front() {
-        if names.len() >= MAX_VISITED {
-            return Ok((names, true));
-        }
-        let (folder, rest) = split(&prefix);
-        let states = list(
-            format!("{folder}{STATE}{rest}"),
-            String::new(),
-            MAX_VISITED - names.len(),
-        )?;
-        incomplete |= states.next.is_some();
-        names.extend(folders(states).map(|state| format!("{folder}{}", split(&state).1)));
-        if visited >= MAX_VISITED {
-            incomplete = true;
-            continue;
-        }
-        // A queue's items start with digits, which sort before the colon.
-        let is_queue = prefix
-            .strip_suffix('/')
-            .is_some_and(|name| names.contains(name));
-        let start = if is_queue {
-            format!("{prefix}:")
-        } else {
-            String::new()
-        };
-        let page = list(prefix, start, MAX_VISITED_IN_FOLDER)?;
-        visited += page.entries.len();
-        incomplete |= page.next.is_some();
-        let below = folders(page).filter(|name| split(name).1 != "__quorate");
-        pending.extend(below.map(|name| name + "/"));
-    }
-    Ok((names, incomplete))
-}
-
-fn count(store: &Store, name: String) -> Result<Queue, EtcdError> {
-    let (folder, last) = split(&name);
-    let state_prefix = format!("{folder}{STATE}{last}/");
-    let between = |key: String, end: String| {
-        let request = RangeRequest {
-            key: key.into(),
-            range_end: end.into(),
-            count_only: true,
-            ..Default::default()
-        };
-        store.range(&request).map(|response| response.count)
-    };
-    // `0` is the byte after the slash.
-    let under = |part: &str| {
-        between(
-            format!("{state_prefix}{part}/"),
-            format!("{state_prefix}{part}0"),
-        )
-    };
-    let new = between(format!("{name}/0"), format!("{name}/:"))?;
-    let claimed = under("owners")?;
-    let abandoned = (under("claimed")? - claimed).max(0);
+    // A delayed item has an owner too: its timer.
+    let (owned, delayed) = (keys_in("owners")?, keys_in("delays")?);
+    let abandoned = (keys_in("claimed")? - owned).max(0);
     Ok(Queue {
-        ready: new + under("returned")? + abandoned,
-        claimed,
-        dead: under("dead")?,
-        waiting: under("waiters")?,
-        name,
+        name: name.to_owned(),
+        ready: count(store, new)? + keys_in("returned")? + abandoned,
+        claimed: (owned - delayed).max(0),
+        delayed,
+        dead: keys_in("dead")?,
+        waiting: keys_in("waiters")?,
         state_prefix,
     })
 }

@@ -17,6 +17,7 @@ mod fields;
 mod index;
 mod instances;
 mod inventory;
+mod jobs;
 mod json;
 mod key_query;
 mod keys;
@@ -82,6 +83,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Keys", keys::routes()),
         Group::new("Locks", locks::routes()),
         Group::new("Queues", queues::routes()),
+        Group::new("Jobs", jobs::routes()),
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),
         Group::new("Quotas", quotas::routes()),

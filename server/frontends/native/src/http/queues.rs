@@ -5,17 +5,19 @@ use axum::response::Response;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, Known};
 use quorate_server_api::http::routing::Routes;
+use quorate_server_base::bytes_json::from_hex;
 use quorate_server_service::Service;
-use quorate_server_service::browse::queues::QueuePage;
+use quorate_server_service::browse::queues::{DeadLetterPage, QueuePage};
+use quorate_server_service::browse::search::Search;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
-use super::key_query::respond;
+use super::key_query::{after, respond};
 use super::{fields, page};
 
 pub(super) fn routes() -> Routes<Service> {
-    vec![routes!(list_queues)]
+    vec![routes!(list_queues), routes!(list_dead_letters)]
 }
 
 #[derive(Default, Deserialize, IntoParams)]
@@ -41,6 +43,43 @@ async fn list_queues(
     Known(caller): Known,
     Asked(query): Asked<QueueSearch>,
 ) -> Result<Response, HttpError> {
+    let search = || Search {
+        prefix: query.prefix.clone(),
+        after: query.after.clone(),
+        limit: page::size(query.limit),
+    };
+    respond(|| service.list_queues(&caller, search())).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct DeadLetters {
+    /// The name of the queue.
+    #[param(example = "thumbnails")]
+    name: String,
+    /// The most dead letters, up to 200.
+    #[serde(default, deserialize_with = "fields::count")]
+    #[param(default = 50)]
+    limit: u32,
+    /// `next` of the previous page.
+    #[serde(default)]
+    after: String,
+}
+
+/// Lists a queue's dead letters, with their last errors.
+///
+/// Needs the read right on the keys of all of them.
+#[utoipa::path(get, path = "/v1/queue/dead-letters", params(DeadLetters), responses((status = 200, body = DeadLetterPage)))]
+async fn list_dead_letters(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(query): Asked<DeadLetters>,
+) -> Result<Response, HttpError> {
+    if query.name.is_empty() {
+        return Err(HttpError::invalid("the name is empty; pass a queue's name"));
+    }
+    let start = after(&query.after, Vec::new(), |text| from_hex(text).ok())?;
     let limit = page::size(query.limit);
-    respond(|| service.list_queues(&caller, query.prefix.clone(), query.after.clone(), limit)).await
+    respond(|| service.list_dead_letters(&caller, &query.name, start.clone(), limit)).await
 }
