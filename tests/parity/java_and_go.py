@@ -17,6 +17,10 @@ def members(row: str, java: str, go: str, names: str) -> Names:
     return {row.format(name): (java.format(camel(name)), go.format(exported(name))) for name in names.split()}
 
 
+def lacking(reason: Lacks, rows: str) -> Names:
+    return dict.fromkeys(rows.split(), (reason, reason))
+
+
 def guard(row: str, java: str, go: str) -> Names:
     return {
         f"{row}.name": (f"{java}.name", f"{go}.Name"),
@@ -33,6 +37,10 @@ def timed(row: str, java: str, go_options: str = "HoldOptions") -> Names:
 
 CAMPAIGN_AGAIN = Lacks("Campaign in a loop, and stop the work when the leadership is lost.")
 NO_LIMITS = Lacks("Not offered. A watchdog that closes the client signals the loss, and the guard then expires.")
+NO_DELAYS = Lacks("Not offered yet. The SDK delivers the delayed items of other SDKs.")
+NO_LAST_ERROR = Lacks("Not offered yet.")
+CLAIM_AGAIN = Lacks("Not offered yet. Claim in a loop.")
+OWN_CLOCK = Lacks("Not offered yet. Let a scheduler call `run_once` for each time.")
 
 CLIENT: Names = {
     "next_event": ("EventStream.next EventStream.next(timeout)", "Stream.Next"),
@@ -151,6 +159,10 @@ RECIPES: Names = {
     **members("claim.{}", "Claim.{}", "Item.{}", "value name priority deliveries"),
     "ack": ("Claim.ack", "Claim.Ack"),
     "release_claim": ("Claim.release", "Claim.Release"),
+    **lacking(NO_DELAYS, "enqueue.delay release_claim.delay"),
+    **lacking(NO_LAST_ERROR, "claim.last_error release_claim.error"),
+    **lacking(CLAIM_AGAIN, "run_queue run_queue.concurrency run_queue.stop"),
+    **lacking(CLAIM_AGAIN, "run_queue.retry_delay run_queue.max_retry_delay"),
     **members("{}_queue", "WorkQueue.{}", "Queue.{}", "release purge reset"),
     "queue_status": ("WorkQueue.status", "Queue.Status"),
     "dead_letters.limit": ("WorkQueue.deadLetters(limit)", "Queue.DeadLetters"),
@@ -169,6 +181,8 @@ RECIPES: Names = {
     "release_run": ("Run.release", "Run.Release"),
     "run_once": ("Once.run", "Once.Run"),
     **timed("run_once", "Once"),
+    **lacking(OWN_CLOCK, "schedule schedule.zone schedule.grace schedule.overlap schedule.ttl"),
+    **lacking(OWN_CLOCK, "run_schedule run_schedule.scheduled run_schedule.stop"),
 }
 
 CONFIG: Names = {

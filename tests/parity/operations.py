@@ -65,7 +65,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
 GUARDS = ("Claim", "Participant", "Run")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
-C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t"
+C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t quorate_schedule_options_t"
 IS_DICT = lacks("A snapshot is a read-only `dict`.")
 NO_HANDLE = lacks("There is no handle: each operation takes the name.")
 REFUSED_IN_ERROR = lacks("It is `refused` of the error.")
@@ -196,7 +196,7 @@ GROUPS: dict[str, list[Row]] = {
         row("guard.lost", "LockGuard::lost", "LockGuard.lost LostSignal.is_set LostSignal.wait LostSignal.wait(timeout)", "LockGuard:lost LockGuard.signal LockGuard.waitLost LockGuard.waitLost(timeoutMs)", "quorate_lock_wait_lost quorate_lock_notify"),
         *fenced("guard", "LockGuard", "quorate_lock"),
         row("unlock", "LockGuard::unlock", "LockGuard.unlock", "LockGuard.unlock", "quorate_lock_unlock"),
-        row("limits", "HoldLimits::new " + each("LockRequest Election Queue Once", "::limits"), each("Client.lock Client.try_lock Client.semaphore Client.election Client.queue Client.once Client.run_once", "(limits)"), each("Client.lock Client.tryLock Client.withLock Client.semaphore Client.election Client.queue Client.once Client.runOnce", "(limits)"), "quorate_lock(options) quorate_work_queue_open(options)"),
+        row("limits", "HoldLimits::new " + each("LockRequest Election Queue Once Schedule", "::limits"), each("Client.lock Client.try_lock Client.semaphore Client.election Client.queue Client.once Client.run_once Client.schedule", "(limits)"), each("Client.lock Client.tryLock Client.withLock Client.semaphore Client.election Client.queue Client.once Client.runOnce Client.schedule", "(limits)"), "quorate_lock(options) quorate_work_queue_open(options) quorate_run_schedule(options)"),
         row("limits.max_hold", "HoldLimits::max_hold", lacks("It is the field `max_hold` of `HoldLimits`."), lacks("It is the property `maxHoldMs` of `limits`."), each(C_LIMITS, ".max_hold_ms")),
         row("limits.check", "HoldLimits::check", lacks("It is the fields `healthy` and `interval` of `HoldLimits`."), lacks("It is the properties `healthy` and `intervalMs` of `limits`."), "quorate_hold_check_open quorate_hold_check_report " + each(C_LIMITS, ".check")),
         row("election", "Client::election", "Client.election", "Client.election", lacks("There is no election handle: each operation takes the election's name.")),
@@ -243,14 +243,25 @@ GROUPS: dict[str, list[Row]] = {
             row(f"enqueue.{name}", f"ItemOptions::{name}", f"Queue.put({name})", f"Queue.put({camel(name)})", f"quorate_work_item_options_t.{name}")
             for name in ("priority", "name", "idempotency_key")
         ),
+        row("enqueue.delay", "ItemOptions::delay", "Queue.put(delay)", "Queue.put(delayMs)", "quorate_work_item_options_t.delay_ms"),
         row("claim", "Queue::claim", "Queue.claim", "Queue.claim", "quorate_work_queue_claim"),
         row("claim.timeout", "Queue::claim", "Queue.claim(timeout)", "Queue.claim(timeoutMs)", "quorate_work_queue_claim(timeout_ms)"),
         *(
             row(f"claim.{name}", f"Claim::{name}", f"Claim.{name}", f"Claim.{name}", "quorate_work_queue_claim(item)")
             for name in ("value", "name", "priority", "deliveries")
         ),
+        row("claim.last_error", "Claim::last_error", "Claim.last_error", "Claim.lastError", "quorate_work_queue_claim(item)"),
         row("ack", "Claim::ack", "Claim.ack", "Claim.ack", "quorate_claim_ack"),
-        row("release_claim", "Claim::release", "Claim.release", "Claim.release", "quorate_lock_unlock"),
+        row("release_claim", "Claim::release Claim::release_with", "Claim.release", "Claim.release", "quorate_claim_release quorate_lock_unlock"),
+        row("release_claim.delay", "ReleaseOptions::delay", "Claim.release(delay)", "Claim.release(delayMs)", "quorate_claim_release(delay_ms)"),
+        row("release_claim.error", "ReleaseOptions::error", "Claim.release(error)", "Claim.release(error)", "quorate_claim_release(last_error)"),
+        row("run_queue", "Queue::run", "Queue.run", "Queue.run", "quorate_work_queue_run"),
+        row("run_queue.concurrency", "Queue::concurrency", "Queue.run(concurrency)", "Queue.run(concurrency)", "quorate_work_run_options_t.concurrency"),
+        *(
+            row(f"run_queue.{name}", f"Queue::{name}", f"Queue.run({name})", f"Queue.run({camel(name)}Ms)", f"quorate_work_run_options_t.{name}_ms")
+            for name in ("retry_delay", "max_retry_delay")
+        ),
+        row("run_queue.stop", "Queue::stop", "Queue.stop", "Queue.run(signal)", "quorate_work_queue_run(cancel)"),
         row("release_queue", "Queue::release", "Queue.release", "Queue.release", "quorate_work_queue_release"),
         row("queue_status", "Queue::status", "Queue.status", "Queue.status", "quorate_work_queue_status"),
         row("dead_letters", "Queue::dead_letters", "Queue.dead_letters", "Queue.deadLetters", "quorate_work_queue_dead_letters"),
@@ -284,6 +295,16 @@ GROUPS: dict[str, list[Row]] = {
         row("run_once", "Client::run_once Once::run", "Client.run_once Once.run", "Client.runOnce Once.run", "quorate_run_once"),
         row("run_once.ttl", "Once::ttl", "Client.run_once(ttl)", "Client.runOnce(ttlMs)", "quorate_hold_options_t.ttl_ms"),
         row("run_once.timeout", "Once::timeout", "Client.run_once(timeout)", "Client.runOnce(timeoutMs) Once.run(timeoutMs)", "quorate_run_once(timeout_ms)"),
+    ],
+    "Schedules": [
+        row("schedule", "Client::schedule", *["Client.schedule Schedule.name"] * 2, NO_HANDLE),
+        *(
+            row(f"schedule.{name}", f"Schedule::{name}", f"Client.schedule({name})", f"Client.schedule({camel(name + unit)})", f"quorate_schedule_options_t.{name}{unit}")
+            for name, unit in (("zone", ""), ("grace", "_ms"), ("overlap", ""), ("ttl", "_ms"))
+        ),
+        row("run_schedule", "Schedule::run", "Schedule.run", "Schedule.run", "quorate_run_schedule"),
+        row("run_schedule.scheduled", "ScheduledRun::scheduled", *["ScheduledRun.scheduled"] * 2, lacks("It is the job's parameter `scheduled_ms`.")),
+        row("run_schedule.stop", "Schedule::stop", "Schedule.stop", "Schedule.run(signal)", "quorate_run_schedule(cancel)"),
     ],
     "Live configuration": [
         row("config", "Client::config ConfigRequest::open", "Client.config", "Client.config", "quorate_config_open"),
@@ -376,6 +397,8 @@ BESIDE: dict[str, dict[str, str]] = {
         "*::fence": "Fenced writes for another task, without the guard. The other SDKs share the guard itself.",
         "Fence::*": "The fenced writes of a guard.",
         "Queue::purge_dead_letters": "Deletes only the items that were set aside, for the command line.",
+        "Client::job_status": "A job's schedule and its latest runs, for the command line.",
+        "Client::fire_schedule": "Runs a scheduled time now, for the command line and the sandbox.",
         "ConfigValue::*": "A configuration value with its key. The other SDKs return the bytes or the decoded value.",
         "ConfigSnapshot::changed_keys": "The keys in which two snapshots differ.",
         "ConnectionState::name": "The state as a string.",
@@ -403,6 +426,7 @@ BESIDE: dict[str, dict[str, str]] = {
         "Stream:*": "Events, as an alternative to iteration.",
         "Queue.process*": "Acknowledges when its callback returns and releases when it throws, like Python's context manager.",
         "Queue.claims": "An async iterator of claims.",
+        **dict.fromkeys(("ScheduledRun.done", "ScheduledRun.release"), "Ends the run before its job returns, as for a `Run`."),
         "Pick.run": "Reports the outcome automatically, like Python's context manager.",
         "Election.name": "The name that the election was created with.",
     },
@@ -419,6 +443,7 @@ BESIDE: dict[str, dict[str, str]] = {
         "*_release_at_close": "Lets a close release a guard whose workers the library cannot know.",
         "quorate_lock_set_scoped": "Keeps a guard renewed until its work ends, as the other SDKs' blocks do.",
         "*_abandon": "Frees a guard and leaves it to expire, for bindings with a garbage collector.",
+        "quorate_job_set_error": "Gives a job's failure a text. In the other SDKs, the job's error carries it.",
         "quorate_ticket_*": "Picks as numbers, for bindings to other languages.",
         "quorate_attempts_*": "The attempts of one request, for the adapters of bindings to other languages.",
         "quorate_client_note_exit_code": "An exit handler in C cannot see the exit code.",

@@ -45,6 +45,8 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
             lock = "Lock" if language == "Go" else "LockGuard"
             members = [name.removeprefix(lock) for name in names if name.startswith(lock)]
             names += [guard + member for guard in GUARDS for member in members]
+            # Go has no schedules.
+            names += ["ScheduledRun" + member for member in members if language != "Go"]
         claimed |= set(names)
         for name in names:
             if name not in surface:
