@@ -1,4 +1,4 @@
-/* The commands of barriers, double barriers and run once. */
+/* The commands of barriers, double barriers, run once and schedules. */
 #include "operations.h"
 
 static void hold_barrier(struct command *command) {
@@ -131,6 +131,45 @@ static void run_once(struct command *command) {
   let_go(of);
 }
 
+struct replica {
+  quorate_cancel_t *stop;
+  _Atomic int64_t failed_ms, done_ms;
+};
+
+static int32_t fail_then_stop(quorate_lock_t *run, int64_t scheduled_ms, void *data) {
+  struct replica *replica = data;
+  if (replica->failed_ms == 0) {
+    replica->failed_ms = scheduled_ms;
+    quorate_job_set_error(run, "the job failed");
+    return QUORATE_FAILED_PRECONDITION;
+  }
+  replica->done_ms = scheduled_ms;
+  quorate_cancel_fire(replica->stop);
+  return QUORATE_OK;
+}
+
+static void run_schedule(struct command *command) {
+  const char *name = need_text(command, "name"), *when = need_text(command, "when");
+  quorate_schedule_options_t options;
+  quorate_schedule_options_init(&options, sizeof options);
+  options.zone = get_text(command, "zone");
+  options.grace_ms = get_number(command, options.grace_ms, INT64_MIN, INT64_MAX, "grace_ms");
+  options.overlap = get_bool(command, false, "overlap");
+  options.ttl_ms = get_number(command, options.ttl_ms, INT64_MIN, INT64_MAX, "ttl_ms");
+  struct replica replica = {command->cancel, 0, 0};
+  struct thing *of = client_of(command);
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_run_schedule(of->client, name, when, &options, replica.stop,
+                                               fail_then_stop, &replica, &error);
+    if (succeeded(command, code, &error)) {
+      put_number(command, "failed_ms", replica.failed_ms);
+      put_number(command, "done_ms", replica.done_ms);
+    }
+  }
+  let_go(of);
+}
+
 const struct entry barrier_operations[] = {
     {"hold_barrier", hold_barrier},
     {"set_barrier", set_barrier},
@@ -141,5 +180,6 @@ const struct entry barrier_operations[] = {
     {"once", once},
     {"done", done},
     {"run_once", run_once},
+    {"run_schedule", run_schedule},
     {NULL, NULL},
 };

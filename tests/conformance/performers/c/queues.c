@@ -1,13 +1,16 @@
 /* The commands of work queues. */
 #include "operations.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
+#include <string.h>
 
 static void put_item(struct command *command, const char *prefix, const quorate_work_item_t *item) {
   put_bytes(command, key_of("%svalue", prefix), item->value, item->value_size);
   put_number(command, key_of("%spriority", prefix), item->priority);
   put_number(command, key_of("%sdeliveries", prefix), item->deliveries);
   if (item->name != NULL) put_text(command, key_of("%sname", prefix), item->name);
+  if (item->last_error != NULL) put_text(command, key_of("%slast_error", prefix), item->last_error);
 }
 
 static void queue(struct command *command) {
@@ -41,6 +44,7 @@ static void enqueue(struct command *command) {
   options.name = get_text(command, "name");
   options.idempotency_key = get_text(command, "idempotency_key");
   options.priority = get_number(command, options.priority, INT64_MIN, INT64_MAX, "priority");
+  options.delay_ms = get_number(command, options.delay_ms, INT64_MIN, INT64_MAX, "delay_ms");
   bool added = false;
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
@@ -73,6 +77,53 @@ static void claim(struct command *command) {
 
 static void ack(struct command *command) { end_lock(command, quorate_claim_ack); }
 
+static void release_claim(struct command *command) {
+  int64_t delay = get_number(command, QUORATE_UNSET, INT64_MIN, INT64_MAX, "delay_ms");
+  const char *last_error = get_text(command, "last_error");
+  struct thing *of = named(command, "holding");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_claim_release(of->lock, delay, last_error, QUORATE_NO_LIMIT,
+                                                command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+struct worker {
+  quorate_cancel_t *stop;
+  atomic_int calls;
+};
+
+static int32_t work(quorate_lock_t *claim, const quorate_work_item_t *item, void *data) {
+  struct worker *worker = data;
+  worker->calls++;
+  if (strcmp(item->value, "stop") == 0) quorate_cancel_fire(worker->stop);
+  if (strcmp(item->value, "fail") != 0) return QUORATE_OK;
+  quorate_job_set_error(claim, "the job failed");
+  return QUORATE_FAILED_PRECONDITION;
+}
+
+static void run_queue(struct command *command) {
+  quorate_work_run_options_t options;
+  quorate_work_run_options_init(&options, sizeof options);
+  options.concurrency =
+      get_number(command, options.concurrency, INT64_MIN, INT64_MAX, "concurrency");
+  options.retry_delay_ms =
+      get_number(command, options.retry_delay_ms, INT64_MIN, INT64_MAX, "retry_delay_ms");
+  options.max_retry_delay_ms =
+      get_number(command, options.max_retry_delay_ms, INT64_MIN, INT64_MAX, "max_retry_delay_ms");
+  struct worker worker = {command->cancel, 0};
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code =
+        quorate_work_queue_run(of->work_queue, &options, worker.stop, work, &worker, &error);
+    if (succeeded(command, code, &error)) put_number(command, "calls", worker.calls);
+  }
+  let_go(of);
+}
+
 static void release_queue(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
@@ -94,6 +145,7 @@ static void queue_status(struct command *command) {
     if (succeeded(command, code, &error)) {
       put_number(command, "ready", (int64_t)status->ready);
       put_number(command, "claimed", (int64_t)status->claimed);
+      put_number(command, "delayed", (int64_t)status->delayed);
       put_number(command, "dead", (int64_t)status->dead);
       put_number(command, "waiting", (int64_t)status->waiting);
       put_bool(command, "open", status->open);
@@ -164,6 +216,8 @@ const struct entry queue_operations[] = {
     {"enqueue", enqueue},
     {"claim", claim},
     {"ack", ack},
+    {"release_claim", release_claim},
+    {"run_queue", run_queue},
     {"release_queue", release_queue},
     {"queue_status", queue_status},
     {"dead_letters", dead_letters},

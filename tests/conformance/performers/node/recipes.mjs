@@ -41,6 +41,7 @@ export async function enqueue(args, signal) {
     priority: args.number('priority'),
     name: args.text('name'),
     idempotencyKey: args.text('idempotency_key'),
+    delayMs: args.duration('delay'),
     signal,
   });
   args.end();
@@ -60,6 +61,33 @@ export async function dead_letters(args, signal) {
   const fields = new Fields({ items: items.length });
   for (const [index, item] of items.entries()) fields.putUnder(`item.${index}.`, values.queueItem(item));
   return fields;
+}
+
+export async function release_claim(args, signal) {
+  const claim = named(args, 'holding');
+  const options = given({ delayMs: args.duration('delay'), error: args.text('last_error'), signal });
+  args.end();
+  await claim.release(options);
+  return nothing;
+}
+
+export async function run_queue(args) {
+  const queue = named(args, 'queue');
+  const stop = new AbortController();
+  const options = given({
+    concurrency: args.number('concurrency'),
+    retryDelayMs: args.duration('retry_delay'),
+    maxRetryDelayMs: args.duration('max_retry_delay'),
+    signal: stop.signal,
+  });
+  args.end();
+  let calls = 0;
+  await queue.run((claim) => {
+    calls++;
+    if (String(claim.value) === 'fail') throw new Error('the job failed');
+    if (String(claim.value) === 'stop') stop.abort();
+  }, options);
+  return new Fields({ calls });
 }
 
 export const ack = method('holding', 'ack');
@@ -138,6 +166,25 @@ export async function run_once(args, signal) {
     if (error === failure) return new Fields({ failed: true });
     throw error;
   }
+}
+
+export async function run_schedule(args) {
+  const options = given({
+    zone: args.text('zone'),
+    graceMs: args.duration('grace'),
+    overlap: args.flag('overlap'),
+    ttlMs: args.duration('ttl'),
+  });
+  const schedule = named(args, 'client').schedule(args.neededText('name'), args.neededText('when'), options);
+  args.end();
+  const stop = new AbortController();
+  const times = [];
+  const job = (run) => {
+    if (times.push(run.scheduled.getTime()) === 1) throw new Error('the job failed');
+    stop.abort();
+  };
+  await schedule.run(job, { signal: stop.signal });
+  return new Fields({ failed_ms: times[0], done_ms: times.at(-1) });
 }
 
 export const leave = method('holding', 'leave');

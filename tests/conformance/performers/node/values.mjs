@@ -64,8 +64,9 @@ export function item(one) {
   return 'events' in one ? batch(one) : serviceEvent(one);
 }
 
-export function queueItem({ value, name, priority, deliveries }, fields = new Fields()) {
+export function queueItem({ value, name, priority, deliveries, lastError }, fields = new Fields()) {
   fields.set('value', value).set('priority', priority).set('deliveries', deliveries);
+  if (lastError !== null) fields.set('last_error', lastError);
   return name === null ? fields : fields.set('name', name);
 }
 

@@ -1,7 +1,8 @@
-"""The commands for queues, barriers, run once and live configuration."""
+"""The commands for queues, barriers, run once, schedules and live configuration."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import quorate
@@ -38,6 +39,7 @@ class RecipeOperations(Operations):
             priority=arguments.number("priority"),
             name=arguments.text("name"),
             idempotency_key=arguments.text("idempotency_key"),
+            delay=arguments.seconds("delay_ms"),
         )
         arguments.end()
         return Fields(added=await done(queue.put(value, **options)))
@@ -55,13 +57,37 @@ class RecipeOperations(Operations):
         await done(self._only(arguments, "holding").ack())
         return Fields()
 
+    async def release_claim(self, arguments: Arguments) -> Fields:
+        options = given(delay=arguments.seconds("delay_ms"), error=arguments.text("last_error"))
+        await done(self._only(arguments, "holding").release(**options))
+        return Fields()
+
+    async def run_queue(self, arguments: Arguments) -> Fields:
+        options = given(
+            concurrency=arguments.number("concurrency"),
+            retry_delay=arguments.seconds("retry_delay_ms"),
+            max_retry_delay=arguments.seconds("max_retry_delay_ms"),
+        )
+        queue, calls = self._only(arguments, "queue"), []
+
+        def job(claim: quorate.Claim) -> None:
+            calls.append(claim.value)
+            if claim.value == b"fail":
+                raise JobFailed("the job failed")
+            if claim.value == b"stop":
+                queue.stop()
+
+        await done(queue.run(self._job(job), **options))
+        return Fields(calls=len(calls))
+
     async def release_queue(self, arguments: Arguments) -> Fields:
         await done(self._only(arguments, "queue").release())
         return Fields()
 
     async def queue_status(self, arguments: Arguments) -> Fields:
         status = await done(self._only(arguments, "queue").status())
-        return Fields(**{key: getattr(status, key) for key in ("ready", "claimed", "dead", "waiting", "open")})
+        keys = ("ready", "claimed", "delayed", "dead", "waiting", "open")
+        return Fields(**{key: getattr(status, key) for key in keys})
 
     async def dead_letters(self, arguments: Arguments) -> Fields:
         options = given(limit=arguments.number("limit"))
@@ -147,6 +173,33 @@ class RecipeOperations(Operations):
         except JobFailed:
             return Fields(failed=True)
 
+    async def run_schedule(self, arguments: Arguments) -> Fields:
+        name, when = arguments.needed_text("name"), arguments.needed_text("when")
+        options = given(
+            zone=arguments.text("zone"),
+            grace=arguments.seconds("grace_ms"),
+            overlap=arguments.flag("overlap"),
+            ttl=arguments.seconds("ttl_ms"),
+        )
+        schedule, times = self._only(arguments, "client").schedule(name, when, **options), []
+
+        def job(run: quorate.ScheduledRun) -> None:
+            times.append(round(run.scheduled.timestamp() * 1000))
+            if len(times) == 1:
+                raise JobFailed("the job failed")
+            schedule.stop()
+
+        await done(schedule.run(self._job(job)))
+        return Fields(failed_ms=times[0], done_ms=times[-1])
+
+    def _job(self, job: Callable[[Any], None]) -> Any:
+        """`job` in the form that the client takes."""
+
+        async def async_job(guard: Any) -> None:
+            job(guard)
+
+        return async_job if self._client_class is quorate.AsyncClient else job
+
     # Live configuration
 
     async def config(self, arguments: Arguments) -> Fields:
@@ -204,6 +257,8 @@ def _item(item: quorate.QueueItem | quorate.Claim) -> Fields:
     fields = Fields(value=item.value, priority=item.priority, deliveries=item.deliveries)
     if item.name is not None:
         fields.set("name", item.name)
+    if item.last_error is not None:
+        fields.set("last_error", item.last_error)
     return fields
 
 

@@ -1,8 +1,10 @@
-//! Run once.
+//! Run once, and schedules.
 
+use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
 use quorate::lock::LockGuard;
+use quorate::schedule::ScheduledRun;
 use quorate_tests::conformance::line::Fields;
 
 use crate::arguments::Arguments;
@@ -54,4 +56,40 @@ pub(crate) async fn run_once(arguments: &mut Arguments) -> Done {
         Err(None) => Ok(one("failed", true)),
         Err(Some(error)) => Err(error.into()),
     }
+}
+
+pub(crate) async fn run_schedule(arguments: &mut Arguments) -> Done {
+    let client = NAMES.client(arguments)?;
+    let name = arguments.needed("name", Arguments::text)?;
+    let mut schedule = client.schedule(name, arguments.needed("when", Arguments::text)?);
+    if let Some(zone) = arguments.text("zone")? {
+        schedule = schedule.zone(zone);
+    }
+    if let Some(grace) = arguments.millis("grace_ms")? {
+        schedule = schedule.grace(grace);
+    }
+    if arguments.flag("overlap")? {
+        schedule = schedule.overlap();
+    }
+    if let Some(ttl) = arguments.millis("ttl_ms")? {
+        schedule = schedule.ttl(ttl);
+    }
+    arguments.end()?;
+    let fields = Arc::new(Mutex::new(Fields::new()));
+    let (noted, stopping) = (fields.clone(), schedule.clone());
+    let job = async move |run: &ScheduledRun| {
+        let time = run.scheduled().duration_since(UNIX_EPOCH);
+        let time = time.unwrap_or_default().as_millis();
+        let mut fields = noted.lock().expect("nobody panics with it");
+        if fields.is_empty() {
+            fields.show("failed_ms", time);
+            return Err("the job failed".to_owned());
+        }
+        fields.show("done_ms", time);
+        stopping.stop();
+        Ok(())
+    };
+    schedule.run(job).await?;
+    let fields = fields.lock().expect("nobody panics with it");
+    Ok(fields.clone())
 }

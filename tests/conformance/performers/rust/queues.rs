@@ -1,6 +1,9 @@
 //! Work queues and their claims.
 
-use quorate::queue::{ItemOptions, Queue};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+use quorate::queue::{Claim, ItemOptions, Queue, ReleaseOptions};
 use quorate_tests::conformance::line::{Answer, Fields};
 
 use crate::arguments::Arguments;
@@ -51,6 +54,9 @@ pub(crate) async fn enqueue(arguments: &mut Arguments) -> Done {
     if let Some(key) = arguments.text("idempotency_key")? {
         options = options.idempotency_key(key);
     }
+    if let Some(delay) = arguments.millis("delay_ms")? {
+        options = options.delay(delay);
+    }
     let added = last_argument(arguments)?.put_with(value, options).await?;
     Ok(one("added", added))
 }
@@ -64,6 +70,7 @@ pub(crate) async fn claim(arguments: &mut Arguments) -> Done {
         claim.name(),
         claim.priority(),
         claim.deliveries(),
+        claim.last_error(),
     );
     let mut fields = bind(name, Holding::Claim(claim))?;
     fields.put_under("", item);
@@ -78,6 +85,48 @@ pub(crate) async fn ack(arguments: &mut Arguments) -> Done {
     Ok(Fields::new())
 }
 
+pub(crate) async fn release_claim(arguments: &mut Arguments) -> Done {
+    let mut options = ReleaseOptions::new();
+    if let Some(delay) = arguments.millis("delay_ms")? {
+        options = options.delay(delay);
+    }
+    if let Some(error) = arguments.text("last_error")? {
+        options = options.error(error);
+    }
+    let Holding::Claim(claim) = given_up(arguments)? else {
+        return Err(unknown("no claim"));
+    };
+    claim.release_with(options).await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn run_queue(arguments: &mut Arguments) -> Done {
+    let mut queue = NAMES.queue(arguments)?;
+    if let Some(items) = arguments.number("concurrency")? {
+        queue = queue.concurrency(items);
+    }
+    if let Some(delay) = arguments.millis("retry_delay_ms")? {
+        queue = queue.retry_delay(delay);
+    }
+    if let Some(delay) = arguments.millis("max_retry_delay_ms")? {
+        queue = queue.max_retry_delay(delay);
+    }
+    arguments.end()?;
+    let calls = Arc::new(AtomicU32::new(0));
+    let (counted, stopping) = (calls.clone(), queue.clone());
+    let job = async move |claim: &Claim| {
+        counted.fetch_add(1, Relaxed);
+        match claim.value() {
+            b"fail" => return Err("the job failed".to_owned()),
+            b"stop" => stopping.stop(),
+            _ => {}
+        }
+        Ok(())
+    };
+    queue.run(job).await?;
+    Ok(one("calls", calls.load(Relaxed)))
+}
+
 pub(crate) async fn release_queue(arguments: &mut Arguments) -> Done {
     last_argument(arguments)?.release().await?;
     Ok(Fields::new())
@@ -87,6 +136,7 @@ pub(crate) async fn queue_status(arguments: &mut Arguments) -> Done {
     let status = last_argument(arguments)?.status().await?;
     let mut fields = one("ready", status.ready);
     fields.show("claimed", status.claimed);
+    fields.show("delayed", status.delayed);
     fields.show("dead", status.dead);
     fields.show("waiting", status.waiting);
     fields.show("open", status.open);
@@ -98,8 +148,14 @@ pub(crate) async fn dead_letters(arguments: &mut Arguments) -> Done {
     let letters = last_argument(arguments)?.dead_letters(limit).await?;
     let mut fields = one("items", letters.len());
     for (number, letter) in letters.iter().enumerate() {
-        let name = letter.name.as_deref();
-        let item = item(&letter.value, name, letter.priority, letter.deliveries);
+        let (name, error) = (letter.name.as_deref(), letter.last_error.as_deref());
+        let item = item(
+            &letter.value,
+            name,
+            letter.priority,
+            letter.deliveries,
+            error,
+        );
         fields.put_under(&format!("item.{number}."), item);
     }
     Ok(fields)
@@ -126,12 +182,21 @@ fn last_argument(arguments: &mut Arguments) -> Result<Queue, Answer> {
     Ok(queue)
 }
 
-fn item(value: &[u8], name: Option<&str>, priority: u16, deliveries: u32) -> Fields {
+fn item(
+    value: &[u8],
+    name: Option<&str>,
+    priority: u16,
+    deliveries: u32,
+    last_error: Option<&str>,
+) -> Fields {
     let mut fields = one("priority", priority);
     fields.show("deliveries", deliveries);
     fields.set("value", value);
     if let Some(name) = name {
         fields.set("name", name);
+    }
+    if let Some(error) = last_error {
+        fields.set("last_error", error);
     }
     fields
 }
