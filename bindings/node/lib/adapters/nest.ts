@@ -4,6 +4,7 @@ import type { Server } from 'node:net';
 import type { Client } from '../client.js';
 import { checked, Serving, type ServingOptions, whenListening } from './serving.js';
 
+export { type CronOptions, cronOnce } from './nest-cron.js';
 export type { ServingOptions } from './serving.js';
 
 /** The part of `INestApplication` that is used. */
