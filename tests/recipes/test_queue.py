@@ -1,6 +1,11 @@
 """`quorate queue`, across processes."""
 
 import json
+import os
+import re
+import signal
+import time
+from pathlib import Path
 
 import pytest
 from servers import QUORATE, TIMEOUT, run, until
@@ -56,13 +61,95 @@ def test_a_failing_item_is_set_aside_and_the_others_are_acknowledged(queue, resu
     queue("put", "codes", "--lines", "--max-deliveries", "2", stdin="3\n0\n")
     work = ["run", "codes", "--timeout", "0", "--retry-delay", "0", "--", "sh", "-c", "exit $(cat)"]
     assert queue(*work).returncode == 3
-    status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True}
+    status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True, "delayed": 0}
     assert result("status", "codes") == {**status, "kind": "fifo", "max_deliveries": 2, "opens": None}
-    assert result("dead-letters", "codes") == [{"name": None, "priority": 0, "deliveries": 2, "value": "3"}]
+    letter = {"name": None, "priority": 0, "deliveries": 2, "value": "3"}
+    assert result("dead-letters", "codes") == [{**letter, "last_error": "the command exited with code 3"}]
+    heading, row = (line.split() for line in queue("status", "codes").stdout.splitlines())
+    assert (heading[3], row[3], heading[-1]) == ("DEAD", "1", "DELAYED")
+    assert queue("dead-letters", "codes").stdout.rstrip().endswith("exited with code 3")
     assert result("requeue", "codes") == {"requeued": 1}
     assert queue("run", "codes", "--", "/no/such/program").returncode == 127
     assert result("purge", "codes", "--dead-letters") == {"deleted": 0}
     assert result("purge", "codes") == {"deleted": 1}
+
+
+def test_a_delayed_item_is_counted_and_comes_after_its_delay(queue, result):
+    queue("put", "later", "far", "--delay", "1h")
+    start = time.monotonic()
+    queue("put", "later", "near", "--delay", "1")
+    assert queue("take", "later").stdout == "near\n"
+    assert time.monotonic() - start >= 1
+    assert result("status", "later").items() >= {"ready": 0, "claimed": 0, "delayed": 1}.items()
+    assert queue("put", "later", "never", "--delay", "400d").returncode == 2
+
+
+@pytest.mark.parametrize("concurrency", [1, 3])
+def test_a_failed_item_returns_to_the_front_after_the_workers_pause(queue, concurrency):
+    name = f"paused{concurrency}"
+    queue("put", name, "--lines", stdin="a\nb" if concurrency == 1 else "a")
+    start = time.monotonic()
+    flags = ["--count", 3, "--retry-delay", 0.3, "--concurrency", concurrency]
+    done = queue("run", name, *flags, "--", "sh", "-c", "cat; exit 4")
+    assert (done.returncode, done.stdout) == (4, "aaa")
+    assert time.monotonic() - start >= 0.6
+
+
+def test_with_backoff_a_failed_item_waits_and_the_worker_goes_on(queue, result):
+    queue("put", "backoff", "--lines", stdin="5\n0\n0\n")
+    flags = ["--backoff", "--retry-delay", "1h", "--timeout", 0]
+    assert queue("run", "backoff", *flags, "--", "sh", "-c", "exit $(cat)").returncode == 5
+    assert result("status", "backoff").items() >= {"ready": 0, "claimed": 0, "delayed": 1}.items()
+
+
+@pytest.mark.parametrize("flags", ["--concurrency=0", "--concurrency=2000", "--max-retry-delay=1"])
+def test_invalid_options_of_a_worker_are_usage_errors(queue, flags):
+    assert queue("run", "invalid", flags, "--", "true").returncode == 2
+
+
+def test_concurrent_commands_get_each_item_once_and_keep_to_the_count(queue, result):
+    queue("put", "many", "--lines", stdin="\n".join(map(str, range(30))))
+    work = ["--concurrency", 6, "--", "sh", "-c", "echo $(cat); true &"]
+    first, rest = (queue("run", "many", limit, *work) for limit in ("--count=20", "--timeout=0"))
+    assert (first.returncode, first.stderr, rest.returncode, rest.stderr) == (0, "", 0, "")
+    assert [sorted(map(int, done.stdout.split())) for done in (first, rest)] == [[*range(20)], [*range(20, 30)]]
+
+
+def test_a_worker_outlasts_its_timeout_while_a_command_runs_and_signals_all_commands(queue, result, worker):
+    queue("put", "busy", "a")
+    busy = worker("busy", "busy", "--concurrency", "3", "--timeout", "50ms", "--", *BUSY)
+    for item, following in ["ab", "bc", "cd"]:
+        busy.until("it has the item", lambda item=item: f"got {item} 1" in busy.output())
+        queue("put", "busy", following)
+    assert result("status", "busy").items() >= {"ready": 1, "claimed": 3}.items()
+    assert busy.stop() == 143
+    assert result("status", "busy").items() >= {"ready": 4, "claimed": 0}.items()
+
+
+def test_a_job_that_loses_its_supervisor_takes_no_other_job_with_it_and_orphans_are_reaped(queue, result, worker):
+    script = """item=$(cat)
+        if [ $item = brief ]; then sleep 0.1 & echo "brief $!"; else echo "$item $PPID $$"; exec sleep 600; fi"""
+    flags = ["--concurrency", "3", "--backoff", "--retry-delay", "1h"]
+    mixed = worker("mixed", "mixed", *flags, "--", "sh", "-c", script)
+
+    def pids(item):
+        queue("put", "mixed", item)
+        line = mixed.until("it runs", lambda: re.search(f"^{item} (.*)\n", mixed.output(), re.MULTILINE))
+        return map(int, line[1].split())
+
+    (supervisor, doomed), (_, spared), (orphan,) = pids("first"), pids("second"), pids("brief")
+    until("the orphan has ended", lambda: state(orphan) in ("Z", None))
+    until("its item is acknowledged", lambda: result("status", "mixed")["claimed"] == 2)
+    os.kill(supervisor, signal.SIGKILL)
+    until("the item is delayed", lambda: result("status", "mixed")["delayed"] == 1)
+    assert (state(doomed), state(orphan), state(spared)) == (None, None, "S")
+
+
+def state(pid):
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rsplit(")")[-1].split()[0]
+    except (FileNotFoundError, ProcessLookupError):
+        return None
 
 
 def test_a_queue_waits_for_its_release_and_rejects_other_settings(queue, result, worker):

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::future::{Future, pending};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +18,7 @@ use crate::job::{GRACE, Job, Order, Report};
 /// How a command ended.
 pub(super) enum Ended {
     /// The command exited, or was ended by a signal that was sent to this process.
-    Itself(ExitCode),
+    Itself(u8),
     /// The command was stopped because the lease was lost or about to expire.
     Lost,
 }
@@ -122,12 +121,12 @@ pub(super) async fn run_with_input(
                 }
                 (None, Order::Interrupt)
             }
-            Report::Signal(signal) => (Some(Ok(exited(128 + signal as u8))), Order::Stop),
+            Report::Signal(signal) => (Some(Ok(Ended::Itself(128 + signal as u8))), Order::Stop),
             // Above 128, a signal has killed the command, or the last command of a script.
             Report::Exited(code) if was_signalled || code > 128 || outcome.is_some() => {
-                (Some(Ok(exited(code))), Order::Stop)
+                (Some(Ok(Ended::Itself(code))), Order::Stop)
             }
-            Report::Exited(code) => (Some(Ok(exited(code))), Order::Detach),
+            Report::Exited(code) => (Some(Ok(Ended::Itself(code))), Order::Detach),
             Report::Expired => (Some(Ok(Ended::Lost)), Order::Stop),
             Report::CannotRun(why) => (Some(Err(cannot_run(why))), Order::Stop),
         };
@@ -137,12 +136,13 @@ pub(super) async fn run_with_input(
     let code = job.finish().await;
     outcome.unwrap_or_else(|| {
         warn("the command was killed because its supervisor process died");
-        Ok(exited(code))
+        Ok(Ended::Itself(code))
     })
 }
 
-fn exited(code: u8) -> Ended {
-    Ended::Itself(code.into())
+/// A failed command's error, as a dead letter or the record of a run keeps it.
+pub(super) fn exit_error(code: u8) -> String {
+    format!("the command exited with code {code}")
 }
 
 async fn lost(lease: &mut Option<Lease<'_>>) {

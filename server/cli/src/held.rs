@@ -48,7 +48,7 @@ pub(super) async fn run(
     lease: Lease<'_>,
 ) -> Result<ExitCode, Failure> {
     match command::run(line, environment, signals, Some(lease), async {}).await? {
-        Ended::Itself(code) => Ok(code),
+        Ended::Itself(code) => Ok(code.into()),
         Ended::Lost => Err(Failure::new(
             Exit::Lost,
             format!("{what} was lost; the command was terminated"),

@@ -51,6 +51,7 @@ mod retries;
 mod role;
 mod rollout;
 mod scan;
+mod schedule;
 mod security;
 mod services;
 mod slots;
@@ -271,6 +272,9 @@ pub enum ClientCommand {
     /// Run a scheduled command on only one of several hosts
     #[command(after_help = once::EXAMPLES)]
     Once(With<once::OnceArguments>),
+    /// Run a command on a schedule, on one of several hosts; show or fire scheduled jobs
+    #[command(after_help = schedule::EXAMPLES)]
+    Schedule(Box<With<schedule::ScheduleArguments>>),
     /// Put items into a work queue, and take them or run a command for each
     #[command(after_help = queue::EXAMPLES)]
     Queue(Box<With<queue::QueueArguments>>),
@@ -397,6 +401,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Elect(with) => with.run(elect::run).await,
         ClientCommand::Barrier(with) => Box::pin(with.run(barrier::run)).await,
         ClientCommand::Once(with) => Box::pin(with.run(once::run)).await,
+        ClientCommand::Schedule(with) => Box::pin(with.run(schedule::run)).await,
         ClientCommand::Queue(with) => Box::pin(with.run(queue::run)).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,

@@ -14,8 +14,11 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Without a subscriber, the SDK would print these warnings itself.
 const NOTICES: &str = "quorate::notice";
-/// The one notice that is shown. Commands report outages and evictions in their own way.
-const DOUBTFUL_ADDRESS: &str = "quorate::registration::address";
+/// The modules whose notices are shown. Commands report outages and evictions in their own way.
+const SHOWN: [&str; 2] = [
+    "quorate::registration::address",
+    "quorate::schedule::replica",
+];
 
 const SOURCES: [&str; 4] = [
     NOTICES,
@@ -48,7 +51,7 @@ impl<S: Subscriber> Layer<S> for Reporter {
             };
         });
         if event.metadata().target() == NOTICES {
-            if event.metadata().name() == DOUBTFUL_ADDRESS {
+            if SHOWN.contains(&event.metadata().name()) {
                 warn(format!("warning: {line}"));
             }
             return;

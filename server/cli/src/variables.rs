@@ -38,6 +38,7 @@ mod tests {
     fn variables_of_the_server_and_of_wrapped_commands_are_no_mistakes() {
         let others = "ENDPOINTS NAMESPACE OUTPUT REQUEST_TIMEOUT CONFIG LOCK_NAME LOCK_TOKEN ELECTION_NAME \
                       ELECTION_TOKEN BARRIER_NAME BARRIER_TOKEN ONCE_NAME ONCE_TIME ONCE_TOKEN \
+                      SCHEDULE_NAME SCHEDULE_TIME SCHEDULE_TOKEN \
                       INSTANCE_ID PORT PORT_2379_TCP SERVICE_HOST SERVICE_PORT USER PASSWORD \
                       PASSWORD_FILE TOKEN CREDENTIALS TLS_CA TLS_CERT TLS_KEY TLS_SERVER_NAME";
         let settings = quorate_server_config::ServeArguments::setting_names(&[]);

@@ -23,7 +23,11 @@ const ROOT_GROUPS: [Group; 9] = [
     ),
     ("Keys and leases", "get put del watch lease", ""),
     ("Configuration", "config", ""),
-    ("Coordination", "lock elect", "locks queue barrier once"),
+    (
+        "Coordination",
+        "lock elect",
+        "locks queue schedule once barrier",
+    ),
     (
         "Cluster",
         "status doctor member",

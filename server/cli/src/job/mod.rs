@@ -22,13 +22,14 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::process::{Signal, WaitOptions, wait};
+use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 
 use self::link::{Link, Listener};
 pub use self::link::{Order, Report};
-use self::processes::Descendants;
+pub(crate) use self::processes::reap_orphans;
+use self::processes::{Descendants, Protection};
 pub use self::signals::Signals;
 
 /// The longest time between SIGTERM and SIGKILL when a job is stopped.
@@ -39,6 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The wrapper's handle on a job. If it is dropped, the supervisor stops the job.
 pub struct Job {
     supervisor: Child,
+    protection: Option<Protection>,
     link: Link,
     /// Where the job's processes are found if the supervisor is killed.
     orphans: Descendants,
@@ -81,6 +83,7 @@ impl Job {
                     .map_or_else(Stdio::inherit, |_| Stdio::piped()),
             )
             .spawn()?;
+        let protection = supervisor.id().and_then(Protection::new);
         if let Some((mut stdin, input)) = supervisor.stdin.take().zip(input) {
             // This fails if the command exits without reading everything, which it may.
             tokio::spawn(async move { stdin.write_all(&input).await });
@@ -93,6 +96,7 @@ impl Job {
         };
         Ok(Self {
             supervisor,
+            protection,
             link,
             orphans,
         })
@@ -110,16 +114,12 @@ impl Job {
     /// Waits for the supervisor and returns its exit code. If it failed, kills what is left of the job first.
     pub async fn finish(mut self) -> u8 {
         let code = self.supervisor.wait().await.map_or(1, exit_code);
+        drop(self.protection.take());
         while code != 0 && self.orphans.signal(&[Signal::KILL]) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         code
     }
-}
-
-/// Reaps the background processes of earlier jobs that have exited. No other child may be running.
-pub(crate) fn reap_orphans() {
-    while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
 }
 
 fn own_executable() -> io::Result<PathBuf> {

@@ -4,9 +4,10 @@ use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::process::{Command, Stdio};
 
+use parking_lot::Mutex;
 use quorate_server_base::failure::warn;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpid, kill_process};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait, waitpid};
 
 /// A process id and a start time, which together are never reused.
 type Identity = (Pid, String);
@@ -18,7 +19,42 @@ struct Process {
     is_zombie: bool,
 }
 
-/// The descendants of this process.
+/// The children that are supervisors of running jobs.
+static SUPERVISORS: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
+
+/// While this exists, a supervisor and its job are neither signalled nor reaped on behalf of another job.
+pub(super) struct Protection(Pid);
+
+impl Protection {
+    pub(super) fn new(supervisor: u32) -> Option<Self> {
+        let pid = Pid::from_raw(supervisor.try_into().ok()?)?;
+        SUPERVISORS.lock().push(pid);
+        Some(Self(pid))
+    }
+}
+
+impl Drop for Protection {
+    fn drop(&mut self) {
+        SUPERVISORS.lock().retain(|pid| *pid != self.0);
+    }
+}
+
+/// Reaps the background processes of earlier jobs that have exited. This process may have no children but those and
+/// supervisors, and must start its jobs in the calling task.
+pub(crate) fn reap_orphans() {
+    if SUPERVISORS.lock().is_empty() {
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        return;
+    }
+    // A wait for any child could take a supervisor's exit status from its job.
+    for process in Descendants::default().scan() {
+        if process.is_zombie {
+            let _ = waitpid(Some(process.identity.0), WaitOptions::NOHANG);
+        }
+    }
+}
+
+/// The descendants of this process, except the jobs under a [`Protection`].
 #[derive(Default)]
 pub(super) struct Descendants {
     /// Found by the last scan. Where orphans cannot be adopted, this is the only way to find them again.
@@ -74,10 +110,13 @@ impl Descendants {
             list_from_ps()
         };
         let own = getpid().as_raw_pid();
+        let supervisors = SUPERVISORS.lock().clone();
         let mut found = Vec::new();
         let mut by_parent: HashMap<i32, Vec<Process>> = HashMap::new();
         for process in all.unwrap_or_default() {
-            if self.excluded.contains(&process.identity) {
+            if self.excluded.contains(&process.identity)
+                || supervisors.contains(&process.identity.0)
+            {
                 continue;
             }
             if process.parent == own || self.known.contains(&process.identity) {

@@ -22,6 +22,9 @@ Examples:
   ls *.png | quorate queue put thumbnails --lines
   quorate queue run thumbnails -- ./resize.sh
       Run resize.sh for each item, with the item on its stdin
+  quorate queue run thumbnails --concurrency 4 --backoff -- ./resize.sh
+      Work on four items at once, and retry a failed one later while the others go on
+  quorate queue put reminders alice --delay 2h
   quorate queue put deploys web --opens-on-release
   quorate queue release deploys
       Collect items, and deliver them only after the release
@@ -49,7 +52,7 @@ enum QueueCommand {
     Status(Name),
     /// Open a conditional queue
     Release(Stated),
-    /// List the items that were set aside after their last delivery
+    /// List the items that were set aside after their last delivery, with their last errors
     DeadLetters {
         #[command(flatten)]
         name: Name,
@@ -59,7 +62,7 @@ enum QueueCommand {
     },
     /// Return the dead letters to the queue
     Requeue(Name),
-    /// Delete the ready items and the dead letters; claimed items stay
+    /// Delete the ready and delayed items and the dead letters; claimed items stay
     Purge {
         #[command(flatten)]
         name: Name,
@@ -156,8 +159,12 @@ pub(super) async fn run(context: &Context, arguments: QueueArguments) -> Ending 
         }
         QueueCommand::DeadLetters { name, limit } => {
             let items = context.call(name.open(context).dead_letters(limit)).await?;
-            let rows = items.iter().map(row);
-            context.printer.rows(&ITEM_COLUMNS, rows.collect())?;
+            let columns = [&ITEM_COLUMNS[..], &["last_error"]].concat();
+            let with_error =
+                |item: &Item| [row(item), vec![item.last_error.clone().into()]].concat();
+            context
+                .printer
+                .rows(&columns, items.iter().map(with_error).collect())?;
         }
         QueueCommand::Requeue(name) => {
             let queue = name.open(context);
@@ -225,6 +232,7 @@ async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
         "kind",
         "max_deliveries",
         "opens",
+        "delayed",
     ];
     let row = vec![
         queue.name().into(),
@@ -236,6 +244,7 @@ async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
         settings["kind"].clone(),
         settings["max_deliveries"].clone(),
         settings["opens"].clone(),
+        status.delayed.into(),
     ];
     match context.printer.format() {
         Format::Table => context.printer.rows(&columns, vec![row]),

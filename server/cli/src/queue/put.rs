@@ -1,6 +1,7 @@
 //! `quorate queue put`: adds one item, or one for each line of stdin.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -8,7 +9,7 @@ use quorate::queue::{ItemOptions, MAX_ITEM_BYTES};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_types::input::{self, text::Lines};
 
-use super::{Context, Stated, progress, report_count};
+use super::{Context, Stated, progress, report_count, seconds_or_zero};
 use crate::kv::{MOST_INPUT, standard_input};
 
 #[derive(Args, Debug)]
@@ -27,6 +28,9 @@ pub(super) struct PutArguments {
     /// Name of the item, for its consumer and for --opens-on-item
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
+    /// Deliver the item only after this time, at most 366 days
+    #[arg(long, value_name = "DURATION", default_value = "0", value_parser = seconds_or_zero)]
+    delay: Duration,
     /// Add nothing if this key was used in the last hour. With --lines, each line's number is appended
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     idempotency_key: Option<String>,
@@ -34,7 +38,7 @@ pub(super) struct PutArguments {
 
 pub(super) async fn run(context: &Context, arguments: PutArguments) -> Result<(), Failure> {
     let mut queue = arguments.stated.open(context);
-    let mut options = ItemOptions::new();
+    let mut options = ItemOptions::new().delay(arguments.delay);
     if let Some(priority) = arguments.priority {
         (queue, options) = (queue.priority(), options.priority(priority));
     }

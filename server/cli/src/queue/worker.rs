@@ -1,11 +1,15 @@
 //! `quorate queue run`: a worker that runs a command for each item.
 
+use std::mem::take;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use quorate::ErrorCode;
-use quorate::queue::{Claim, Queue};
+use futures::StreamExt;
+use futures::future::OptionFuture;
+use futures::stream::FuturesUnordered;
+use quorate::queue::UndeliveredClaim;
+use quorate::runner::Runner;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
@@ -17,11 +21,15 @@ use crate::{command, failure};
 pub(super) const HELP: &str = "\
 The command reads the item from stdin. It also receives QUORATE_QUEUE_NAME, a fencing token in QUORATE_QUEUE_TOKEN, \
 QUORATE_ITEM_NAME, QUORATE_ITEM_PRIORITY and QUORATE_ITEM_DELIVERIES. Exit code 0 acknowledges the item; any other \
-returns it to the queue, or sets it aside after its last delivery. If the claim is lost, the command is terminated \
-as under 'quorate lock'.
+returns it to the queue, or sets it aside after its last delivery, with the exit code as its last error. If the \
+claim is lost, the command is terminated as under 'quorate lock'.
 
-The worker ends after --count deliveries, when no item comes within --timeout, or on a signal, which it passes to the \
-command. A delivery that a signal interrupts counts like any other. \
+A failed item returns to the front of the queue, and the worker starts no command for --retry-delay. With --backoff, \
+the worker goes on, and the item returns after --retry-delay. That delay doubles with each delivery, and a random part \
+of up to half is taken off.
+
+The worker ends after --count deliveries, when no command runs and no item comes within --timeout, even if some are \
+delayed, or on a signal, which it passes to the commands. A delivery that a signal interrupts counts like any other. \
 The worker's exit code is 0 if every delivery succeeded, and otherwise that of the last failure: the command's, or 9 \
 for a lost claim.";
 
@@ -32,61 +40,95 @@ pub(super) struct RunArguments {
     /// Exit after this many deliveries [default: no limit]
     #[arg(long, value_name = "COUNT", value_parser = input::count::<u64>)]
     count: Option<u64>,
-    /// Pause after a failed delivery
+    /// Maximum number of commands that run at once, up to 1024
+    #[arg(long, value_name = "COUNT", default_value = "1", value_parser = input::count::<u32>)]
+    concurrency: u32,
+    /// Pause after a failed delivery; with --backoff, the item's first delay
     #[arg(long, value_name = "DURATION", default_value = "1", value_parser = seconds_or_zero)]
     retry_delay: Duration,
+    /// Delay a failed item, longer each time, instead of pausing the worker
+    #[arg(long)]
+    backoff: bool,
+    /// Longest delay of a failed item under --backoff
+    #[arg(long, value_name = "DURATION", default_value = "5m", requires = "backoff", value_parser = seconds_or_zero)]
+    max_retry_delay: Duration,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
 pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
-    let queue = arguments.consumer.open(context);
+    let timeout = arguments.consumer.timeout;
+    // Either the failed item waits, or the whole worker.
+    let (item_delay, worker_pause) = match arguments.backoff {
+        true => (arguments.retry_delay, Duration::ZERO),
+        false => (Duration::ZERO, arguments.retry_delay),
+    };
+    let queue = (arguments.consumer.open(context))
+        .concurrency(arguments.concurrency)
+        .retry_delay(item_delay)
+        .max_retry_delay(arguments.max_retry_delay)
+        .idle_timeout(timeout);
+    let runner: &Runner<UndeliveredClaim> = &queue.runner().map_err(|error| failure(&error))?;
+    let claim_after = |pause: Duration, is_alone: bool| async move {
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        (runner.try_next().await, is_alone)
+    };
     // Each command has a listener of its own, so this one also sees the signals that are passed on.
     let mut stop = Signals::catch()?;
     stop.catch_fatal()?;
-    let (mut exit_code, mut delay) = (ExitCode::SUCCESS, None);
-    for _ in 0..arguments.count.unwrap_or(u64::MAX) {
-        let next = async {
-            if let Some(delay) = delay {
-                tokio::time::sleep(delay).await;
-            }
-            next_claim(&queue, arguments.consumer.timeout).await
-        };
-        let claim = tokio::select! {
-            biased;
-            _ = stop.next() => None,
-            claim = Box::pin(next) => claim.map_err(|error| failure(&error))?,
-        };
-        let Some(claim) = claim else { break };
-        let code = deliver(claim, &arguments).await?;
-        delay = None;
-        if code != ExitCode::SUCCESS {
-            (exit_code, delay) = (code, Some(arguments.retry_delay));
+    // One claim at a time is in flight, so that a pause holds for all commands and --count is exact.
+    let (mut claiming, mut running) = (None, FuturesUnordered::new());
+    let (mut left, mut ending) = (arguments.count.unwrap_or(u64::MAX), Ok(0));
+    let (mut pause, mut is_empty) = (Duration::ZERO, false);
+    loop {
+        if left == 0 || ending.is_err() {
+            claiming = None;
+        } else if claiming.is_none() && !is_empty && running.len() < runner.lanes() {
+            claiming = Some(Box::pin(claim_after(take(&mut pause), running.is_empty())));
         }
-    }
-    Ok(exit_code)
-}
-
-async fn next_claim(
-    queue: &Queue,
-    timeout: Option<Duration>,
-) -> Result<Option<Claim>, quorate::Error> {
-    let is_timeout = |error: &quorate::Error| error.code() == ErrorCode::Timeout;
-    let mut result = queue.claim(timeout).await;
-    // A slow cluster must not pass for an empty queue, so the last attempt has no deadline.
-    if result.as_ref().is_err_and(is_timeout) && timeout.is_some_and(|time| !time.is_zero()) {
-        result = queue.claim(Some(Duration::ZERO)).await;
-    }
-    match result {
-        // Nor must an outage.
-        Err(error) if is_timeout(&error) && timeout.is_some() => queue.status().await.map(|_| None),
-        result => result.map(Some),
+        if claiming.is_none() && running.is_empty() {
+            return ending.map(ExitCode::from);
+        }
+        tokio::select! {
+            biased;
+            _ = stop.next() => left = 0,
+            Some(delivered) = running.next() => {
+                is_empty = false;
+                if delivered != Ok(0) {
+                    ending = ending.and(delivered);
+                    if !worker_pause.is_zero() {
+                        (claiming, pause) = (None, worker_pause);
+                    }
+                }
+            }
+            Some((claim, is_alone)) = OptionFuture::from(claiming.as_mut()) => {
+                claiming = None;
+                match claim {
+                    Ok(Some(claim)) => {
+                        left -= 1;
+                        let mut signals = Signals::catch()?;
+                        signals.catch_fatal()?;
+                        running.push(deliver(claim, signals, &arguments));
+                    }
+                    Ok(None) if is_alone => left = 0,
+                    // A command may still return its item, or add others. Without a wait, ask again when one ends.
+                    Ok(None) => is_empty = timeout == Some(Duration::ZERO) && !running.is_empty(),
+                    Err(error) => ending = Err(failure(&error)),
+                }
+            }
+        }
     }
 }
 
 /// Runs the command and ends the claim. Fails only if the worker cannot continue.
-async fn deliver(claim: Claim, arguments: &RunArguments) -> Result<ExitCode, Failure> {
+async fn deliver(
+    claim: UndeliveredClaim,
+    mut signals: Signals,
+    arguments: &RunArguments,
+) -> Result<u8, Failure> {
     let (guard, item) = claim.into_parts();
     let what = format!("delivery {} from queue {:?}", item.deliveries, guard.name());
     let name = item.name.unwrap_or_default().replace('\0', "");
@@ -102,20 +144,29 @@ async fn deliver(claim: Claim, arguments: &RunArguments) -> Result<ExitCode, Fai
         remaining: &|| guard.remaining(),
         lost: Box::pin(guard.lost()),
     });
-    let (line, input, signals) = (&arguments.command, Some(item.value), &mut Signals::catch()?);
+    let (line, input, signals) = (&arguments.command, Some(item.value), &mut signals);
     let ended = command::run_with_input(line, &environment, input, signals, lease, async {}).await;
     reap_orphans();
+    let fence = guard.fence();
+    let ended = ended.inspect_err(|cause| fence.set_error(&cause.to_string()));
     let (code, cause) = match ended? {
-        Ended::Itself(code) if code == ExitCode::SUCCESS => {
+        Ended::Itself(0) => {
             let Err(error) = guard.finish(None).await else {
-                return Ok(code);
+                return Ok(0);
             };
             let exit = failure(&error).exit();
             warn(format!("{what} may be repeated: {}", error.message()));
-            return Ok((exit as u8).into());
+            return Ok(exit as u8);
         }
-        Ended::Itself(code) => (code, "the command failed"),
-        Ended::Lost => ((Exit::Lost as u8).into(), "the claim was lost"),
+        Ended::Itself(code) => {
+            fence.set_error(&command::exit_error(code));
+            (code, "the command failed")
+        }
+        Ended::Lost => {
+            let cause = "the claim was lost";
+            fence.set_error(cause);
+            (Exit::Lost as u8, cause)
+        }
     };
     warn(format!("{what}: {cause}"));
     held::release("the claim", guard).await;

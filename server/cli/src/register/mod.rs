@@ -149,7 +149,7 @@ pub async fn run_with(
     };
     let presence = presence.map(|outcome| outcome.unwrap_or_else(warn));
     match tokio::join!(presence, job).1? {
-        Ended::Itself(code) => Ok(code),
+        Ended::Itself(code) => Ok(code.into()),
         Ended::Lost => Ok(0.into()),
     }
 }

@@ -1,0 +1,162 @@
+//! `quorate schedule`: runs a command at its scheduled times, and shows or fires jobs.
+
+mod list;
+mod replica;
+
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, Subcommand};
+use quorate::kv::RangeOptions;
+use quorate::schedule::JobRun;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_timetable::millis;
+use quorate_timetable::records::Outcome;
+use quorate_types::input;
+use serde_json::Value;
+
+use super::output::{Format, object};
+use super::{Context, Ending, progress, seconds};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate schedule run backup '30 2 * * *' --time-zone Europe/London -- ./backup.sh
+      On several hosts: one of them runs backup.sh at 02:30 each night
+  quorate schedule run reports/refresh 15m -- ./refresh.sh
+  quorate schedule list
+  quorate schedule status backup
+      Show the next run, and the outcome and host of the last ones
+  quorate schedule fire backup
+      Run the job now on one of its replicas, and wait for the outcome
+
+The SDKs' schedules are the same jobs. If cron or another scheduler starts the command, use 'quorate once'.";
+
+#[derive(Args, Debug)]
+#[command(subcommand_required = true, arg_required_else_help = true)]
+pub struct ScheduleArguments {
+    #[command(subcommand)]
+    command: ScheduleCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ScheduleCommand {
+    /// Be a replica of a job: run a command at each scheduled time that no other replica takes
+    #[command(after_help = replica::HELP)]
+    Run(replica::RunArguments),
+    /// List the jobs, each with its next run and its last one
+    List {
+        /// Only the jobs whose name starts with this [default: all]
+        prefix: Option<String>,
+    },
+    /// Show a job's schedule, replicas, next run and last runs; exits with 6 if there is no such job
+    Status {
+        /// Job name
+        name: String,
+        /// Number of completed runs to show, up to 1000
+        #[arg(long, value_name = "COUNT", default_value = "10", value_parser = input::count::<u32>)]
+        runs: u32,
+    },
+    /// Run a job now on one of its replicas; exits with 1 if the run fails, and with 6 if there is no replica
+    Fire {
+        /// Job name
+        name: String,
+        /// How long to wait for the end of the run, which still takes place after that [default: no limit]
+        #[arg(long, value_name = "DURATION", value_parser = seconds)]
+        timeout: Option<Duration>,
+    },
+}
+
+pub(super) async fn run(context: &Context, arguments: ScheduleArguments) -> Ending {
+    match arguments.command {
+        ScheduleCommand::Run(arguments) => return Box::pin(replica::run(context, arguments)).await,
+        ScheduleCommand::List { prefix } => {
+            Box::pin(list::run(context, &prefix.unwrap_or_default())).await?
+        }
+        ScheduleCommand::Status { name, runs } => Box::pin(status(context, &name, runs)).await?,
+        ScheduleCommand::Fire { name, timeout } => Box::pin(fire(context, &name, timeout)).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Named as the fields of `GET /v1/jobs`, like [`RUN_COLUMNS`].
+const JOB_COLUMNS: [&str; 5] = ["name", "schedule", "zone", "replicas", "next_at_ms"];
+const RUN_COLUMNS: [&str; 6] = [
+    "scheduled_at_ms",
+    "outcome",
+    "host",
+    "started_at_ms",
+    "duration_ms",
+    "error",
+];
+
+fn run_row(JobRun { scheduled, record }: JobRun) -> Vec<Value> {
+    vec![
+        millis(scheduled).into(),
+        record.outcome.map_or("running", Outcome::name).into(),
+        record.host.into(),
+        record.started.into(),
+        record.duration_ms.into(),
+        record.error.into(),
+    ]
+}
+
+async fn status(context: &Context, name: &str, runs: u32) -> Result<(), Failure> {
+    let (client, printer, now) = (&context.client, &context.printer, SystemTime::now());
+    let mut status = context.call(client.job_status(name, runs)).await?;
+    let keys = RangeOptions::prefix(client.once(name, now).directory());
+    if context.call(client.range(keys.count_only())).await?.count == 0 {
+        let message = format!("there is no job {name:?} (not_found): see 'quorate schedule list'");
+        return Err(Failure::new(Exit::NotFound, message));
+    }
+    // At least one completed run is read.
+    status
+        .runs
+        .retain(|run| runs > 0 || run.record.outcome.is_none());
+    let schedule = status.schedule.as_ref();
+    let next = schedule.and_then(|stored| stored.timetable()?.next_after(millis(now)));
+    let job = vec![
+        name.into(),
+        schedule.map(|stored| &*stored.when).into(),
+        schedule.map(|stored| &*stored.zone).into(),
+        status.replicas.into(),
+        next.into(),
+    ];
+    let rows = status.runs.into_iter().map(run_row);
+    if printer.format() == Format::Json {
+        let mut job = object(&JOB_COLUMNS, job);
+        job["runs"] = rows.map(|row| object(&RUN_COLUMNS, row)).collect();
+        return printer.json(&job);
+    }
+    printer.rows(&JOB_COLUMNS, vec![job])?;
+    if rows.len() > 0 {
+        printer.raw(b"")?;
+        printer.rows(&RUN_COLUMNS, rows.collect())?;
+    }
+    Ok(())
+}
+
+async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Result<(), Failure> {
+    let (client, printer) = (&context.client, &context.printer);
+    if context.call(client.job_status(name, 1)).await?.replicas == 0 {
+        let message = format!(
+            "job {name:?} has no replica (not_found): start one with 'quorate schedule run'"
+        );
+        return Err(Failure::new(Exit::NotFound, message));
+    }
+    let firing = Box::pin(client.fire_schedule(name, Some(SystemTime::now()), timeout));
+    let run = progress::during(|| "waiting for the run".to_owned(), context.call(firing)).await?;
+    let outcome = run.record.outcome;
+    match printer.format() {
+        Format::Table => printer.rows(&RUN_COLUMNS, vec![run_row(run)])?,
+        Format::Json => printer.json(&object(&RUN_COLUMNS, run_row(run)))?,
+    }
+    let cause = match outcome {
+        Some(Outcome::Succeeded) => return Ok(()),
+        Some(Outcome::Interrupted) => "was interrupted",
+        _ => "failed",
+    };
+    Err(Failure::new(
+        Exit::Failed,
+        format!("the run of {name:?} {cause}"),
+    ))
+}
