@@ -12,7 +12,8 @@ import pytest
 import quorate
 from http_support import apply_policy, stack
 from servers import TIMEOUT, until
-from test_grpc import LENIENT, STRICT, Provider, Side, interceptors, pytestmark
+
+from bindings.python.tests.test_grpc import LENIENT, STRICT, Provider, Side, interceptors, pytestmark
 
 __all__ = ["pytestmark", "stack"]
 
