@@ -6,10 +6,11 @@ import uuid
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from datetime import datetime, timezone
 from functools import partial
 from time import monotonic, sleep
 
-from quorate import ClosedError, KeyValue, Op, QuorateTimeoutError, UnavailableError
+from quorate import ClosedError, KeyValue, Op, QuorateTimeoutError, UnavailableError, _quorate
 from quorate._base import BaseClient
 from quorate._config import _BaseConfig
 from quorate._handles import Fenced, Registered
@@ -89,6 +90,18 @@ class Sandbox:
             return bool(taken)
 
         self._until(f"this process to hold a lock, leadership or permit named {name!r}", take)
+
+    def fire(self, name: str, time: datetime | float | None = None) -> datetime:
+        """Runs the next time of a schedule now, or else `time`, and returns that time when the job has ended.
+
+        Waits until the application has called the schedule's `run`. Raises `RuntimeError` if the job has failed.
+        """
+        self._reject_cut()
+        seconds, outcome, error = _quorate.fire_schedule(self._direct._core, name, time, self.timeout).wait()
+        scheduled = datetime.fromtimestamp(seconds, timezone.utc)
+        if outcome != "succeeded":
+            raise RuntimeError(f"the job {name!r} has failed for {scheduled}: {error or outcome}")
+        return scheduled
 
     def cut(self) -> None:
         """Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`."""

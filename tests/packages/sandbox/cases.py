@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import threading
 
 import pytest
 import quorate
@@ -30,6 +31,21 @@ leaked = []
 
 def addresses(service):
     return [instance.address for instance in client.discover(service).instances]
+
+
+@pytest.fixture(scope="module")
+def yearly():
+    """The times of a schedule that outlives each test."""
+    schedule, times = client.schedule("yearly", "0 0 1 1 *"), []
+
+    def job(run):
+        if run.scheduled.year == 2000:
+            raise ValueError("too early")
+        times.append(run.scheduled)
+
+    threading.Thread(target=schedule.run, args=[job], daemon=True).start()
+    yield times
+    schedule.stop()
 
 
 def test_every_client_sees_a_cut_and_its_end(quorate_sandbox):
@@ -98,6 +114,14 @@ def test_an_async_leader_is_cancelled_and_leads_again(quorate_sandbox):
 
     asyncio.run(async_client.election("billing").run(lead))
     assert len(turns) == 2
+
+
+@pytest.mark.parametrize("again", range(2))
+def test_a_schedule_is_fired_again_after_a_reset(quorate_sandbox, yearly, again):
+    first, second = quorate_sandbox.fire("yearly"), quorate_sandbox.fire("yearly")
+    assert yearly[-2:] == [first, second] and second == first.replace(year=first.year + 1)
+    with pytest.raises(RuntimeError, match="ValueError: too early"):
+        quorate_sandbox.fire("yearly", first.replace(year=2000))
 
 
 def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
