@@ -1,0 +1,128 @@
+"""Celery beat on several replicas: ``celery -A app beat -S quorate.celery:Scheduler``.
+
+Beat counts an interval from its own last send, so replicas share no scheduled times. Instead they elect a leader, which
+keeps each task's last send in a fenced key. A leader that dies between a send and that write makes the task repeat.
+"""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, suppress
+from datetime import datetime
+from typing import Any
+
+from celery import beat  # type: ignore[import-untyped]
+
+from quorate._errors import InvalidArgumentError, LockLostError, OutOfRangeError, QuorateError, SessionExpiredError
+from quorate._jobs import summary
+from quorate._sync import Client
+from quorate._sync_handles import Leadership
+
+__all__ = ["Scheduler"]
+
+#: Seconds between a standby's looks at the election, and a leader's at its leadership.
+_POLL_INTERVAL = 1.0
+
+
+class Scheduler(beat.Scheduler):  # type: ignore[misc]
+    """Sends each periodic task from one of all replicas. The client is configured by the ``QUORATE_*`` variables.
+
+    The setting ``quorate_beat_name`` is the same on all replicas, and differs between applications; by default it is
+    the application's name. ``quorate_beat_ttl``: seconds until a dead leader is replaced; 10 by default.
+    """
+
+    def __init__(self, app: Any, *args: Any, **kwargs: Any) -> None:
+        self._name = app.conf.get("quorate_beat_name") or app.main
+        if self._name in (None, "__main__"):
+            raise InvalidArgumentError("the Celery application has no name; pass one, or set quorate_beat_name")
+        self._ttl = app.conf.get("quorate_beat_ttl") or 10
+        self._keys = f"{self._name}/celery-beat/last-run/"
+        self._client: Client | None = None
+        self._leadership: Leadership | None = None
+        self._is_loaded = False
+        #: Unix seconds of the sends that no server has confirmed, by entry.
+        self._unrecorded: dict[str, float] = {}
+        super().__init__(app, *args, **kwargs)
+
+    def create_client(self) -> Client:
+        """Override this to pass options. The scheduler closes the client."""
+        return Client()
+
+    def tick(self, *args: Any, **kwargs: Any) -> float:
+        try:
+            if self._lead():
+                return float(min(super().tick(*args, **kwargs), _POLL_INTERVAL))
+        except QuorateError as error:
+            if not (error.retryable or isinstance(error, LockLostError | SessionExpiredError)):
+                raise
+            self.logger.warning("beat: Sending nothing for now: %s", error)
+            # An entry may have advanced without being sent.
+            self._is_loaded = False
+        return _POLL_INTERVAL
+
+    def apply_entry(self, entry: Any, producer: Any = None) -> None:
+        assert self._client and self._leadership, "only the leader ticks"
+        # `reserve` has put the entry's successor into the schedule.
+        time = self.schedule[entry.name].last_run_at.timestamp()
+        with ExitStack() as stack:
+            run = None
+            # The run only shows the send in the jobs' status, so a name or a time that does not fit it is no obstacle.
+            with suppress(InvalidArgumentError, OutOfRangeError):
+                run = self._client.once(f"{self._name}/{entry.name}", time, timeout=self._ttl).acquire()
+            if run:
+                stack.enter_context(run)
+            self._leadership.txn()  # Raises if another replica leads.
+            self.logger.info("Scheduler: Sending due task %s (%s)", entry.name, entry.task)
+            try:
+                self.apply_async(entry, producer=producer, advance=False)
+            except Exception as error:
+                self.logger.exception("Message Error: %s", error)
+                if run:
+                    run._fence.set_error(summary(error))
+            self._unrecorded[entry.name] = time
+            self._record(self._leadership)
+
+    def close(self) -> None:
+        client, leadership, self._client, self._leadership = self._client, self._leadership, None, None
+        if leadership:
+            with suppress(QuorateError), leadership:
+                self._record(leadership)
+        if client:
+            client.close()
+        super().close()
+
+    def _lead(self) -> bool:
+        client = self._client = self._client or self.create_client()
+        if self._leadership and self._leadership.is_lost:
+            lost, self._leadership = self._leadership, None
+            self.logger.warning("beat: No longer the leader")
+            with suppress(QuorateError):
+                lost.resign()
+        if not self._leadership:
+            election = client.election(f"{self._name}/celery-beat/leader", ttl=self._ttl)
+            if election.leader():
+                return False
+            self._leadership, self._is_loaded = election.campaign("", timeout=0), False
+            self.logger.info("beat: Now the leader")
+        if not self._is_loaded:
+            self._load(client, self._leadership)
+        return True
+
+    def _load(self, client: Client, leadership: Leadership) -> None:
+        """Without this, a standby would send every task that was due since its own start."""
+        stored = {kv.key.decode().removeprefix(self._keys): float(kv.value) for kv in client.range(self._keys).kvs}
+        for name, entry in self.schedule.items():
+            if name not in stored:
+                # A new entry's first interval must not start again with each leader.
+                self._unrecorded.setdefault(name, entry.last_run_at.timestamp())
+            elif self._unrecorded.get(name, 0) <= stored[name]:
+                self._unrecorded.pop(name, None)
+            time = self._unrecorded.get(name) or stored[name]
+            entry.last_run_at = datetime.fromtimestamp(time, entry.default_now().tzinfo)
+        self._record(leadership)
+        self.populate_heap()
+        self._is_loaded = True
+
+    def _record(self, leadership: Leadership) -> None:
+        for name, time in self._unrecorded.copy().items():
+            leadership.put(self._keys + name, repr(time))
+            self._unrecorded.pop(name, None)
