@@ -14,15 +14,24 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
 import judge
+import loop_judge
+import loops
 import outages
 import runner
 import scenario as stops
 from scenario import GROUP
 from servers import ROOT
 
+#: For each kind of scenario, the functions that run and judge it.
+KINDS = {
+    stops.Scenario: (runner.execute, judge.judge),
+    outages.OutageScenario: (outages.execute, outages.judge),
+    loops.LoopScenario: (loops.execute, loop_judge.judge),
+}
 
-def draw(seed):
-    return (outages if outages.has_outage(seed) else stops).draw(seed)
+
+def draw(number, prefix=""):
+    return (loops if prefix else outages if outages.has_outage(number) else stops).draw(number)
 
 
 def check(options, scenarios):
@@ -30,8 +39,7 @@ def check(options, scenarios):
     # Ctrl-C is the parent's to handle, and its SIGTERM must unwind. The programs would inherit SIG_IGN.
     signal.signal(signal.SIGINT, lambda *_: None)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    has_outage = outages.has_outage(scenarios[0].seed)
-    execute, rules = (outages.execute, outages.judge) if has_outage else (runner.execute, judge.judge)
+    execute, rules = KINDS[type(scenarios[0])]
     try:
         execute(scenarios, options)
     except AssertionError as error:
@@ -50,22 +58,25 @@ def report(scenario, verdicts, options):
 
 
 def seeds(text):
-    first, _, end = text.partition("..")
+    prefix = loops.PREFIX * text.startswith(loops.PREFIX)
+    first, _, end = text.removeprefix(prefix).partition("..")
     if chosen := range(int(first), int(end or int(first) + 1)):
-        return chosen
+        return [(prefix, number) for number in chosen]
     raise argparse.ArgumentTypeError(f"the range {text} is empty")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range such as 0..300, without its end")
+    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L0..50")
     parser.add_argument("--build", type=Path, default=ROOT, help="the built checkout to test (default: this one)")
     parser.add_argument("--jobs", type=int, default=3, help=f"clusters at a time, for {GROUP} seeds each (default: 3)")
     parser.add_argument("--directory", type=Path, default=ROOT / "target/holders", help="for failing scenarios")
     parser.add_argument("--keep", action="store_true", help="also keep the steps and logs of scenarios that pass")
     parser.add_argument("--list", action="store_true", help="print the scenarios instead of running them")
     options = parser.parse_args()
-    scenarios = [draw(seed) for seed in sorted(set().union(*options.seeds))]
+    clusters = itertools.groupby(sorted(set().union(*options.seeds)), lambda seed: (seed[0], seed[1] // GROUP))
+    groups = [[draw(number, prefix) for prefix, number in group] for _, group in clusters]
+    scenarios = list(itertools.chain(*groups))
     if options.list:
         return print(*scenarios, sep="\n")
     options.build = options.build.resolve()
@@ -74,9 +85,9 @@ def main():
             parser.error(f"{options.build} has no {part}; run 'make debug python node c' there")
     options.directory.mkdir(parents=True, exist_ok=True)
     options.directory = Path(tempfile.mkdtemp(prefix="run-", dir=options.directory.resolve()))
-    for name in "holder", "guides":
+    # Release 0.4.0, which `--build` may name, has no loops.
+    for name in "holder", "guides", *["worker"] * isinstance(scenarios[-1], loops.LoopScenario):
         runner.compile_program(options.build, options.directory / name)
-    groups = [list(group) for _, group in itertools.groupby(scenarios, lambda scenario: scenario.seed // GROUP)]
     failed = []
     sys.stdout.reconfigure(line_buffering=True)
     # Processes, because the harness ties a program's life to its parent's only on a main thread.
@@ -91,7 +102,7 @@ def main():
                 shutil.rmtree(options.directory / str(scenario.seed))
     if not failed and not options.keep:
         shutil.rmtree(options.directory)
-    print(f"{len(scenarios) - len(failed)} passed, {len(failed)} failed", sorted(failed) or "")
+    print(f"{len(scenarios) - len(failed)} passed, {len(failed)} failed", sorted(failed, key=str) or "")
     return bool(failed)
 
 

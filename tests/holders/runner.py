@@ -90,15 +90,20 @@ class Contest:
         attempt = partial(socket.create_connection, tuple(address.split(":")))
         return self.servers.enter_context(until(f"{address} listens", attempt, ignoring=OSError))
 
+    def start_proxies(self):
+        """Returns their addresses, one for each member."""
+        endpoints = [self.servers.address() for _ in self.members]
+        for address, target in zip(endpoints, self.endpoints, strict=True):
+            self.proxies.append(self.spawn("proxy", [sys.executable, tcp_proxy.__file__, target, address]))
+            self.connect(address).close()
+        return endpoints
+
     def start_first(self):
         first, endpoints = self.scenario.first, self.endpoints
         if first.recipe == "claim":
             run(self.members[0].command[0], "queue", "put", self.name, "item", "--endpoints", endpoints[0])
         if first.stop == "cut":
-            endpoints = [self.servers.address() for _ in self.members]
-            for address, target in zip(endpoints, self.endpoints, strict=True):
-                self.proxies.append(self.spawn("proxy", [sys.executable, tcp_proxy.__file__, target, address]))
-                self.connect(address).close()
+            endpoints = self.start_proxies()
         self.first = self.start("first", first, endpoints)
 
     def start_rivals(self):

@@ -17,6 +17,8 @@ SCENARIOS = {
 }
 #: A long scheduled job, while the servers are frozen for 12 s. It fails on release 504290f9.
 OUTAGE = 233
+#: A rolling restart of `queue.run`, which release 0.4.0 does not have. It ends long before the outage.
+LOOP = 6
 
 
 def test_the_seeds_still_draw_these_scenarios():
@@ -25,8 +27,10 @@ def test_the_seeds_still_draw_these_scenarios():
         assert (first.language, first.recipe, first.shape, first.stop, scenario.fault) == SCENARIOS[scenario.seed]
     outage = check.draw(OUTAGE)
     assert (outage.recipe, outage.outage.kind, outage.outage.seconds) == ("once", "all-frozen", 12)
+    loop = check.draw(LOOP, "L")
+    assert (loop.loop, loop.story, loop.fault) == ("queue", "roll", None)
 
 
 def test_programs_work_one_at_a_time(tmp_path):
-    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 1
-    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, OUTAGE, timeout=300)
+    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 2
+    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, OUTAGE, f"L{LOOP}", timeout=300)

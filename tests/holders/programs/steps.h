@@ -10,7 +10,8 @@
 #define IS(name, value) (strcmp(SETTING(name), value) == 0)
 #define PAUSE_US 50000
 
-static int steps, turn;
+static int steps;
+static _Thread_local int turn;
 
 static double now(void) {
   struct timespec time;
