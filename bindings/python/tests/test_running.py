@@ -2,6 +2,7 @@
 
 import asyncio
 import signal
+import subprocess
 import threading
 from datetime import timedelta, timezone
 from zoneinfo import ZoneInfo
@@ -207,3 +208,17 @@ queue.run(fork)
 """
     client.queue(name).put("")
     assert program(WORKER % code, server.client, name).end()[:2] == (0, "True\nrestored True\n")
+
+
+def test_a_job_that_fails_while_its_child_runs_is_not_repeated(client, name):
+    schedule, times = client.schedule(name, "200ms", ttl=2), []
+
+    def job(run):
+        times.append(run.scheduled)
+        if len(times) == 2:
+            return schedule.stop()
+        threading.Thread(target=subprocess.Popen(["sleep", "0.3"]).wait).start()
+        raise ValueError("no")
+
+    schedule.run(job)
+    assert times[0] < times[1]

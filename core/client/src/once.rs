@@ -243,8 +243,9 @@ pub(crate) async fn complete(
     begun: Begun,
     timeout: Option<Duration>,
 ) -> Result<(), Error> {
-    // A job that has seen the loss may have stopped halfway, although the server still has the lease.
-    if holding.is_lost() {
+    // A job that has seen the loss may have stopped halfway, although the server still has the lease. One that has
+    // named its error has ended.
+    if holding.is_lost() && holding.verdict().error.is_none() {
         return holding.release().await;
     }
     let (inner, token, lost) = (

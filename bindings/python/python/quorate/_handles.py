@@ -78,6 +78,11 @@ class Fenced(Renewed):
         with suppress(ForkedClientError):
             self._scope = Scope(self._fence, self._losable.is_active, is_async=is_async)
 
+    def _release_quietly(self) -> None:
+        """Blocks, so it needs no event loop. A release that fails goes on in the background."""
+        with suppress(QuorateError):
+            self._release().wait()
+
     def _releases_later(self, error: BaseException | None) -> bool:
         """Whether work has outlived the block. It then sees a loss, and the guard is released after it."""
         scope, self._scope = self._scope, None
@@ -89,8 +94,7 @@ class Fenced(Renewed):
             was_lost = self.is_lost
             self._fence.interrupt()
             self._workers.disown()
-            # A cancelled release takes effect in the background, and needs no event loop.
-            after(is_busy, lambda: self._release().cancel())
+            after(is_busy, self._release_quietly)
             if was_lost and error is None:
                 raise LockLostError(f"the guard with the key {self.key!r} was lost before its block ended")
         return True

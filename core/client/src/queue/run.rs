@@ -59,7 +59,7 @@ impl Queue {
         self
     }
 
-    /// The limit of that doubling. Default: 5 minutes.
+    /// The limit of that doubling, unless the first delay is longer. Default: 5 minutes.
     pub fn max_retry_delay(mut self, delay: Duration) -> Self {
         self.running.max_retry_delay = delay;
         self
