@@ -273,7 +273,7 @@ class QueueItem:
     #: How often it was claimed.
     deliveries: int
     #: Why its last delivery has failed, if its consumer has said so or died; at most 1 KiB.
-    last_error: str | None = None
+    last_error: str | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
