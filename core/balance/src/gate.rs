@@ -294,7 +294,7 @@ mod tests {
             PROBING,
             EJECTED,
             Gate::Ejected {
-                until: (1 << 62) - 1,
+                until: (1 << 61) - 1,
             },
         ] {
             assert_eq!(Gate::unpack(state.pack()), state);

@@ -98,7 +98,8 @@ impl Timetable {
             Rule::Period(period) => period.next_after(from_millis(time)).map(millis),
             Rule::Cron(cron) => {
                 let second = Timestamp::from_second(time.div_euclid(1000)).ok()?;
-                let next = cron.find_next_occurrence(&second.to_zoned_datetime(self.zone.clone()), false);
+                let next =
+                    cron.find_next_occurrence(&second.to_zoned_datetime(self.zone.clone()), false);
                 Some(next.ok()?.timestamp().as_millisecond())
             }
         }

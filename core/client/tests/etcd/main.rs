@@ -11,6 +11,7 @@ mod elections;
 mod keys;
 mod locks;
 mod queues;
+mod runners;
 mod server;
 mod shared_locks;
 mod worker_loop;

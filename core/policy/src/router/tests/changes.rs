@@ -1,5 +1,6 @@
 //! An incremental update has the same result as a full one, and only a tiny change waits.
 
+use fastrand::Rng;
 use proptest::prelude::*;
 use quorate_types::InstanceList;
 use quorate_types::origin::STANDBY_METADATA;

@@ -1,0 +1,41 @@
+"""The stored keys of queues and scheduled jobs, as each release writes them."""
+
+import json
+
+import quorate
+from servers import QUORATE, run
+
+QUEUE, JOB = "__quorate/queue/mail/", "__quorate/once/report/"
+KEYS = {
+    # Release 0.4.0.
+    QUEUE + "dead/00000-0000000000000000005-1798761600000000000-1f": '{"deliveries":10}\nold',
+    JOB + "done/001798761600000": '{"token":7}',
+    # Release 0.5.0. The delay's lease has ended.
+    QUEUE + "dead/00000-0000000000000000006-1798761600000000001-2f": '{"deliveries":3,"error":"a\\nb","deaths":2}\nnew',
+    QUEUE + "claimed/00000-0000000000000000007-0-3f-a%2Fb": '{"deliveries":1,"error":"busy","delayed":true}\nlater',
+    JOB + "schedule": '{"id":"1","when":"0 0 1 1 *","zone":"Europe/London","since":1798761600000}',
+    JOB + "done/001798848000000": (
+        '{"token":9,"outcome":"failed","host":"web-1","started":1798848000003,"duration_ms":40,"error":"no disk"}'
+    ),
+    JOB + "unfinished/001798934400000": '{"attempts":1,"requested":true,"run":{"host":"web-2","started":1}}',
+}
+
+
+def test_items_and_runs_are_read_whole(servers):
+    server = servers.start("serve")
+    with quorate.Client(server.client) as client:
+        for key, value in KEYS.items():
+            client.put(key, value)
+        queue = client.queue("mail")
+        dead = [(item.value, item.deliveries, item.last_error) for item in queue.dead_letters()]
+        assert dead == [(b"old", 10, None), (b"new", 3, "a\nb")]
+        with queue.claim(timeout=0) as claim:
+            assert (claim.value, claim.name, claim.deliveries, claim.last_error) == (b"later", "a/b", 2, "busy")
+
+        status = run(QUORATE, "schedule", "status", "report", "--output", "json", "--endpoints", server.client).stdout
+        assert [one["outcome"] for one in json.loads(status)["runs"]] == ["failed", "succeeded"]
+        assert all(text in status for text in ("Europe/London", "web-1", "no disk"))
+
+        times, report = [], client.schedule("report", "0 0 1 1 *", "Europe/London", grace=0)
+        report.run(lambda job: (times.append(job.scheduled.timestamp()), report.stop()))
+        assert times == [1798934400]
