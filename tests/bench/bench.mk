@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page) bench page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page queues) bench page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -65,6 +65,17 @@ $(EMBEDDING_PEERS)/installed: | $(VENV)/test-tools
 bench-embedding: $(if $(filter file,$(origin QUORATE)),server) python node $(VENV)/etcdctl $(EMBEDDING_PEERS)/installed
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python \
 		NODE_PATH=$(EMBEDDING_PEERS)/node_modules $(DIRECT) $(VENV_PYTHON) tests/bench/embedding/run.py $(EMBEDDING)
+
+BULLMQ := $(CURDIR)/target/bullmq
+
+$(BULLMQ)/installed:
+	$(NPM_INSTALL) --prefix $(@D) bullmq@6.9.0 ioredis@5
+	touch $@
+
+bench-queues: $(if $(filter file,$(origin QUORATE)),server) python node $(BULLMQ)/installed
+	$(call need,redis-server --version,install Redis)
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness NODE_PATH=$(BULLMQ)/node_modules \
+		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/queues/run.py
 
 PAGE_DIR := $(CURDIR)/target/bench-page
 # PAGE has more arguments for the runner, such as --help.

@@ -15,6 +15,6 @@ for program in sys.argv[1:] or PROGRAMS:
         ours, etcd = servers.start("serve"), servers.start("etcd")
         env = os.environ | {"QUORATE_ENDPOINTS": ours.client, "ETCD_ENDPOINT": etcd.client}
         command = sys.executable if program.endswith(".py") else "node", Path(__file__).with_name(program)
-        for row in map(json.loads, run(*command, env=env, timeout=600).stdout.splitlines()):
+        for row in map(json.loads, run(*command, env=env, timeout=1800).stdout.splitlines()):
             line = "| {row} | {ours:.4g} {unit} | {peer:.4g} {unit} | {ratio:.2f} |"
             print(line.format(**row, ratio=row["ours"] / row["peer"]), flush=True)

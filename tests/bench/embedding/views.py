@@ -22,7 +22,8 @@ class Subject:
 
     def __init__(self, stack, language, how, size):
         self.how, self.name, self.count = how, f"{language}-{how}-{size}", 0
-        self.client = stack.enter_context(quorate.Client())
+        # A session has at most 10,000 instances.
+        self.clients = [stack.enter_context(quorate.Client()) for _ in range(3)]
         self.removals = [self.add() for _ in range(size)]
         command = [*READERS[language], how, self.name]
         self.reader = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -33,7 +34,7 @@ class Subject:
         address = f"10.0.{self.count // 250}.{self.count % 250}:8080"
         labels = {"zone": "eu-1", "version": "1.2", "metadata": {"at": str(time.monotonic())}}
         if self.how != "etcd":
-            return self.client.register(self.name, address, keep=True, **labels).deregister
+            return self.clients[self.count % 3].register(self.name, address, keep=True, **labels).deregister
         etcd.put(f"{self.name}/{address}", json.dumps({"address": address, "weight": 100, **labels}))
         return lambda: etcd.delete(f"{self.name}/{address}")
 
