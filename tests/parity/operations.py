@@ -449,7 +449,7 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_client_note_exit_code": "An exit handler in C cannot see the exit code.",
         "quorate_provider_*": "Reads, rejects and counts requests, for middleware, which the other SDKs include.",
         **dict.fromkeys(
-            ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_*outcome", "quorate_baggage_merge", "quorate_service_*_host"),
+            ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_outcome", "quorate_grpc_status_outcome", "quorate_baggage_merge", "quorate_service_*_host"),
             "For HTTP and gRPC adapters, which the other SDKs include.",
         ),
         **dict.fromkeys(
