@@ -138,3 +138,14 @@ def test_a_failed_send_is_recorded_and_not_repeated(beats):
 def test_an_application_needs_a_name(beats):
     with pytest.raises(ValueError, match="quorate_beat_name"):
         beats.start(None)
+
+
+def test_a_leader_whose_clock_was_ahead_does_not_silence_the_next(beats):
+    beats.now += timedelta(days=30)
+    ahead = beats.start()
+    beats.tick(ahead)
+    ahead.close()
+    beats.now -= timedelta(days=30)
+    right = beats.start()
+    assert beats.tick(right) == []
+    assert beats.tick(right, hours=2) == [1]

@@ -31,7 +31,7 @@ pub enum Turn {
     Run(ScheduledRun),
 }
 
-/// What a turn works on.
+/// The item or the time that a turn works on.
 #[derive(Debug)]
 pub enum Subject {
     /// An item of a queue.

@@ -21,6 +21,8 @@ __all__ = ["Scheduler"]
 
 #: Seconds between a standby's looks at the election, and a leader's at its leadership.
 _POLL_INTERVAL = 1.0
+#: Seconds by which a stored send may lie in the future. Beyond that, the last leader's clock or this one is wrong.
+_MAX_SKEW = 60
 
 
 class Scheduler(beat.Scheduler):  # type: ignore[misc]
@@ -116,8 +118,11 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
                 self._unrecorded.setdefault(name, entry.last_run_at.timestamp())
             elif self._unrecorded.get(name, 0) <= stored[name]:
                 self._unrecorded.pop(name, None)
-            time = self._unrecorded.get(name) or stored[name]
-            entry.last_run_at = datetime.fromtimestamp(time, entry.default_now().tzinfo)
+            time, now = self._unrecorded.get(name) or stored[name], entry.default_now()
+            if time > now.timestamp() + _MAX_SKEW:
+                self.logger.warning("beat: The last send of %s lies in the future; check the hosts' clocks", name)
+                time = self._unrecorded[name] = now.timestamp()
+            entry.last_run_at = datetime.fromtimestamp(time, now.tzinfo)
         self._record(leadership)
         self.populate_heap()
         self._is_loaded = True

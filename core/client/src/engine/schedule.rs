@@ -56,6 +56,8 @@ pub(crate) struct Unfinished {
 pub(crate) enum Step {
     /// Nothing but the read.
     Read,
+    /// Somebody has deleted the replica's key: [`Planner::join`] again.
+    Join,
     /// Send this, which may be repeated.
     Send(Txn),
     /// Grant a lease, and pass it to [`Planner::decide`] from now on.
@@ -88,6 +90,8 @@ pub(crate) struct Planner {
     seen: BTreeSet<i64>,
     /// The time that the last read has checked.
     latest: Option<i64>,
+    /// Whether all records are of its future, so that it cannot tell which times are done.
+    pub(crate) is_behind: bool,
 }
 
 fn times(range: &RangeResult) -> impl Iterator<Item = i64> {
@@ -123,6 +127,7 @@ impl Planner {
             awaited: None,
             seen: BTreeSet::new(),
             latest: None,
+            is_behind: false,
         }
     }
 
@@ -196,7 +201,12 @@ impl Planner {
                 return self.replace(other, is_in_force, replicas.count, last_begun, now);
             }
         };
+        if std::mem::replace(&mut self.stored_id, stored.id) == self.id && replicas.count == 0 {
+            return Step::Join;
+        }
         let since = stored.since.min(*self.active_since.get_or_insert(now));
+        let forgotten = horizon.and_then(|kv| field(kv, "time"));
+        self.is_behind = forgotten > Some(now);
         if !self.overlaps && !under_way.is_empty() {
             self.awaited = None;
             return Step::Wait(None);
@@ -217,7 +227,7 @@ impl Planner {
                         && *time >= since
                         && since_latest.count == 0
                         && under_way.range(time..).next().is_none()
-                        && horizon.and_then(|kv| field(kv, "time")) < Some(*time)
+                        && forgotten < Some(*time)
                 };
                 let Some(time) = self.latest.filter(is_due) else {
                     // A time may have come since the read was sent.

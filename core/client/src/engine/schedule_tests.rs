@@ -71,6 +71,10 @@ impl World {
                 {
                     Step::Wait(_) | Step::StandBy(_) => return,
                     Step::Read => None,
+                    Step::Join => self
+                        .store
+                        .txn(replica.planner.join(replica.presence))
+                        .and(None),
                     Step::Send(txn) => self.store.txn(txn).and(None),
                     Step::Lease => replica.lease.replace(self.lease()).and(None),
                     Step::Claim(time, txn) => (self.store.txn(txn))
@@ -251,4 +255,30 @@ fn a_clock_that_was_a_year_ahead_does_not_stop_the_job() {
     world.at(HOUR + MINUTE / 2, [&mut right]);
     world.at(2 * HOUR, [&mut right]);
     assert_eq!(world.done, [wrong.skew + HOUR, 2 * HOUR]);
+}
+
+#[test]
+fn a_replica_notices_a_history_in_its_future_and_goes_on_once_that_is_deleted() {
+    let mut world = World::default();
+    let [mut wrong, mut right] = [(); 2].map(|()| world.start("1m", MINUTE, false));
+    wrong.skew = 24 * HOUR;
+    for minute in 0..25 {
+        world.at(minute * MINUTE, [&mut wrong]);
+    }
+    world.kill(&wrong);
+    world.at(30 * MINUTE, [&mut right]);
+    assert!(right.planner.is_behind && !world.done.contains(&(30 * MINUTE)));
+    world
+        .store
+        .txn(Txn::new().then([Op::delete_prefix(job().key(""))]));
+    world.at(31 * MINUTE, [&mut right]);
+    assert_eq!(world.done.last(), Some(&(31 * MINUTE)));
+    let replicas = job().key(REPLICAS).into_bytes();
+    assert!(
+        world
+            .store
+            .keys
+            .keys()
+            .any(|key| key.starts_with(&replicas))
+    );
 }

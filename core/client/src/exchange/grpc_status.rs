@@ -1,4 +1,4 @@
-//! What the status of a gRPC call says beyond its code.
+//! The meaning of a gRPC status's message and trailers, beyond its code.
 
 use std::time::Duration;
 

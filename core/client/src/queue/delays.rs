@@ -8,9 +8,11 @@ use quorate_types::ErrorCode;
 use super::Queue;
 use super::write_once::grant_unrenewed;
 use crate::driver::leases::revoke_quietly;
+use crate::engine::backoff::Backoff;
 use crate::engine::queue::marker::Written;
 use crate::error::{CallError, Reach};
 use crate::kv::Txn;
+use crate::waiting::pause;
 
 /// A lease has whole seconds, and starts again with a new leader. So the client also ends a delay up to this length on
 /// time, if it still runs then, and unless its process is timing so many others.
@@ -38,7 +40,7 @@ impl Drop for Timed {
 }
 
 impl Queue {
-    /// As [`Queue::write_once`]. `txn` gets a timer of this length, and the store's revision.
+    /// Writes like [`Queue::write_once`]. `txn` gets a timer of this length, and the store's revision.
     pub(super) async fn write_delayed(
         &self,
         delay: Duration,
@@ -79,10 +81,13 @@ impl Queue {
                 let client = std::sync::Arc::downgrade(inner);
                 let end = async move {
                     tokio::time::sleep_until(ends).await;
-                    drop(timed);
-                    if let Some(inner) = client.upgrade() {
-                        revoke_quietly(&inner.calls, timer).await;
+                    let mut backoff = Backoff::default();
+                    while let Some(inner) = client.upgrade()
+                        && !revoke_quietly(&inner.calls, timer).await
+                    {
+                        pause(&inner, &mut backoff).await;
                     }
+                    drop(timed);
                 };
                 let end = inner.closing.clone().run_until_cancelled_owned(end);
                 inner.tasks.spawn_on(end, &inner.runtime);

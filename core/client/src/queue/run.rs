@@ -124,7 +124,7 @@ impl Queue {
     }
 }
 
-/// What the lanes of one `run` share.
+/// The state that the lanes of one `run` share.
 struct Worker {
     queue: Queue,
     seats: Arc<Semaphore>,

@@ -34,6 +34,8 @@ struct Replica {
     spare: Option<Grant>,
     /// The id of the other schedule that it has warned of.
     rival: Option<String>,
+    /// Whether it has warned that the recorded runs lie in its future.
+    was_behind: bool,
 }
 
 pub(super) fn turns<G: Guard + From<ScheduledRun>>(
@@ -50,6 +52,7 @@ pub(super) fn turns<G: Guard + From<ScheduledRun>>(
         presence: None,
         spare: None,
         rival: None,
+        was_behind: false,
     }));
     let leaving = replica.clone();
     let turns = WorkerLoop::until(&schedule.client, lanes, &schedule.stop, move || {
@@ -129,6 +132,7 @@ impl Replica {
         let Schedule { client, name, .. } = &self.schedule;
         match step {
             Step::Send(txn) => drop(self.send(txn).await?),
+            Step::Join => self.presence = None,
             Step::Lease => {
                 let supervision: Supervision = self.schedule.limits.start()?;
                 let operation = Operation::on(KIND, name.as_bytes());
@@ -138,6 +142,13 @@ impl Replica {
             }
             Step::Wait(next) => {
                 self.rival = None;
+                let is_behind = self.planner.is_behind;
+                if !std::mem::replace(&mut self.was_behind, is_behind) && is_behind {
+                    notice!(
+                        "job {name:?}: its last {KEPT_RUNS} runs lie in this host's future, so this replica runs nothing; correct the hosts' clocks, and if one was ahead, run 'quorate del --prefix {}'",
+                        self.job.key("")
+                    );
+                }
                 self.wait(revision, next).await?;
             }
             Step::StandBy(other) => {
