@@ -4,6 +4,7 @@ import asyncio
 import signal
 import subprocess
 import threading
+import time
 from datetime import timedelta, timezone
 from zoneinfo import ZoneInfo
 
@@ -222,3 +223,15 @@ def test_a_job_that_fails_while_its_child_runs_is_not_repeated(client, name):
 
     schedule.run(job)
     assert times[0] < times[1]
+
+
+def test_a_delay_that_ends_in_an_outage_does_not_start_again(own_server):
+    with quorate.Client(own_server.client, request_timeout=1) as client:
+        queue = client.queue("mail")
+        queue.put("due", delay=10)
+        own_server.kill()
+        # The delay passes, and the first attempt to end it fails.
+        time.sleep(12)
+        own_server.start().wait()
+        with queue.claim(timeout=9) as claim:
+            assert claim.value == b"due"
