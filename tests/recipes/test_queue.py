@@ -246,3 +246,14 @@ def test_a_role_for_the_directory_is_enough(servers):
     assert json.loads(queue("viewer", "status", "app/jobs", "--output", "json").stdout)["ready"] == 1
     assert "permission_denied" in queue("viewer", "take", "app/jobs").stderr
     assert queue("app", "run", "app/jobs", "--timeout", "0", "--", "cat").stdout == "a"
+
+
+def test_a_delayed_put_that_adds_nothing_leaves_no_lease_for_its_delay(server, queue):
+    def lease_ttls():
+        leases = json.loads(server.http("/v3/lease/leases", "{}")[1])["leases"]
+        replies = (json.loads(server.http("/v3/lease/timetolive", json.dumps(lease))[1]) for lease in leases)
+        return [int(reply.get("grantedTTL", 0)) for reply in replies]
+
+    for _ in range(6):
+        queue("put", "monthly", "invoice", "--delay", "30d", "--idempotency-key", "march")
+    assert lease_ttls().count(30 * 86400) == 1

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate_types::ErrorCode;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Queue;
 use super::write_once::grant_unrenewed;
@@ -12,7 +13,7 @@ use crate::engine::backoff::Backoff;
 use crate::engine::queue::marker::Written;
 use crate::error::{CallError, Reach};
 use crate::kv::Txn;
-use crate::waiting::pause;
+use crate::waiting::{WITHDRAWAL, pause};
 
 /// A lease has whole seconds, and starts again with a new leader. So the client also ends a delay up to this length on
 /// time, if it still runs then, and unless its process is timing so many others.
@@ -48,7 +49,7 @@ impl Queue {
         idempotency_key: Option<&str>,
     ) -> Result<Written, CallError> {
         let inner = &self.client.inner;
-        let (due, mut attempts) = (tokio::time::Instant::now() + delay, 0);
+        let (due, mut attempts) = (Instant::now() + delay, 0);
         loop {
             let seconds = delay.as_secs_f64().ceil() as i64;
             let granted = grant_unrenewed(inner, seconds)
@@ -62,37 +63,37 @@ impl Queue {
                 .write_marked(txn(timer, revision), idempotency_key, true)
                 .await;
             attempts += 1;
-            let (ends, timed) = match &written {
-                Ok(Written::Applied) if delay <= MAX_TIMED_DELAY => (due, Timed::take()),
+            match &written {
+                Ok(Written::Applied) if delay <= MAX_TIMED_DELAY => self.end_timer_at(due, timer),
+                Ok(Written::Applied) => {}
                 Err(failed)
                     if failed.error.code() == ErrorCode::NotFound && attempts < ATTEMPTS =>
                 {
                     continue;
                 }
-                Ok(Written::Applied)
-                | Err(CallError {
-                    reach: Reach::Unknown,
-                    ..
-                }) => return written,
-                // No item has it.
-                _ => (tokio::time::Instant::now(), Timed::take()),
-            };
-            if let Some(timed) = timed {
-                let client = std::sync::Arc::downgrade(inner);
-                let end = async move {
-                    tokio::time::sleep_until(ends).await;
-                    let mut backoff = Backoff::default();
-                    while let Some(inner) = client.upgrade()
-                        && !revoke_quietly(&inner.calls, timer).await
-                    {
-                        pause(&inner, &mut backoff).await;
-                    }
-                    drop(timed);
-                };
-                let end = inner.closing.clone().run_until_cancelled_owned(end);
-                inner.tasks.spawn_on(end, &inner.runtime);
+                Err(failed) if failed.reach == Reach::Unknown => {}
+                // No item has the timer. This waits, because a program often ends right after its put.
+                _ => drop(timeout(WITHDRAWAL, revoke_quietly(&inner.calls, timer)).await),
             }
             return written;
         }
+    }
+
+    fn end_timer_at(&self, due: Instant, timer: i64) {
+        let Some(timed) = Timed::take() else { return };
+        let inner = &self.client.inner;
+        let client = std::sync::Arc::downgrade(inner);
+        let end = async move {
+            sleep_until(due).await;
+            let mut backoff = Backoff::default();
+            while let Some(inner) = client.upgrade()
+                && !revoke_quietly(&inner.calls, timer).await
+            {
+                pause(&inner, &mut backoff).await;
+            }
+            drop(timed);
+        };
+        let end = inner.closing.clone().run_until_cancelled_owned(end);
+        inner.tasks.spawn_on(end, &inner.runtime);
     }
 }
