@@ -2346,7 +2346,7 @@ typedef struct quorate_schedule_options_t {
    */
   const char *zone;
   /**
-   * Of the times that no replica could run, the latest still runs if it is no older than this. 0 skips
+   * The grace period: the latest of the missed times still runs if it is no older than this. 0 skips
    * them all. Default: 300000.
    */
   int64_t grace_ms;

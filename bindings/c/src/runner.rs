@@ -144,7 +144,7 @@ pub struct quorate_schedule_options_t {
     pub struct_size: usize,
     /// The IANA name of the time zone, such as `Europe/London`. Default: NULL, which is UTC.
     pub zone: *const c_char,
-    /// Of the times that no replica could run, the latest still runs if it is no older than this. 0 skips
+    /// The grace period: the latest of the missed times still runs if it is no older than this. 0 skips
     /// them all. Default: 300000.
     pub grace_ms: i64,
     /// If nonzero, up to 8 runs go on at once. Otherwise a time that comes during a run counts as missed.

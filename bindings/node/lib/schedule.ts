@@ -11,7 +11,7 @@ import { runTurns, type Stoppable } from './runner.js';
 export interface ScheduleOptions extends Limited {
   /** The IANA name of the time zone, such as `Europe/London`; UTC by default. */
   zone?: string | undefined;
-  /** Of the times that no replica could run, the latest still runs if it is no older than this; 300,000 ms by
+  /** The grace period: the latest of the missed times still runs if it is no older than this; 300,000 ms by
    * default. 0 skips them all. */
   graceMs?: Duration | undefined;
   /** Lets a run start while earlier ones go on. By default, a time that comes during a run counts as missed. */

@@ -19,9 +19,9 @@ pub const REPLICAS: &str = "replicas/";
 pub struct StoredSchedule {
     /// The name of its directory among the [`REPLICAS`].
     pub id: String,
-    /// As [`Timetable::when`].
+    /// The cron expression or period, from [`Timetable::when`].
     pub when: String,
-    /// As [`Timetable::zone`].
+    /// The time zone's name.
     pub zone: String,
     /// No earlier time counts as missed.
     pub since: i64,
@@ -43,7 +43,7 @@ pub enum Outcome {
     Succeeded,
     /// The job has failed, and is not repeated.
     Failed,
-    /// Its runs were cut off, and it was too late or too often for another.
+    /// The time's runs were cut off, and it was too late or too often for another.
     Interrupted,
 }
 
@@ -72,7 +72,7 @@ pub struct RunRecord {
     /// The name of its host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Its start, on that host's clock.
+    /// The run's start, on that host's clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started: Option<i64>,
     /// How long it took.

@@ -83,7 +83,7 @@ impl Schedule {
         self
     }
 
-    /// Of the times that no replica could run, the latest still runs if it is no older than this. Default:
+    /// The grace period: the latest of the missed times still runs if it is no older than this. Default:
     /// [`DEFAULT_GRACE`]. Zero skips them all.
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace.min(MAX_GRACE);

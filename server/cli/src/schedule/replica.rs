@@ -44,7 +44,7 @@ pub(super) struct RunArguments {
     /// Time zone of the schedule, such as Europe/London
     #[arg(long, value_name = "ZONE", default_value = "UTC")]
     time_zone: String,
-    /// Of the times that no replica could run, the latest still runs if it is no older than this; 0 skips them all
+    /// The grace period: the latest of the missed times still runs if it is no older than this; 0 skips them all
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = seconds_or_zero)]
     grace: Duration,
     /// Start a run even while earlier ones go on; otherwise a time that comes during a run counts as missed

@@ -39,7 +39,7 @@ struct Job {
     name: String,
     /// The start of its keys.
     state_prefix: String,
-    /// Its cron expression or period; null if another scheduler starts it through run-once.
+    /// The job's cron expression or period; null if another scheduler starts it through run-once.
     #[schema(required)]
     schedule: Option<String>,
     /// The time zone of the schedule.
@@ -64,7 +64,7 @@ struct JobRun {
     /// The name of the host that runs it, or has run it.
     #[schema(required)]
     host: Option<String>,
-    /// Its start in Unix milliseconds, by that host's clock.
+    /// The run's start in Unix milliseconds, by that host's clock.
     #[schema(required)]
     started_at_ms: Option<i64>,
     /// Null unless it has succeeded or failed.
