@@ -78,8 +78,11 @@ def own_checks(agent, **headers):
 def test_a_host_that_is_cut_off_is_served_and_the_members_catch_up(servers):
     member, near, cable = start(servers)
     backend = Backend(servers)
-    near.register({"Name": "web", "ID": "beating", "Check": TTL})
     near.register({"Name": "web", "ID": "probed", "Check": {"HTTP": backend.url, "Interval": "100ms"}})
+    # An edge node runs only the probes that a member has listed to it. After a restart it knows no others.
+    restart(near)
+    assert set(near.get("agent/services")) == {"probed"}
+    near.register({"Name": "web", "ID": "beating", "Check": TTL})
     for name in "leaving", "resting":
         near.register({"Name": "web", "ID": name})
     with cable.cut():
@@ -92,7 +95,6 @@ def test_a_host_that_is_cut_off_is_served_and_the_members_catch_up(servers):
         near.put("check/pass/unknown", expect=404)
         near.register({"Name": "web", "Port": "http"}, expect=400)
         assert set(near.get("agent/services")) == {"beating", "probed", "resting", "new"}
-        until("the first probe has passed", lambda: near.http("agent/health/service/id/probed")[0] == 200)
         assert own_checks(near) == {
             "service:beating": "warning",
             "service:probed": "passing",
@@ -100,6 +102,7 @@ def test_a_host_that_is_cut_off_is_served_and_the_members_catch_up(servers):
             "service:new": "passing",
             "extra": "passing",
         }
+        assert near.http("agent/health/service/id/probed")[0] == 200
         backend.status = 500
         until("the probe fails", lambda: near.http("agent/health/service/id/probed")[0] == 503)
         backend.status = 200
