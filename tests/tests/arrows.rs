@@ -121,6 +121,7 @@ fn the_pure_rooms_have_no_runtime() {
         "quorate-balance",
         "quorate-policy",
         "quorate-timetable",
+        "quorate-partition",
         "quorate-dns",
         "quorate-kubernetes",
         "quorate-share",

@@ -435,7 +435,19 @@ impl<P: Send + Sync, R: Clone> Routed<'_, P, R> {
             panic: pool.panics(rule),
         };
         let (index, why) = chooser.choose(rng)?;
-        let member = &pool.members[index];
+        Some(self.begin(&pool.members[index], why, ctx))
+    }
+
+    /// Picks the endpoint with this id whatever its health, because no other can serve the call. `None` if it takes no
+    /// calls.
+    pub fn pick_only(&self, id: &str, ctx: &PickContext<'_>) -> Option<Picked<P>> {
+        let member = find(&self.snapshot.all.members, id)?;
+        (!member.stats.gate.is_withdrawn()).then(|| self.begin(member, Why::Normal, ctx))
+    }
+
+    #[inline(always)]
+    fn begin(&self, member: &Member<P>, why: Why, ctx: &PickContext<'_>) -> Picked<P> {
+        let balancer = self.balancer;
         // Before the ticket: as long as there is one, the count is not 0, and the slot is not given away.
         let turn = member.stats.begin(ctx.now);
         let (handle, abandoned) = balancer.tickets.issue(Ticket {
@@ -456,11 +468,11 @@ impl<P: Send + Sync, R: Clone> Routed<'_, P, R> {
         if ctx.exclude.is_empty() {
             balancer.budget.earn(ctx.now);
         }
-        Some(Picked {
+        Picked {
             endpoint: member.endpoint.clone(),
             why,
             handle,
-        })
+        }
     }
 }
 

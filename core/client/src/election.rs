@@ -237,6 +237,7 @@ impl Observer {
                 key: self.prefix.clone(),
                 range_end: prefix_end(&self.prefix),
                 previous: false,
+                deletions_only: false,
                 continues_read: true,
             };
             self.watch = Some(watch(&self.inner, spec, self.seen + 1));

@@ -69,6 +69,9 @@ pub(crate) struct Hold {
     pub(crate) client: Weak<Inner>,
     pub(crate) kind: &'static str,
     pub(crate) name: String,
+    /// The group of a partition. Its worker shares one lease among its holds, so it also renews that lease and watches
+    /// their keys.
+    group: Option<String>,
     pub(crate) key: Vec<u8>,
     /// The key's create revision: the fencing token.
     pub(crate) token: i64,
@@ -77,7 +80,7 @@ pub(crate) struct Hold {
     ttl: Duration,
     state: watch::Sender<State>,
     /// Cancelled when the hold's task has ended, after any revocation of its own.
-    settled: CancellationToken,
+    pub(crate) settled: CancellationToken,
     workers: Mutex<Workers>,
     is_scoped: AtomicBool,
     is_collectable: AtomicBool,
@@ -102,7 +105,7 @@ impl Hold {
         self.state.send_if_modified(|state| {
             let next = state.after(event, self.is_scoped.load(Relaxed));
             if next.has_ended() && !state.has_ended() {
-                self.lease.set_guarding(false);
+                self.lease.remove_guard();
             }
             std::mem::replace(state, next) != next
         });
@@ -159,7 +162,8 @@ impl Hold {
 
 impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} \"{}\"", self.kind, self.name)
+        write!(f, "{} \"{}\"", self.kind, self.name)?;
+        (self.group.iter()).try_for_each(|group| write!(f, " of \"{group}\""))
     }
 }
 
@@ -172,6 +176,19 @@ impl Holding {
         inner: &Arc<Inner>,
         kind: &'static str,
         name: &str,
+        grant: Grant,
+        key: Vec<u8>,
+        token: i64,
+    ) -> Result<Self, Error> {
+        Self::in_group(inner, kind, name, None, grant, key, token)
+    }
+
+    /// The same; with a `group`, for a partition on a [shared](Lease::share) lease.
+    pub(crate) fn in_group(
+        inner: &Arc<Inner>,
+        kind: &'static str,
+        name: &str,
+        group: Option<String>,
         Grant { lease, supervision }: Grant,
         key: Vec<u8>,
         token: i64,
@@ -180,6 +197,7 @@ impl Holding {
             client: Arc::downgrade(inner),
             kind,
             name: name.to_owned(),
+            group,
             key,
             token,
             lease_id: lease.id(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
-use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest};
+use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, LeaseTimeToLiveRequest};
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
@@ -56,6 +56,16 @@ impl Lease {
 
     pub(crate) fn status(&self) -> &Arc<LeaseStatus> {
         &self.status
+    }
+
+    /// A handle for one more guard. Dropping it leaves the lease alone.
+    pub(crate) fn share(&self) -> Self {
+        Self {
+            inner: self.inner.clone(),
+            status: self.status.clone(),
+            held: false,
+            ..*self
+        }
     }
 
     fn client_is_closed(&self) -> bool {
@@ -240,6 +250,13 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
         inner.leases.add(id, lease.ttl, sent, status);
         return Ok(lease);
     }
+}
+
+/// Takes a lease that nobody renews. The server chooses the id. The lease of a repeated request has no keys, and expires.
+pub(crate) async fn grant_unrenewed(inner: &Inner, ttl: i64) -> Result<LeaseGrantResponse, Error> {
+    let request = LeaseGrantRequest { ttl, id: 0 };
+    let operation = Operation::plain("grant lease");
+    inner.calls.send(operation, Repeat::Safe, &request).await
 }
 
 #[cfg(test)]

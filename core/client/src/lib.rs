@@ -23,6 +23,7 @@
 //! - [`lock`] and [`election`]: locks, semaphores and leaders, with fencing tokens;
 //! - [`barrier`] and [`once`]: starting together, and one run for each scheduled time;
 //! - [`schedule`]: jobs that run at their times, on one of many replicas;
+//! - [`partitions`]: work that is divided among the live workers;
 //! - [`queue`]: work queues with acknowledgements;
 //! - `engine`: servers, leases, watches, tickets in a queue: state machines that take events and
 //!   the time and answer with commands. No I/O, no clock, no tokio, so every failure is a unit test;
@@ -57,6 +58,7 @@ pub mod lock;
 mod metrics;
 mod notice;
 pub mod once;
+pub mod partitions;
 pub mod queue;
 mod registration;
 // For the bindings. Not a stable API.

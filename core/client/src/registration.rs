@@ -1,5 +1,6 @@
 //! Registering an instance: what is registered, and the handle that keeps it so.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -115,6 +116,10 @@ impl Registration {
     #[must_use]
     pub fn service_name(&self) -> &str {
         &self.service
+    }
+
+    pub(crate) fn into_metadata(self) -> BTreeMap<String, String> {
+        self.instance.metadata
     }
 
     fn check(mut self, namespace: &str) -> Result<(ServiceKey, Instance), Error> {

@@ -1,4 +1,4 @@
-//! The loop behind the `run` of a queue and of a schedule: a [`WorkerLoop`] that outlasts its function's errors.
+//! The loop behind the `run` of a queue, a schedule and partitions: a [`WorkerLoop`] that outlasts its function's errors.
 //!
 //! A binding starts [`Runner::lanes`] threads or tasks. Each repeats this until `next` returns `None` or fails:
 //!
@@ -7,17 +7,23 @@
 //! | [`Runner::next`], then the function | | [`Runner::failed`] |
 //! | end the guard | `finish` | `unlock` |
 //! | if that fails | [`Runner::unconfirmed`] | nothing |
+//!
+//! If the runner [is open-ended](Runner::is_open_ended), its one lane only calls `next`, and starts a thread or task for
+//! the rest of each turn.
 
 use std::fmt::{self, Display};
 use std::ops::Deref;
 use std::time::SystemTime;
 
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use quorate_types::{Error, ErrorCode};
 
 use crate::fence::Fence;
 use crate::lock::LockGuard;
 use crate::notice::notice;
+use crate::partitions::{Partition, Tenure};
 use crate::queue::{Item, UndeliveredClaim};
 use crate::schedule::ScheduledRun;
 use crate::worker_loop::{Failure, Guard, WorkerLoop};
@@ -29,15 +35,19 @@ pub enum Turn {
     Claim(UndeliveredClaim),
     /// A time of a schedule.
     Run(ScheduledRun),
+    /// An owned partition.
+    Partition(Partition),
 }
 
-/// The item or the time that a turn works on.
+/// The item, time or partition that a turn works on.
 #[derive(Debug)]
 pub enum Subject {
     /// An item of a queue.
     Item(Item),
     /// A time of a schedule.
     Time(SystemTime),
+    /// An owned partition.
+    Partition(Tenure),
 }
 
 impl Turn {
@@ -51,6 +61,10 @@ impl Turn {
             Self::Run(run) => {
                 let time = run.scheduled();
                 (run.into(), Subject::Time(time))
+            }
+            Self::Partition(partition) => {
+                let tenure = partition.tenure.clone();
+                (partition.into(), Subject::Partition(tenure))
             }
         }
     }
@@ -68,11 +82,18 @@ impl From<ScheduledRun> for Turn {
     }
 }
 
+impl From<Partition> for Turn {
+    fn from(partition: Partition) -> Self {
+        Self::Partition(partition)
+    }
+}
+
 impl Guard for Turn {
     fn fence(&self) -> Fence {
         match self {
             Self::Claim(claim) => Guard::fence(claim),
             Self::Run(run) => Guard::fence(run),
+            Self::Partition(partition) => Guard::fence(partition),
         }
     }
 
@@ -84,16 +105,23 @@ impl Guard for Turn {
 /// Hands out the turns of one call of `run`. Dropping it stops it.
 pub struct Runner<G = Turn> {
     pub(crate) turns: WorkerLoop<G>,
-    pub(crate) lanes: usize,
+    /// `None` if it is open-ended.
+    pub(crate) lanes: Option<usize>,
     /// Whether an error completes the turn for good, so that one from an outage must not count.
     pub(crate) errors_are_final: bool,
 }
 
 impl<G: Guard> Runner<G> {
-    /// The number of turns that may run at once.
+    /// The number of threads or tasks that call [`Runner::next`].
     #[must_use]
     pub fn lanes(&self) -> usize {
-        self.lanes
+        self.lanes.unwrap_or(1)
+    }
+
+    /// Whether every turn needs a thread or task of its own, because it lasts until the runner ends it.
+    #[must_use]
+    pub fn is_open_ended(&self) -> bool {
+        self.lanes.is_none()
     }
 
     /// Starts no more turns. Those in progress keep their guards.
@@ -151,36 +179,49 @@ impl<G: Guard> Runner<G> {
     where
         T: Deref<Target = LockGuard> + Into<LockGuard>,
     {
-        let lanes = (0..self.lanes).map(|_| self.lane(&deliver, &work));
-        join_all(lanes).await.into_iter().collect()
+        let work = |turn| self.work_on(deliver(turn), &work);
+        if !self.is_open_ended() {
+            let lane = |_| async {
+                while let Some(turn) = self.next().await? {
+                    work(turn).await;
+                }
+                Ok(())
+            };
+            let lanes = (0..self.lanes()).map(lane);
+            return join_all(lanes).await.into_iter().collect();
+        }
+        let mut running = FuturesUnordered::new();
+        let result = loop {
+            tokio::select! {
+                Some(()) = running.next() => {}
+                turn = self.next() => match turn {
+                    Ok(Some(turn)) => running.push(work(turn)),
+                    end => break end.map(drop),
+                },
+            }
+        };
+        while running.next().await.is_some() {}
+        result
     }
 
-    async fn lane<T, E: Display>(
-        &self,
-        deliver: &impl Fn(G) -> T,
-        work: &impl AsyncFn(&T) -> Result<(), E>,
-    ) -> Result<(), Error>
+    async fn work_on<T, E: Display>(&self, turn: T, work: &impl AsyncFn(&T) -> Result<(), E>)
     where
         T: Deref<Target = LockGuard> + Into<LockGuard>,
     {
-        while let Some(turn) = self.next().await? {
-            let turn = deliver(turn);
-            let fence = turn.fence();
-            // A task can close the client beside this future, so it does not own the guard.
-            fence.set_worker(None);
-            let result = work(&turn).await.map_err(|error| error.to_string());
-            let guard: LockGuard = turn.into();
-            if let Err(summary) = result {
-                let (code, message) = (Some(ErrorCode::LockLost), summary.clone());
-                self.failed(&fence, Failure { code, message }, &summary)
-                    .await;
-                // A release that fails goes on in the background.
-                let _ = guard.unlock().await;
-            } else if let Err(error) = guard.finish(None).await {
-                self.unconfirmed(&fence, &error);
-            }
+        let fence = turn.fence();
+        // A task can close the client beside this future, so it does not own the guard.
+        fence.set_worker(None);
+        let result = work(&turn).await.map_err(|error| error.to_string());
+        let guard: LockGuard = turn.into();
+        if let Err(summary) = result {
+            let (code, message) = (Some(ErrorCode::LockLost), summary.clone());
+            self.failed(&fence, Failure { code, message }, &summary)
+                .await;
+            // A release that fails goes on in the background.
+            let _ = guard.unlock().await;
+        } else if let Err(error) = guard.finish(None).await {
+            self.unconfirmed(&fence, &error);
         }
-        Ok(())
     }
 }
 

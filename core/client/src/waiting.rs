@@ -344,6 +344,7 @@ pub(crate) async fn event(
         key,
         range_end,
         previous: false,
+        deletions_only: false,
         continues_read: true,
     };
     let mut watch = watch(inner, spec, revision);

@@ -62,6 +62,7 @@ impl WatchOptions {
             key,
             range_end,
             previous: self.previous,
+            deletions_only: false,
             continues_read: false,
         })
     }

@@ -20,6 +20,7 @@ use crate::error::Operation;
 
 mod hedging;
 mod host;
+mod owners;
 mod pick;
 pub(crate) mod service;
 mod view;

@@ -10,10 +10,10 @@ use quorate_policy::router::{self, CallRules, Fallback, RouteFacts, Unrouted};
 use quorate_policy::{Call, RetryOn};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
-use super::discover;
 use super::hedging::Entrant;
 use super::service::Service;
 use super::view::ServiceView;
+use super::{discover, owners};
 use crate::client::Inner;
 use crate::engine::view::CacheState;
 use crate::exchange::Verdict;
@@ -32,11 +32,12 @@ pub struct PickOptions<'a> {
 }
 
 impl<'a> PickOptions<'a> {
-    /// The same key gives the same instance, on every client and under every algorithm.
+    /// The same key gives the same instance, on every client and under every algorithm. If the instances are the workers
+    /// of [partitions](crate::partitions), that is the owner of the key's partition.
     #[must_use]
     pub fn sticky(key: impl AsRef<[u8]>) -> Self {
         Self {
-            hash: Some(xxhash_rust::xxh3::xxh3_64(key.as_ref())),
+            hash: Some(quorate_partition::routing::hash(key.as_ref())),
             exclude_ids: &[],
         }
     }
@@ -164,11 +165,17 @@ pub(crate) fn pick(
         hash,
         exclude: options.exclude_ids,
     };
-    let mut random = fastrand::Rng::with_seed(SEED.get());
-    let routed = router::pick(&service.balancer, call, &context, &mut random);
-    SEED.set(random.get_seed());
     service.note_use(now);
-    let routed = routed.map_err(|unrouted| none_up(service, state, unrouted))?;
+    let routed = if service.partitioned.is_set()
+        && let Some(owner) = owners::pick(service, state, call, &context)
+    {
+        owner?
+    } else {
+        let mut random = fastrand::Rng::with_seed(SEED.get());
+        let routed = router::pick(&service.balancer, call, &context, &mut random);
+        SEED.set(random.get_seed());
+        routed.map_err(|unrouted| none_up(service, state, unrouted))?
+    };
     let (facts, series) = match routed.route {
         Some((facts, series)) => (Some(facts), series),
         None => (None, SeriesId::PLAIN),

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::hedging::Hedging;
 use super::host::Spellings;
+use super::owners::Partitioned;
 use super::view::{Freshness, ListView, ServiceView};
 use crate::engine::leaders::Leaders;
 use crate::engine::view::{CacheState, Departed, Version};
@@ -166,6 +167,7 @@ pub(crate) struct Service {
     pub(crate) balancer: RoutedBalancer<SeriesId>,
     pub(crate) traffic: Recorder,
     pub(super) hedging: Hedging,
+    pub(super) partitioned: Partitioned,
     /// Only the first pick with a hash locks it.
     routing: Mutex<Routing>,
     /// Whether the backlog of `routing` has changes.
@@ -195,6 +197,7 @@ impl Service {
             balancer: RoutedBalancer::with_routes(balancer, None),
             traffic: Recorder::default(),
             hedging: Hedging::new(),
+            partitioned: Partitioned::default(),
             routing: Mutex::new(Routing::default()),
             is_behind: AtomicBool::new(false),
             is_keyed: AtomicBool::new(false),
@@ -218,15 +221,19 @@ impl Service {
             let Routing {
                 backlog, policy, ..
             } = &mut *routing;
+            let is_partitioned =
+                (self.partitioned).applies(backlog.instances(), &published.instances);
             let may_wait = backlog.add(
                 published.instances.clone(),
                 &self.balancer,
                 policy.as_deref(),
             );
             self.is_behind.store(!backlog.is_empty(), Ordering::Release);
-            if !may_wait || self.is_keyed.load(Ordering::Relaxed) {
+            if !may_wait || is_partitioned || self.is_keyed.load(Ordering::Relaxed) {
                 self.route(&mut routing, self.clock.moment());
             }
+            // After the balancer has them, so that a new owner can be picked.
+            (self.partitioned).set(is_partitioned.then_some(&published.instances));
         }
         self.state.store(
             match published.state {

@@ -11,6 +11,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
+use quorate_proto::etcdserverpb::watch_create_request::FilterType;
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use quorate_proto::mvccpb::Event;
 use quorate_types::{Error, ErrorCode};
@@ -31,6 +32,8 @@ pub(crate) struct WatchSpec {
     pub(crate) key: Vec<u8>,
     pub(crate) range_end: Vec<u8>,
     pub(crate) previous: bool,
+    /// The server leaves out the puts.
+    pub(crate) deletions_only: bool,
     /// It continues a read of a lock or an observer, and so counts as established from the start.
     pub(crate) continues_read: bool,
 }
@@ -363,7 +366,12 @@ impl WatchSet {
             prev_kv: state.spec.previous,
             watch_id: self.last_id,
             fragment: true,
-            filters: Vec::new(),
+            filters: Vec::from_iter(
+                state
+                    .spec
+                    .deletions_only
+                    .then_some(FilterType::Noput.into()),
+            ),
         }))
     }
 

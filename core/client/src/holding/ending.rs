@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use antidote::Mutex;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use quorate_types::Error;
 use tokio::time::sleep;
 
@@ -48,7 +48,7 @@ impl Holds {
 
     /// Starts the task of a new hold.
     pub(super) fn start(inner: &Arc<Inner>, hold: &Arc<Hold>, limits: Supervision) {
-        hold.lease.set_guarding(true);
+        hold.lease.add_guard();
         let id = Arc::as_ptr(hold).addr();
         inner.holds.0.lock().insert(id, hold.clone());
         let (inner, hold) = (inner.clone(), hold.clone());
@@ -83,13 +83,14 @@ impl Holds {
 /// The task of a hold. It outlives the client's other tasks, so it renews and revokes by itself once those have ended.
 async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision) {
     let (calls, id, ttl) = (|| inner.calls.ungated(), hold.lease_id, hold.ttl);
+    let has_own_lease = hold.group.is_none();
     let drain = async {
         // Until then, the client's renewal task has the lease.
         hold.lease.clone().lost().await;
         if !inner.closing.is_cancelled() {
             hold.apply(Event::Lost);
         }
-        hold.until(|state| matches!(state, State::Draining(_)))
+        hold.until(|state| has_own_lease && matches!(state, State::Draining(_)))
             .await;
         let report = async {
             sleep(LATE_WORK).await;
@@ -104,7 +105,8 @@ async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision) {
         }
     };
     let hold_on = async {
-        tokio::join!(watch_over(inner, hold), supervision.enforce(hold), drain);
+        let watch = OptionFuture::from(has_own_lease.then(|| Box::pin(watch_over(inner, hold))));
+        tokio::join!(watch, supervision.enforce(hold), drain);
         pending().await
     };
     let expire = async {
@@ -113,12 +115,14 @@ async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision) {
             () = hold.until(|state| matches!(state, State::Expiring(_))) => {}
             () = hold_on => {}
         }
-        inner.leases.remove(id);
-        // The work gets a whole TTL from the signal. If this fails, it has the rest of the current one.
-        if !hold.lease.remaining().is_zero() {
-            let _ = Box::pin(renew(&calls(), id)).await;
+        if has_own_lease {
+            inner.leases.remove(id);
+            // The work gets a whole TTL from the signal. If this fails, it has the rest of the current one.
+            if !hold.lease.remaining().is_zero() {
+                let _ = Box::pin(renew(&calls(), id)).await;
+            }
+            inner.disconnect_if_closed();
         }
-        inner.disconnect_if_closed();
         sleep(ttl).await;
     };
     tokio::select! {
@@ -126,8 +130,8 @@ async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision) {
         () = hold.until(State::has_ended) => {}
         () = Box::pin(expire) => {}
     }
-    // A claim's lease may already guard the next claim.
-    if inner.closing.is_cancelled() && !hold.lease.is_guarding() {
+    // A claim's lease may already guard the next claim, and a partition's guards others.
+    if inner.closing.is_cancelled() && hold.lease.take_revocation() {
         Box::pin(revoke_quietly(&calls(), id)).await;
         inner.disconnect_if_closed();
     }

@@ -7,12 +7,12 @@ use quorate_types::ErrorCode;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Queue;
-use super::write_once::grant_unrenewed;
 use crate::driver::leases::revoke_quietly;
 use crate::engine::backoff::Backoff;
 use crate::engine::queue::marker::Written;
 use crate::error::{CallError, Reach};
 use crate::kv::Txn;
+use crate::lease::grant_unrenewed;
 use crate::waiting::{WITHDRAWAL, pause};
 
 /// A lease has whole seconds, and starts again with a new leader. So the client also ends a delay up to this length on

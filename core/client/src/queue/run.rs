@@ -118,7 +118,7 @@ impl Queue {
         };
         Ok(Runner {
             turns: WorkerLoop::until(&self.client, lanes, &self.running.stop, acquire),
-            lanes,
+            lanes: Some(lanes),
             errors_are_final: false,
         })
     }

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use antidote::Mutex;
-use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
 use quorate_types::{Error, ErrorCode};
 
 use super::Queue;
@@ -16,6 +15,7 @@ use crate::engine::leases::BootTime;
 use crate::engine::queue::marker::{Marker, Written};
 use crate::error::{CallError, Operation, Reach, UNKNOWN_OUTCOME};
 use crate::kv::{Txn, TxnResult};
+use crate::lease::grant_unrenewed;
 use crate::waiting::{patient_txn, within};
 
 /// How long a write with an unknown outcome is repeated.
@@ -57,13 +57,6 @@ impl Drop for Slot<'_> {
     fn drop(&mut self) {
         self.0.free_slots.lock().push(self.1);
     }
-}
-
-/// The server chooses the id. The lease of a repeated request has no keys, and expires.
-pub(super) async fn grant_unrenewed(inner: &Inner, ttl: i64) -> Result<LeaseGrantResponse, Error> {
-    let request = LeaseGrantRequest { ttl, id: 0 };
-    let operation = Operation::plain("grant lease");
-    inner.calls.send(operation, Repeat::Safe, &request).await
 }
 
 /// The id of the lease in `current`, or of a new one that replaces it.

@@ -164,7 +164,7 @@ impl Schedule {
         let lanes = if self.overlaps { MAX_OVERLAP } else { 1 };
         Ok(Runner {
             turns: replica::turns(self, job, timetable, lanes),
-            lanes,
+            lanes: Some(lanes),
             errors_are_final: true,
         })
     }

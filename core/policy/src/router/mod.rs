@@ -202,6 +202,32 @@ pub fn pick<T: Copy>(
     })
 }
 
+/// The hash of a call's key: the caller's own, or else the one that the policy names.
+pub fn key<T: Copy>(
+    balancer: &RoutedBalancer<T>,
+    call: &Call<'_>,
+    context: &PickContext<'_>,
+) -> Option<u64> {
+    let routed = balancer.routed();
+    (context.hash).or_else(|| routed.routes().as_ref()?.keyed(call, context)?.hash)
+}
+
+/// Picks the endpoint with this id. The call has its route's timeouts and retries, but no subset, lane or zone.
+pub fn pick_only<T: Copy>(
+    balancer: &RoutedBalancer<T>,
+    call: &Call<'_>,
+    context: &PickContext<'_>,
+    id: &str,
+) -> Option<RoutedPick<T>> {
+    let routed = balancer.routed();
+    let route = routed.routes().as_ref().map(|table| table.route(call));
+    Some(RoutedPick {
+        picked: routed.pick_only(id, context)?,
+        route: route.map(|route| (Arc::clone(&route.facts), route.tag)),
+        fallback: None,
+    })
+}
+
 #[inline(never)]
 fn decide_and_pick<T: Copy>(
     routed: &Routed<'_, Arc<Instance>, Option<Arc<Table<T>>>>,

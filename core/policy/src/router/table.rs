@@ -47,6 +47,8 @@ pub(super) struct Route<T> {
     pub(super) lanes: Vec<Leaf<T>>,
     /// The tag of calls that reach no subset.
     pub(super) tag: T,
+    /// The facts of calls whose endpoint is given.
+    pub(super) facts: Arc<RouteFacts>,
 }
 
 #[derive(Debug)]
@@ -198,6 +200,12 @@ impl<'a> Compiler<'a> {
             otherwise: otherwise.map(|index| subset(Some(index))),
             lanes,
             tag: tag(""),
+            facts: Arc::new(RouteFacts {
+                route: name.clone(),
+                subset: None,
+                lane: None,
+                rules,
+            }),
             name,
         }
     }

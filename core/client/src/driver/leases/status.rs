@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -45,8 +45,9 @@ pub(crate) struct LeaseStatus {
     /// `None` before the grant and after the release.
     term: Mutex<Option<Term>>,
     lost: CancellationToken,
-    /// Work may be running under a guard with this lease, so nothing revokes it.
-    is_guarding: AtomicBool,
+    /// The guards with this lease whose work may be running. While there is one, nothing revokes the lease.
+    guards: AtomicUsize,
+    has_revoker: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -61,16 +62,26 @@ impl LeaseStatus {
         Arc::new(Self {
             term: Mutex::new(None),
             lost: CancellationToken::new(),
-            is_guarding: AtomicBool::new(false),
+            guards: AtomicUsize::new(0),
+            has_revoker: AtomicBool::new(false),
         })
     }
 
     pub(crate) fn is_guarding(&self) -> bool {
-        self.is_guarding.load(Ordering::SeqCst)
+        self.guards.load(Ordering::SeqCst) > 0
     }
 
-    pub(crate) fn set_guarding(&self, is_guarding: bool) {
-        self.is_guarding.store(is_guarding, Ordering::SeqCst);
+    pub(crate) fn add_guard(&self) {
+        self.guards.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn remove_guard(&self) {
+        self.guards.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    /// True for the first caller after the last guard has gone, so that many guards cause one revocation.
+    pub(crate) fn take_revocation(&self) -> bool {
+        !self.is_guarding() && !self.has_revoker.swap(true, Ordering::SeqCst)
     }
 
     pub(crate) fn granted(&self, deadline: BootTime, cluster_replaced: CancellationToken) {
