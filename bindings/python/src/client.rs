@@ -1,7 +1,7 @@
 //! The client, each operation once: what waits is an [`Operation`], what goes on is a [`Stream`].
 //! The sync and the asyncio classes of the Python package call it; defaults are theirs.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::locks::{Fence, Guard, Leadership, Lease};
 use crate::operation::{Operation, Shared, object};
 use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
-use crate::registration::Registration;
+use crate::registration::{Registration, RegistrationRequest};
 use crate::security::Security;
 use crate::serving::Serving;
 use crate::stream::Stream;
@@ -249,32 +249,13 @@ impl Core {
     /// outlasts an outage, and gives `None` if that server stops first.
     fn register(
         &self,
-        service: String,
-        address: String,
-        id: Option<String>,
-        weight: &Bound<'_, PyAny>,
-        zone: String,
-        version: String,
-        metadata: BTreeMap<String, String>,
-        status: &str,
-        ttl: Seconds,
+        request: &RegistrationRequest,
         leader: Option<&Fence>,
         serving: Option<&Serving>,
     ) -> PyResult<Operation> {
         let serving = serving.map(|serving| serving.0.cloned()).transpose()?;
         let leader = leader.map(|fence| fence.0.cloned()).transpose()?;
-        let mut registration = quorate::Registration::new(service, address)
-            .weight(arguments::weight(weight)?)
-            .zone(zone)
-            .version(version)
-            .status(arguments::status(status)?)
-            .ttl(duration(ttl)?);
-        if let Some(id) = id {
-            registration = registration.id(id);
-        }
-        for (key, value) in metadata {
-            registration = registration.metadata(key, value);
-        }
+        let registration = request.0.clone();
         self.run(
             |client| async move {
                 let registered = match (leader, serving) {

@@ -5,7 +5,8 @@
 //! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
-//! - [`queue`], [`barrier`], [`once`], [`schedule`], [`config`]: the recipes, whose loops are [`runner`] and [`turns`];
+//! - [`queue`], [`barrier`], [`once`], [`schedule`], [`partitions`], [`config`]: the recipes, whose loops are [`runner`]
+//!   and [`turns`];
 //! - [`pick`], [`attempts`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
@@ -31,6 +32,7 @@ mod locks;
 mod logs;
 mod once;
 mod operation;
+mod partitions;
 mod per_process;
 mod pick;
 mod queue;
@@ -78,11 +80,13 @@ mod _quorate {
     #[pymodule_export]
     use crate::operation::Operation;
     #[pymodule_export]
+    use crate::partitions::{Partitions, Tenure, give_partition, take_partition};
+    #[pymodule_export]
     use crate::pick::{Pick, Service, grpc_outcome, http_outcome};
     #[pymodule_export]
     use crate::queue::Queue;
     #[pymodule_export]
-    use crate::registration::{Check, Registration, bare_address};
+    use crate::registration::{Check, Registration, RegistrationRequest, bare_address};
     #[pymodule_export]
     use crate::runner::{PendingTurn, Runner};
     #[pymodule_export]

@@ -8,7 +8,7 @@ use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
 use quorate_bridge::Inherited;
 use quorate_bridge::serving::Listed;
 
-use crate::arguments::{self, Seconds};
+use crate::arguments::{self, Seconds, duration};
 use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::Operation;
@@ -18,6 +18,40 @@ use crate::stream::Stream;
 #[pyfunction]
 pub(crate) fn bare_address(text: &str) -> &str {
     quorate_types::input::address(text)
+}
+
+/// An instance to register.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct RegistrationRequest(pub(crate) quorate::Registration);
+
+#[pymethods]
+impl RegistrationRequest {
+    #[new]
+    fn new(
+        service: String,
+        address: String,
+        id: Option<String>,
+        weight: &Bound<'_, PyAny>,
+        zone: String,
+        version: String,
+        metadata: BTreeMap<String, String>,
+        status: &str,
+        ttl: Seconds,
+    ) -> PyResult<Self> {
+        let mut registration = quorate::Registration::new(service, address)
+            .weight(arguments::weight(weight)?)
+            .zone(zone)
+            .version(version)
+            .status(arguments::status(status)?)
+            .ttl(duration(ttl)?);
+        if let Some(id) = id {
+            registration = registration.id(id);
+        }
+        for (key, value) in metadata {
+            registration = registration.metadata(key, value);
+        }
+        Ok(Self(registration))
+    }
 }
 
 /// A registered instance.
@@ -100,7 +134,7 @@ impl Registration {
 
     /// The questions whether it is healthy.
     fn checks(&self, interval: Seconds) -> PyResult<Stream> {
-        let interval = arguments::duration(interval)?;
+        let interval = duration(interval)?;
         let checks = self.holding.ask(|registered| registered.checks(interval))?;
         let checks = checks
             .unwrap_or_else(|| {

@@ -1,4 +1,4 @@
-//! The core's runner, for the `run` of a queue and of a schedule.
+//! The core's runner, for the `run` of a queue, a schedule and a group of partitions.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -14,6 +14,7 @@ use quorate_bridge::Inherited;
 use crate::errors::raise;
 use crate::locks::{Fence, Guard};
 use crate::operation::{Operation, Shared, object};
+use crate::partitions::Tenure;
 use crate::values;
 
 /// The turns of one call of `run`.
@@ -31,6 +32,10 @@ impl Runner {
 impl Runner {
     fn lanes(&self) -> PyResult<usize> {
         Ok(self.0.get()?.lanes())
+    }
+
+    fn is_open_ended(&self) -> PyResult<bool> {
+        Ok(self.0.get()?.is_open_ended())
     }
 
     fn stop(&self) -> PyResult<()> {
@@ -67,7 +72,7 @@ impl Runner {
     }
 }
 
-/// A claim or a run on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
+/// A claim, run or partition on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct PendingTurn(Inherited<Mutex<Option<Turn>>>);
 
@@ -79,7 +84,7 @@ impl PendingTurn {
 
 #[pymethods]
 impl PendingTurn {
-    /// The guard, with its item or its scheduled time.
+    /// The guard, with its item, its scheduled time or its tenure.
     fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
         let turn = self.0.get().map_err(|error| raise(&error))?.lock().take();
         let turn = turn.ok_or_else(|| PyRuntimeError::new_err("the turn was already delivered"))?;
@@ -87,6 +92,7 @@ impl PendingTurn {
         let subject = match subject {
             Subject::Item(item) => values::queue_item(py, &item)?,
             Subject::Time(time) => object(py, unix_seconds(time))?,
+            Subject::Partition(tenure) => object(py, Tenure::new(tenure))?,
         };
         Ok((Guard::new(guard), subject))
     }

@@ -30,10 +30,13 @@ FACES = [
     (quorate.Run, quorate.AsyncRun),
     (quorate.Schedule, quorate.AsyncSchedule),
     (quorate.ScheduledRun, quorate.AsyncScheduledRun),
+    (quorate.Partitions, quorate.AsyncPartitions),
+    (quorate.Partition, quorate.AsyncPartition),
     (quorate.Config, quorate.AsyncConfig),
     (quorate.Stream, quorate.AsyncStream),
     (quorate.LostSignal, quorate.AsyncLostSignal),
 ]
+GUARDS_OF_JOBS = ["Claim", "ScheduledRun", "Partition"]
 
 
 def public(face: type) -> dict[str, object]:
@@ -61,7 +64,7 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
                 there[key] = parameter.replace(annotation="Callable[[], bool]")
             elif parameter.annotation == "Callable[[AsyncRun], object]":
                 there[key] = parameter.replace(annotation="Callable[[Run], object]")
-            elif parameter.annotation in ("Callable[[AsyncClaim], object]", "Callable[[AsyncScheduledRun], object]"):
+            elif parameter.annotation in [f"Callable[[Async{kind}], object]" for kind in GUARDS_OF_JOBS]:
                 there[key] = parameter.replace(annotation=parameter.annotation.replace("Async", ""))
             elif parameter.annotation == "Callable[[AsyncLeadership], Awaitable[T]]":
                 there[key] = parameter.replace(annotation="Callable[[Leadership], T]")
@@ -80,6 +83,7 @@ def test_whatever_waits_is_awaited() -> None:
         "double_barrier",
         "once",
         "schedule",
+        "partitions",
         "config",
         "lease",
         "register",

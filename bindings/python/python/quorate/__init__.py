@@ -57,6 +57,7 @@ from quorate._http import HttpResponse
 from quorate._limits import HoldLimits
 from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
+from quorate._partitions import AsyncPartition, AsyncPartitions, Partition, Partitions
 from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
 from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, with_lane
 from quorate._schedule import AsyncSchedule, AsyncScheduledRun, Schedule, ScheduledRun
@@ -116,6 +117,8 @@ __all__ = [
     "AsyncLostSignal",
     "AsyncOnce",
     "AsyncParticipant",
+    "AsyncPartition",
+    "AsyncPartitions",
     "AsyncQueue",
     "AsyncRegistration",
     "AsyncRun",
@@ -169,6 +172,8 @@ __all__ = [
     "OutOfRangeError",
     "Outcome",
     "Participant",
+    "Partition",
+    "Partitions",
     "PermissionDeniedError",
     "Pick",
     "Policy",

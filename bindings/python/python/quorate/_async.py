@@ -25,6 +25,7 @@ from quorate._handles import registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._once import AsyncOnce, AsyncRun
 from quorate._ownership import call_site, hand_over
+from quorate._partitions import AsyncPartitions
 from quorate._queue import AsyncQueue
 from quorate._schedule import AsyncSchedule
 from quorate._values import (
@@ -286,6 +287,22 @@ class AsyncClient(BaseClient):
     ) -> AsyncSchedule:
         """See ``Client.schedule``."""
         return AsyncSchedule(self._core, name, when, zone, grace, overlap, ttl, limits)
+
+    def partitions(
+        self,
+        name: str,
+        count: int | str | None = None,
+        *,
+        ttl: Duration = 10.0,
+        weight: int | str = 100,
+        worker: str | None = None,
+        grace: Duration | None = None,
+        handover_timeout: Duration = 30.0,
+        limits: HoldLimits | None = None,
+    ) -> AsyncPartitions:
+        """See ``Client.partitions``."""
+        group = _quorate.Partitions(self._core, name, count, ttl, weight, worker, grace, handover_timeout)
+        return AsyncPartitions(self._core, name, group, limits)
 
     def once(
         self,

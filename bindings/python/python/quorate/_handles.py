@@ -143,6 +143,21 @@ class Registered(Handle):
         return self._registration.evicted()
 
 
+def registration_request(
+    service: str,
+    address: str | int,
+    id: str | None,
+    weight: int | str,
+    zone: str,
+    version: str,
+    metadata: Mapping[str, str] | None,
+    status: InstanceStatus,
+    ttl: Duration,
+) -> _quorate.RegistrationRequest:
+    text = str(address) if isinstance(address, int) else address
+    return _quorate.RegistrationRequest(service, text, id, weight, zone, version, dict(metadata or {}), status, ttl)
+
+
 def registering(
     core: _quorate.Core,
     service: str,
@@ -158,10 +173,8 @@ def registering(
     serving: _quorate.Serving | None = None,
 ) -> _quorate.Operation[_quorate.Registration]:
     """The operation of ``Client.register`` and ``Leadership.register``."""
-    text = str(address) if isinstance(address, int) else address
-    return core.register(
-        service, text, id, weight, zone, version, dict(metadata or {}), status, ttl, leader, serving
-    )
+    request = registration_request(service, address, id, weight, zone, version, metadata, status, ttl)
+    return core.register(request, leader, serving)
 
 
 def not_given_up(failure: QuorateError, error: BaseException | None) -> None:

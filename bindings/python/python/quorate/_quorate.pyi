@@ -71,6 +71,7 @@ __all__ = [
     "Service",
     "Serving",
     "Registration",
+    "RegistrationRequest",
     "bare_address",
     "close_all",
     "note_exit_code",
@@ -92,6 +93,10 @@ __all__ = [
     "Runner",
     "Schedule",
     "fire_schedule",
+    "Partitions",
+    "Tenure",
+    "take_partition",
+    "give_partition",
 ]
 
 _T_co = TypeVar("_T_co", covariant=True)
@@ -233,11 +238,12 @@ class Lease:
 @final
 class PendingTurn:
     def deliver(self) -> tuple[Guard, Any]:
-        """The guard, with its ``QueueItem`` or its time in Unix seconds."""
+        """The guard, with its ``QueueItem``, its time in Unix seconds, or its ``Tenure``."""
 
 @final
 class Runner:
     def lanes(self) -> int: ...
+    def is_open_ended(self) -> bool: ...
     def stop(self) -> None: ...
     def next(self) -> Operation[PendingTurn | None]: ...
     def failed(self, turn: Fence, number: int, message: str, summary: str) -> Operation[None]: ...
@@ -254,6 +260,39 @@ class Schedule:
 def fire_schedule(
     core: Core, name: str, time: datetime | float | None, timeout: Duration
 ) -> Operation[tuple[float, str | None, str | None]]: ...
+
+@final
+class Partitions:
+    def __new__(
+        cls,
+        core: Core,
+        name: str,
+        count: int | str | None,
+        ttl: Duration,
+        weight: int | str,
+        worker: str | None,
+        grace: Duration | None,
+        handover_timeout: Duration,
+    ) -> Partitions: ...
+    def runner(self, limits: Limits, instance: RegistrationRequest | None) -> Runner: ...
+    def stop(self) -> None: ...
+    def add(self, names: list[str]) -> Operation[None]: ...
+    def remove(self, names: list[str]) -> Operation[None]: ...
+    def partition_of(self, key: int | str | bytes) -> str: ...
+
+@final
+class Tenure:
+    @property
+    def index(self) -> int | None: ...
+    def checkpoint(self) -> bytes | None: ...
+    def save(self, value: str | bytes) -> Operation[None]: ...
+    def is_stopping(self) -> bool: ...
+    def wait_stopping(self, timeout: Duration | None) -> Operation[bool]: ...
+
+def take_partition(core: Core, group: str, partition: str, timeout: Duration) -> Operation[bytes | None]: ...
+def give_partition(
+    core: Core, group: str, partition: str, checkpoint: str | bytes | None, timeout: Duration
+) -> Operation[None]: ...
 
 @final
 class Queue:
@@ -343,6 +382,21 @@ class Check:
 class Serving:
     def leave(self, is_replaced: bool | None) -> Operation[None]: ...
     def drain(self, is_replaced: bool | None, idle: float, is_busy: bool) -> Operation[bool]: ...
+
+@final
+class RegistrationRequest:
+    def __new__(
+        cls,
+        service: str,
+        address: str,
+        id: str | None,
+        weight: int | str,
+        zone: str,
+        version: str,
+        metadata: dict[str, str],
+        status: str,
+        ttl: Duration,
+    ) -> RegistrationRequest: ...
 
 @final
 class Registration:
@@ -588,18 +642,7 @@ class Core:
     def metrics(self) -> dict[str, int]: ...
     def server_status(self) -> Operation[tuple[ServerStatus, ...]]: ...
     def register(
-        self,
-        service: str,
-        address: str,
-        id: str | None,
-        weight: int | str,
-        zone: str,
-        version: str,
-        metadata: dict[str, str],
-        status: str,
-        ttl: Duration,
-        leader: Fence | None,
-        serving: Serving | None,
+        self, request: RegistrationRequest, leader: Fence | None, serving: Serving | None
     ) -> Operation[Registration]: ...
     def discover(self, service: str, timeout: Duration | None) -> Operation[ServiceView]: ...
     def watch_service(self, service: str) -> Stream[ServiceEvent]: ...

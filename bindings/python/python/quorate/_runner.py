@@ -1,4 +1,7 @@
-"""The loop behind the ``run`` of a queue and of a schedule. Its lanes are threads or tasks; see the core's runner."""
+"""The loop behind the ``run`` of a queue, a schedule and a group of partitions; see the core's runner.
+
+Its lanes are threads or tasks. An open-ended runner has one lane, which starts a thread or task for each turn.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,8 @@ import threading
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, Generic, TypeVar
+from functools import partial
+from typing import Any, Generic, NoReturn, TypeVar
 
 from quorate import _exit, _loop, _quorate
 from quorate._async_handles import AsyncWork
@@ -39,12 +43,17 @@ class _Lanes(Generic[Guard]):
         make: Callable[[_quorate.Guard, Any], Guard],
         job: Callable[[Guard], object],
     ) -> None:
-        if not callable(job):
-            raise TypeError("the job must be a function; pass it without calling it")
         self._core, self._runner, self._make, self._job = core, runner, make, job
+        if not callable(job):
+            self._reject("the job must be a function; pass it without calling it")
         self._site = call_site()
         #: Whatever has ended a lane, other than a stop.
         self._errors: list[BaseException] = []
+
+    def _reject(self, problem: str) -> NoReturn:
+        # A traceback keeps the runner alive, and a group's runner would go on taking partitions.
+        self._runner.stop()
+        raise TypeError(problem)
 
     @contextmanager
     def _lane(self) -> Iterator[None]:
@@ -82,39 +91,63 @@ class Threads(_Lanes[W]):
     def run(self) -> None:
         """The calling thread is one of the lanes."""
         if inspect.iscoroutinefunction(self._job):
-            raise TypeError("an async job requires an AsyncClient")
-        threads = []
+            self._reject("an async job requires an AsyncClient")
+        #: The other threads, until they end.
+        self._threads: set[threading.Thread] = set()
         with stopped_by_signals(self._runner):
             with self._lane():
                 for _ in range(1, self._runner.lanes()):
-                    arguments = (self._work,)
-                    thread = threading.Thread(
-                        None, contextvars.copy_context().run, "quorate-run", arguments, daemon=True
-                    )
-                    thread.start()
-                    threads.append(thread)
+                    self._start(self._work)
                 self._work()
-            for thread in threads:
+            for thread in self._threads.copy():
                 thread.join()
         self._raise()
 
+    def _start(self, work: Callable[[], None]) -> None:
+        def run() -> None:
+            with self._lane():
+                work()
+            self._threads.discard(thread)
+
+        thread = threading.Thread(None, contextvars.copy_context().run, "quorate-run", (run,), daemon=True)
+        self._threads.add(thread)
+        try:
+            thread.start()
+        finally:
+            if not thread.is_alive():
+                self._threads.discard(thread)
+
     def _work(self) -> None:
-        with self._lane():
-            while turn := self._runner.next().wait():
-                with self._turn(turn) as guard, guard:
-                    try:
-                        call_job(self._job, guard)
-                    except Exception as error:
-                        self._failed(guard, error).wait()
-                        raise _Reported from None
+        while turn := self._runner.next().wait():
+            if not self._runner.is_open_ended():
+                self._call(self._job, turn)
+                continue
+            try:
+                self._start(partial(self._call, self._job, turn))
+            except RuntimeError as error:
+                # The process has reached its limit of threads. Only this turn fails.
+                self._call(partial(_fail, error), turn)
+
+    def _call(self, job: Callable[[W], object], turn: _quorate.PendingTurn) -> None:
+        with self._turn(turn) as guard, guard:
+            try:
+                call_job(job, guard)
+            except Exception as error:
+                self._failed(guard, error).wait()
+                raise _Reported from None
+
+
+def _fail(error: Exception, _: object) -> NoReturn:
+    raise error
 
 
 class Tasks(_Lanes[A]):
     async def run(self) -> None:
+        lane = self._dispatch if self._runner.is_open_ended() else self._work
         with stopped_by_signals(self._runner, _pass_on):
             try:
                 # A cancellation reaches every lane, and this waits for them all.
-                await asyncio.gather(*(self._work() for _ in range(self._runner.lanes())), return_exceptions=True)
+                await asyncio.gather(*(lane() for _ in range(self._runner.lanes())), return_exceptions=True)
             finally:
                 self._runner.stop()
         self._raise()
@@ -122,15 +155,36 @@ class Tasks(_Lanes[A]):
     async def _work(self) -> None:
         with self._lane():
             while turn := await _loop.run(self._runner.next()):
-                with self._turn(turn) as guard:
-                    async with guard:
-                        try:
-                            await await_job(self._job, guard)
-                        except (Exception, asyncio.CancelledError) as error:
-                            if isinstance(error, asyncio.CancelledError) and _is_cancelling():
-                                raise
-                            await _loop.run(self._failed(guard, error))
-                            raise _Reported from None
+                await self._call(turn)
+
+    async def _dispatch(self) -> None:
+        tasks: set[asyncio.Task[None]] = set()
+
+        async def call(turn: _quorate.PendingTurn) -> None:
+            with self._lane():
+                await self._call(turn)
+
+        with self._lane():
+            try:
+                while turn := await _loop.run(self._runner.next()):
+                    tasks.add(task := asyncio.create_task(call(turn)))
+                    task.add_done_callback(tasks.discard)
+            except asyncio.CancelledError:
+                for task in tasks:
+                    task.cancel()
+                raise
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _call(self, turn: _quorate.PendingTurn) -> None:
+        with self._turn(turn) as guard:
+            async with guard:
+                try:
+                    await await_job(self._job, guard)
+                except (Exception, asyncio.CancelledError) as error:
+                    if isinstance(error, asyncio.CancelledError) and _is_cancelling():
+                        raise
+                    await _loop.run(self._failed(guard, error))
+                    raise _Reported from None
 
 
 def _is_cancelling() -> bool:

@@ -1,4 +1,4 @@
-"""SIGTERM and Ctrl-C stop the ``run`` of every queue and schedule, unless the program handles the signal itself."""
+"""SIGTERM and Ctrl-C stop every ``run`` of a queue, schedule or group, unless the program handles the signal itself."""
 
 from __future__ import annotations
 

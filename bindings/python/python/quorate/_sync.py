@@ -15,6 +15,7 @@ from quorate._handles import registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._once import Once, Run
 from quorate._ownership import call_site, hand_over
+from quorate._partitions import Partitions
 from quorate._queue import Queue
 from quorate._schedule import Schedule
 from quorate._sync_handles import Lease, Lock, LockGuard, Registration, Stream, check_on_thread
@@ -264,6 +265,31 @@ class Client(BaseClient):
         ``ttl``: seconds after which another replica takes over from one that died.
         """
         return Schedule(self._core, name, when, zone, grace, overlap, ttl, limits)
+
+    def partitions(
+        self,
+        name: str,
+        count: int | str | None = None,
+        *,
+        ttl: Duration = 10.0,
+        weight: int | str = 100,
+        worker: str | None = None,
+        grace: Duration | None = None,
+        handover_timeout: Duration = 30.0,
+        limits: HoldLimits | None = None,
+    ) -> Partitions:
+        """Work that is divided among the live workers, each part with one owner: ``partitions(...).run(job)``.
+
+        ``count``: the number of partitions, 1 to 16,384. Without it, the group has the names given to ``add``.
+        ``ttl``: seconds after which other workers take over from one that died.
+        ``weight``: this worker's share relative to the others, 1 to 65535.
+        ``worker``: a stable name, under which a restarted worker gets its partitions back.
+        ``grace``: whole seconds for which they wait for it, unowned; 30 by default, 0 for none. Requires ``worker``.
+        ``handover_timeout``: seconds after which a job that ignores ``stopping`` loses its guard. The next owner
+        starts at the latest ``ttl`` seconds later.
+        """
+        group = _quorate.Partitions(self._core, name, count, ttl, weight, worker, grace, handover_timeout)
+        return Partitions(self._core, name, group, limits)
 
     def once(
         self,
