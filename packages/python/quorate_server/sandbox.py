@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
@@ -21,6 +22,8 @@ from ._network import Relay, serving
 from ._stubs import Application, stub_server
 
 __all__ = ["Sandbox"]
+
+_PARTITION_CHECKPOINT = re.compile(rb"__quorate/partitions/[^/]+/checkpoints/")
 
 
 @dataclass
@@ -84,8 +87,8 @@ class Sandbox:
         self._reject_cut()
 
         def take() -> bool:
-            held = [guard.key for guard in self._guards() if getattr(guard, "name", None) == name]
-            taken = {key for key in held if self._direct.delete(key)}
+            held = [guard for guard in self._guards() if getattr(guard, "name", None) == name]
+            taken = {guard.key: guard.token for guard in held if self._direct.delete(guard.key)}
             self._await_loss(taken)
             return bool(taken)
 
@@ -102,6 +105,19 @@ class Sandbox:
         if outcome != "succeeded":
             raise RuntimeError(f"the job {name!r} has failed for {scheduled}: {error or outcome}")
         return scheduled
+
+    def take(self, group: str, partition: str | int) -> bytes | None:
+        """Makes the application hand a partition of `group` over, and returns its checkpoint when its job has returned.
+
+        The partition has no owner until `give`.
+        """
+        self._reject_cut()
+        return _quorate.take_partition(self._direct._core, group, str(partition), self.timeout).wait()
+
+    def give(self, group: str, partition: str | int, checkpoint: str | bytes | None = None) -> None:
+        """Returns a partition to the application, with `checkpoint` if that is given. Waits until a worker owns it."""
+        self._reject_cut()
+        _quorate.give_partition(self._direct._core, group, str(partition), checkpoint, self.timeout).wait()
 
     def cut(self) -> None:
         """Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`."""
@@ -185,8 +201,10 @@ class Sandbox:
             # A leased key belongs to its holder, who may have released it.
             if not kept.lease and keys.get(key) != kept:
                 undo[key] = Op.put(key, kept.value)
-        revisions = {key: self._direct.txn(then=[op]).revision for key, op in undo.items()}
-        self._await_loss(set(undo))
+        # A partition that starts again during the reset must not read the test's checkpoint.
+        order = sorted(undo, key=lambda key: not _PARTITION_CHECKPOINT.search(key))
+        revisions = {key: self._direct.txn(then=[undo[key]]).revision for key in order}
+        self._await_loss(revisions)
         for config in self._hook.created(_BaseConfig):
             last = max((at for key, at in revisions.items() if key.startswith(config.prefix.encode())), default=0)
             self._until(f"the configuration {config.prefix} to be reset", partial(_has_reached, config, last))
@@ -195,8 +213,13 @@ class Sandbox:
         # `is_lost` would count this thread as one that works under the guard.
         return [guard for guard in self._hook.created(Fenced) if guard._native.is_active()]
 
-    def _await_loss(self, keys: set[bytes]) -> None:
-        self._until("the guards to be lost", lambda: not any(guard.key in keys for guard in self._guards()))
+    def _await_loss(self, revisions: Mapping[bytes, int]) -> None:
+        """Waits for each key's guard up to that revision. A partition's next guard has the same key."""
+
+        def are_lost() -> bool:
+            return all(guard.token > revisions[guard.key] for guard in self._guards() if guard.key in revisions)
+
+        self._until("the guards to be lost", are_lost)
 
     def _reject_cut(self) -> None:
         if self._relay.is_cut:

@@ -48,6 +48,20 @@ def yearly():
     schedule.stop()
 
 
+@pytest.fixture(scope="module")
+def collectors():
+    """A group that outlives each test. Each owner appends to the checkpoint."""
+    group = client.partitions("collectors", count=2)
+
+    def job(partition):
+        partition.wait_stopping()
+        partition.save((partition.checkpoint or b"") + b"+")
+
+    threading.Thread(target=group.run, args=[job], daemon=True).start()
+    yield
+    group.stop()
+
+
 def test_every_client_sees_a_cut_and_its_end(quorate_sandbox):
     client.discover("web")
     for change, *states in (
@@ -122,6 +136,15 @@ def test_a_schedule_is_fired_again_after_a_reset(quorate_sandbox, yearly, again)
     assert yearly[-2:] == [first, second] and second == first.replace(year=first.year + 1)
     with pytest.raises(RuntimeError, match="ValueError: too early"):
         quorate_sandbox.fire("yearly", first.replace(year=2000))
+
+
+@pytest.mark.parametrize("ends_taken", [False, True, False])
+def test_a_partition_is_taken_and_given_again_after_a_reset(quorate_sandbox, collectors, ends_taken):
+    for given, taken in (None, b"+"), (None, b"++"), ("line 7", b"line 7+"):
+        quorate_sandbox.give("collectors", 1, given)
+        assert quorate_sandbox.take("collectors", "1") == taken
+    if not ends_taken:
+        quorate_sandbox.give("collectors", 1)
 
 
 def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
