@@ -36,6 +36,8 @@ import { Once } from './once.js';
 import type { Run } from './once.js';
 import { callable, count, known, milliseconds } from './options.js';
 import type { Duration } from './options.js';
+import { Partitions } from './partitions.js';
+import type { PartitionsOptions } from './partitions.js';
 import { Picks, Service, wishes } from './pick.js';
 import type { Pick, PickOptions } from './pick.js';
 import { Queue } from './queue.js';
@@ -406,7 +408,7 @@ export class Client implements AsyncDisposable {
     return (await run((cancel) => this.#core.leaseTimeToLive(leaseId(lease), cancel), signal)) ?? null;
   }
 
-  // Queues, barriers, scheduled jobs, configuration
+  // Queues, barriers, scheduled jobs, partitions, configuration
 
   /** A work queue. Keep the handle: it reuses its settings and leases. */
   queue(name: string, options?: QueueOptions): Queue {
@@ -428,6 +430,11 @@ export class Client implements AsyncDisposable {
    * with seconds first; or a period, as milliseconds or text such as `'15m'`. Nothing happens until its `run`. */
   schedule(name: string, when: Duration, options?: ScheduleOptions): Schedule {
     return new Schedule(this.#core, this.#keeper, name, when, options);
+  }
+
+  /** A group of partitions, which are divided among its live workers. Nothing happens until its `run`. */
+  partitions(name: string, options?: PartitionsOptions): Partitions {
+    return new Partitions(this.#core, this.#keeper, name, options);
   }
 
   /** The run of a job for one scheduled time: a `Date`, or milliseconds since 1970. Every replica must

@@ -143,7 +143,7 @@ export class Leadership extends Fenced implements AsyncDisposable {
   }
 }
 
-/** A guard that is either finished or released: a claim, a run or a participant. */
+/** A guard that is either finished or released: a claim, a run, a partition or a participant. */
 export abstract class Finishable extends Fenced implements AsyncDisposable {
   readonly #guard: native.Guard;
   #ended = false;
@@ -175,6 +175,11 @@ export abstract class Finishable extends Fenced implements AsyncDisposable {
   /** @internal A released item keeps this error; a finished run counts as failed. */
   setError(error: unknown): void {
     this.#guard.setError(summary(error));
+  }
+
+  /** @internal Whether an error of the work only reports that it has stopped as it was asked to. */
+  isOrderlyEnd(_error: unknown): boolean {
+    return false;
   }
 
   #end(how: (cancel: native.Cancel | undefined) => Promise<unknown>, options: Waiting | undefined): Promise<void> {

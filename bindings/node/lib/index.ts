@@ -54,6 +54,8 @@ export { setLogger } from './logs.js';
 export type { Timeout, Ttl, Waiting } from './native.js';
 export { Once, Run } from './once.js';
 export type { Duration } from './options.js';
+export { Partition, Partitions } from './partitions.js';
+export type { PartitionsOptions } from './partitions.js';
 export { Pick, Service } from './pick.js';
 export type { PickOptions, ReportOptions } from './pick.js';
 export { Claim, Queue } from './queue.js';

@@ -23,7 +23,15 @@ export interface RegisterOptions extends Omit<InstanceDescription, 'address' | '
 }
 
 /** @internal */
-export const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
+export const INSTANCE = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs'] as const;
+
+/** @internal */
+export const REGISTER = [...INSTANCE, 'signal'] as const;
+
+/** @internal A port may be a number. */
+export function addressText(address: string | number): string {
+  return typeof address === 'number' ? String(address) : address;
+}
 
 /** Registers an instance through a client or a leadership. */
 export async function register(
@@ -34,7 +42,7 @@ export async function register(
   options: RegisterOptions | undefined,
 ): Promise<Registration> {
   const { signal, ...instance } = known(options, REGISTER);
-  const text = typeof address === 'number' ? String(address) : address;
+  const text = addressText(address);
   const registration = await run((cancel) => registrar.register(service, { ...instance, address: text }, cancel), signal);
   return new Registration(registration, keeper);
 }

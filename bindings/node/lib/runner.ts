@@ -1,4 +1,4 @@
-/** The loop behind the `run` of a queue and of a schedule. */
+/** The loop behind the `run` of a queue, a schedule and a group of partitions. */
 
 import { inspect } from 'node:util';
 import { isGeneratorFunction } from 'node:util/types';
@@ -32,10 +32,19 @@ export async function runTurns<G extends Finishable>(
   signal?.addEventListener('abort', stop);
 
   const lane = async (): Promise<void> => {
-    for (;;) {
-      const turn = await run(() => runner.next(), undefined);
-      if (!turn) return;
-      await workOn(runner, turn.guard, deliver(turn), work);
+    const inProgress = new Set<Promise<void>>();
+    try {
+      for (;;) {
+        const turn = await run(() => runner.next(), undefined);
+        if (!turn) return;
+        const working: Promise<void> = workOn(runner, turn.guard, deliver(turn), work).finally(() =>
+          inProgress.delete(working),
+        );
+        if (runner.isOpenEnded) inProgress.add(working);
+        else await working;
+      }
+    } finally {
+      await Promise.allSettled(inProgress);
     }
   };
   const lanes = Promise.allSettled(Array.from({ length: runner.lanes }, lane));
@@ -65,6 +74,7 @@ async function workOn<G extends Finishable>(
     try {
       await work(guard);
     } catch (error) {
+      if (guard.isOrderlyEnd(error)) return;
       hasFailed = true;
       await runner.failed(turn, summary(error), inspect(error), codeBehind(error));
       throw error;

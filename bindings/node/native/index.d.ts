@@ -181,6 +181,12 @@ export declare class Core {
   schedule(name: string, when: string, settings: ScheduleSettings): Schedule
   /** For the sandbox: lets a replica run a time now, by default the next one, and waits for the end. */
   fireSchedule(name: string, scheduledMs: number | undefined | null, timeoutMs: number): Promise<Fired>
+  /** A group of partitions. */
+  partitions(name: string, settings: PartitionSettings): Partitions
+  /** For the sandbox: pauses a partition, waits for its work to end, and gives its checkpoint. */
+  takePartition(group: string, partition: string, timeoutMs: number): Promise<Buffer | undefined | null>
+  /** For the sandbox: resumes a partition, with this checkpoint if given, and waits for an owner. */
+  givePartition(group: string, partition: string, checkpoint: string | Uint8Array | undefined, timeoutMs: number): Promise<undefined>
   /** Starts to load a configuration; JavaScript accepts or rejects its candidates. */
   config(prefix: string, document: boolean, json: boolean, hasValidator: boolean, timeoutMs?: number | undefined | null): Config
   /** Holds a barrier under a lease. */
@@ -211,7 +217,7 @@ export declare class Core {
   serverStatus(cancel?: Cancel | undefined | null): Promise<Array<ServerStatus>>
 }
 
-/** r" A held lock, permit, barrier, claim, run or participant of a double barrier. */
+/** r" A held lock, permit, barrier, claim, run, partition or participant of a double barrier. */
 export declare class Guard {
   /** The name of the lock or election. */
   get name(): string
@@ -291,6 +297,24 @@ export declare class Limits {
   checks(intervalMs: number): Stream
 }
 
+/** A group of partitions. */
+export declare class Partitions {
+  /** Records the instance that later runs register. */
+  register(service: string, instance: InstanceDescription): void
+  /** The loop of one call of `run`. */
+  runner(limits?: Limits | undefined | null): Runner
+  /** Stops all runs, also later ones. */
+  stop(): void
+  /** Adds named partitions. */
+  add(names: string[], cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Removes named partitions with their checkpoints. */
+  remove(names: string[], cancel?: Cancel | undefined | null): Promise<undefined>
+  /** The name of a key's partition. */
+  partitionOf(key: string | Uint8Array): string
+  /** The index of a hash's partition; nothing in a group without a count. */
+  indexOfHash(hash: bigint | number): number | null
+}
+
 /** The picks of one client: they are reported, and their instances read, here. */
 export declare class Picker {
   /** The instance at this place. */
@@ -365,6 +389,8 @@ export declare class Registration {
 export declare class Runner {
   /** The number of turns that may run at once. */
   get lanes(): number
+  /** Whether the one lane only starts the turns, and waits for none of them. */
+  get isOpenEnded(): boolean
   /** Starts no more turns. */
   stop(): void
   /** Waits for the next turn, through any outage; gives nothing after a stop. */
@@ -413,6 +439,20 @@ export declare class Stream {
   next(background: boolean, cancel?: Cancel | undefined | null): Promise<unknown>
   /** Ends it; who waits for its next item is told that there is none. */
   close(): void
+}
+
+/** The checkpoint and the handover of a partition that is owned. */
+export declare class Tenure {
+  /** The partition's index, in a group with a count. */
+  get index(): number | null
+  /** The checkpoint as it was received, or last saved. */
+  checkpoint(): Buffer | null
+  /** Writes the checkpoint if the partition is still owned. */
+  save(value: string | Uint8Array, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Whether the function must return. */
+  isStopping(): boolean
+  /** `true` when the function must return; `false` when the time is up. */
+  waitStopping(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<boolean>
 }
 
 /** The turns of a leader. */
@@ -822,6 +862,22 @@ export declare function parseCount(name: string, text: string): number
 /** Parses a duration such as `1m30s` into milliseconds. `name` is the option's, for the error. */
 export declare function parseMilliseconds(name: string, text: string): number
 
+/** The options of a group of partitions. */
+export interface PartitionSettings {
+  /** The number of partitions; without it, they are names. */
+  count?: number
+  /** The time to live of the worker's lease. */
+  ttlMs?: number
+  /** The worker's share relative to the others. */
+  weight?: number
+  /** The worker's stable name. */
+  worker?: string
+  /** How long its partitions wait for the return of a worker with a stable name. */
+  graceMs?: number
+  /** The time from a handover's request until the guard is lost. */
+  handoverTimeoutMs?: number
+}
+
 /** The names behind the numbers. */
 export declare function pickNames(): PickNames
 
@@ -1158,12 +1214,14 @@ export interface Transaction {
 
 /** One call of the program's function. */
 export interface Turn {
-  /** The guard of the claim or run. */
+  /** The guard of the claim, run or partition. */
   guard: Guard
   /** The item, in a queue. */
   item?: QueueItem
   /** The time in Unix milliseconds, in a schedule. */
   scheduledMs?: number
+  /** The checkpoint and the handover, in a group of partitions. */
+  tenure?: Tenure
 }
 
 /** What a transaction did. */

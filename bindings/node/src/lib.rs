@@ -5,7 +5,7 @@
 //! - [`client`]: the operations;
 //! - [`delivery`]: how their results reach the event loop, as promises;
 //! - [`stream`], [`locks`], [`registration`], [`held`]: handles of what is read from or held;
-//! - [`queue`], [`schedule`], [`config`]: handles of work queues, schedules and live configuration;
+//! - [`queue`], [`schedule`], [`partitions`], [`config`]: handles of work queues, schedules, partitions and live configuration;
 //! - [`runner`], [`turns`]: the loops behind `run`;
 //! - [`pick`]: the hot path;
 //! - [`policy`]: routing decisions, admission and baggage;
@@ -33,6 +33,7 @@ mod limits;
 mod locks;
 mod logs;
 mod options;
+mod partitions;
 mod pick;
 mod policy;
 mod queue;

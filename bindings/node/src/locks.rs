@@ -119,7 +119,7 @@ macro_rules! fenced {
 }
 
 fenced! {
-    /// A held lock, permit, barrier, claim, run or participant of a double barrier.
+    /// A held lock, permit, barrier, claim, run, partition or participant of a double barrier.
     Guard: LockGuard
 }
 held!(Guard, unlock: LockGuard::unlock);

@@ -1,4 +1,4 @@
-//! The core's runner, for `queue.run` and `schedule.run`.
+//! The core's runner, for the `run` of a queue, a schedule and a group of partitions.
 
 use std::sync::Arc;
 
@@ -12,18 +12,21 @@ use quorate::{Error, ErrorCode};
 use crate::delivery::{Deliveries, IntoJs, give};
 use crate::errors::{Result, raise};
 use crate::locks::Guard;
+use crate::partitions::Tenure;
 use crate::queue::QueueItem;
 use crate::schedule::unix_milliseconds;
 
 /// One call of the program's function.
 #[napi(object, object_from_js = false)]
 pub struct Turn<'env> {
-    /// The guard of the claim or run.
+    /// The guard of the claim, run or partition.
     pub guard: Guard,
     /// The item, in a queue.
     pub item: Option<QueueItem<'env>>,
     /// The time in Unix milliseconds, in a schedule.
     pub scheduled_ms: Option<f64>,
+    /// The checkpoint and the handover, in a group of partitions.
+    pub tenure: Option<Tenure>,
 }
 
 impl IntoJs for Option<runner::Turn> {
@@ -31,15 +34,17 @@ impl IntoJs for Option<runner::Turn> {
         let Some((guard, subject)) = self.map(runner::Turn::into_parts) else {
             return give(env, Null);
         };
-        let (item, scheduled_ms) = match subject {
-            Subject::Item(item) => (Some(QueueItem::new(env, item)?), None),
-            Subject::Time(time) => (None, Some(unix_milliseconds(time))),
-        };
-        let turn = Turn {
+        let mut turn = Turn {
             guard: Guard::new(env, guard)?,
-            item,
-            scheduled_ms,
+            item: None,
+            scheduled_ms: None,
+            tenure: None,
         };
+        match subject {
+            Subject::Item(item) => turn.item = Some(QueueItem::new(env, item)?),
+            Subject::Time(time) => turn.scheduled_ms = Some(unix_milliseconds(time)),
+            Subject::Partition(tenure) => turn.tenure = Some(Tenure(tenure)),
+        }
         give(env, turn)
     }
 }
@@ -60,6 +65,12 @@ impl Runner {
     #[napi(getter)]
     pub fn lanes(&self) -> f64 {
         self.0.lanes() as f64
+    }
+
+    /// Whether the one lane only starts the turns, and waits for none of them.
+    #[napi(getter)]
+    pub fn is_open_ended(&self) -> bool {
+        self.0.is_open_ended()
     }
 
     /// Starts no more turns.

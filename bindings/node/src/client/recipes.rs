@@ -1,19 +1,20 @@
-//! Barriers and scheduled runs, and opening queues, schedules and configurations.
+//! Barriers and scheduled runs, and opening queues, schedules, partitions and configurations.
 
 use napi::Env;
-use napi::bindgen_prelude::PromiseRaw;
+use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
 use napi_derive::napi;
 use quorate::barrier::Participant;
 use quorate::lock::DEFAULT_TTL;
 use quorate::once::Run;
 
 use super::Core;
-use crate::arguments::{Text, count, milliseconds};
+use crate::arguments::{Bytes, Text, count, milliseconds};
 use crate::config::Config;
 use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::limits::{self, Limits};
 use crate::locks::Guard;
+use crate::partitions::{Checkpoint, PartitionSettings, Partitions};
 use crate::queue::{Queue, QueueSettings};
 use crate::schedule::{Fired, Schedule, ScheduleSettings, scheduled_time};
 
@@ -53,6 +54,48 @@ impl Core {
         let timeout = Some(milliseconds(timeout_ms)?);
         self.run(env, None, |client| async move {
             client.fire_schedule(&name.0, time, timeout).await
+        })
+    }
+
+    /// A group of partitions.
+    #[napi]
+    pub fn partitions(
+        &self,
+        #[napi(ts_arg_type = "string")] name: Text,
+        settings: PartitionSettings,
+    ) -> Result<Partitions> {
+        Partitions::new(self.client.partitions(name.0), settings)
+    }
+
+    /// For the sandbox: pauses a partition, waits for its work to end, and gives its checkpoint.
+    #[napi]
+    pub fn take_partition<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] group: Text,
+        #[napi(ts_arg_type = "string")] partition: Text,
+        timeout_ms: f64,
+    ) -> Result<PromiseRaw<'env, Option<BufferSlice<'env>>>> {
+        let (group, timeout) = (self.client.partitions(group.0), milliseconds(timeout_ms)?);
+        self.run(env, None, |_| async move {
+            group.take(&partition.0, timeout).await.map(Checkpoint)
+        })
+    }
+
+    /// For the sandbox: resumes a partition, with this checkpoint if given, and waits for an owner.
+    #[napi]
+    pub fn give_partition<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] group: Text,
+        #[napi(ts_arg_type = "string")] partition: Text,
+        #[napi(ts_arg_type = "string | Uint8Array | undefined")] checkpoint: Option<Bytes>,
+        timeout_ms: f64,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        let (group, timeout) = (self.client.partitions(group.0), milliseconds(timeout_ms)?);
+        let checkpoint = checkpoint.map(|checkpoint| checkpoint.0);
+        self.run(env, None, |_| async move {
+            group.give(&partition.0, checkpoint, timeout).await
         })
     }
 

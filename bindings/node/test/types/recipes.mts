@@ -3,6 +3,9 @@ import type {
   Client,
   ConfigFreshness,
   ConfigRejection,
+  Partition,
+  Partitions,
+  PartitionsOptions,
   QueueItem,
   QueueStatus,
   Registration,
@@ -46,6 +49,24 @@ export async function workers(client: Client, signal: AbortSignal): Promise<void
   await client.schedule('poll', 5000, { overlap: true, ttlMs: 3000, limits: { maxHoldMs: '1m' } }).run(() => delayed);
   // @ts-expect-error A schedule has no concurrency.
   await daily.run(() => {}, { concurrency: 2 });
+}
+
+export async function partitions(client: Client, signal: AbortSignal): Promise<void> {
+  const options: PartitionsOptions = { count: 256, weight: 50, worker: 'a', graceMs: '1m', handoverTimeoutMs: 5000 };
+  const group: Partitions = client.partitions('collectors', options).register('collector', 8080, { zone: 'eu-1' });
+  const collect = async (partition: Partition): Promise<void> => {
+    const checkpoint: Buffer | null = partition.checkpoint;
+    const index: number | null = partition.index;
+    while (!(await partition.waitStopping('1s'))) await partition.save(checkpoint ?? `${index}`);
+    if (!partition.stopping) await partition.put(partition.name, 'done', { signal: partition.stopSignal });
+  };
+  await group.run(collect, { signal });
+  group.stop();
+  const tenants = client.partitions('tenants', { limits: { maxHoldMs: '1h' } });
+  await tenants.add(new Set([group.partitionOf('key'), group.partitionOf(7n)]));
+  await tenants.remove('a', { signal });
+  // @ts-expect-error It only records the instance, so there is nothing to cancel.
+  group.register('collector', 8080, { signal });
 }
 
 export async function configuration(client: Client): Promise<void> {
