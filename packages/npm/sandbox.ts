@@ -14,6 +14,8 @@ const now = performance.now.bind(performance);
 /** A global, because a test runner may load this module once for a setup file and again for the tests. */
 const RUNNING = Symbol.for('quorate.sandbox');
 
+const PARTITION_CHECKPOINT = /(__quorate\/partitions\/[^/]+)\/checkpoints\//;
+
 /** The fields of a stub's instance, for selectors and policies. */
 export interface StubOptions {
   zone?: string | undefined;
@@ -103,7 +105,9 @@ export class Sandbox implements AsyncDisposable {
   async takeAway(name: string): Promise<void> {
     this.#rejectCut();
     await this.#until(`the application to hold a lock, leadership or permit named '${name}'`, async () => {
-      const guards = this.#hook.created<Guard>('key').filter((guard) => guard.name === name && !guard.isLost);
+      // The earlier guards of a partition have the same key as its latest.
+      const latest = new Map(this.#hook.created<Guard>('key').map((guard) => [guard.key.toString('hex'), guard]));
+      const guards = [...latest.values()].filter((guard) => guard.name === name && !guard.isLost);
       return (await Promise.all(guards.map((guard) => this.#take(guard)))).includes(true);
     });
   }
@@ -117,6 +121,21 @@ export class Sandbox implements AsyncDisposable {
     const run = await this.#direct.core.fireSchedule(name, time === undefined ? time : Number(time), this.timeoutMs);
     if (run.outcome !== 'succeeded') throw new Error(`the job '${name}' has failed: ${run.error ?? run.outcome}`);
     return new Date(run.scheduledMs);
+  }
+
+  /**
+   * Makes the application hand a partition of `group` over, and resolves to its checkpoint when its function has
+   * returned. The partition has no owner until `give`.
+   */
+  async take(group: string, partition: string | number): Promise<Buffer | null> {
+    this.#rejectCut();
+    return this.#direct.core.takePartition(group, String(partition), this.timeoutMs);
+  }
+
+  /** Returns a partition to the application, with `checkpoint` if that is given. Waits until a worker owns it. */
+  async give(group: string, partition: string | number, checkpoint?: string | Uint8Array | null): Promise<void> {
+    this.#rejectCut();
+    await this.#direct.core.givePartition(group, String(partition), checkpoint, this.timeoutMs);
   }
 
   /** Makes the server unreachable. Each client is then `disconnected`, and its views are `stale`. */
@@ -151,7 +170,10 @@ export class Sandbox implements AsyncDisposable {
     this.#kept = { keys, stubs: [...this.#stubs.values()], registrations: this.#hook.created('deregister') };
   }
 
-  /** Ends a cut, and returns to the last checkpoint. Guards that were acquired since then are lost. */
+  /**
+   * Ends a cut, and returns to the last checkpoint. Guards that were acquired since then are lost, and so are partitions
+   * whose own checkpoint has changed.
+   */
   async reset(): Promise<void> {
     await this.restore();
     for (const service of this.#stubs.keys()) await this.#removeStub(service);
@@ -221,14 +243,20 @@ export class Sandbox implements AsyncDisposable {
     }
     const configs = this.#hook.created<Config>('snapshot');
     const revisions = new Map<Config, number>();
-    for (const [key, op] of undo) {
+    const undoneAt = new Map<string, number>();
+    // A partition that starts again during the reset must not read the test's checkpoint.
+    const rank = (key: Buffer) => (PARTITION_CHECKPOINT.test(String(key)) ? 0 : 1);
+    for (const [key, op] of [...undo].sort(([a], [b]) => rank(a) - rank(b))) {
+      // A partition's owner has its checkpoint in memory, so it must start again.
+      const owners = rank(key) === 0 ? [Buffer.from(String(key).replace(PARTITION_CHECKPOINT, '$1/owners/'))] : [];
       // biome-ignore lint/suspicious/noThenProperty: the branch of a transaction
-      const { revision } = await this.#direct.txn({ then: [op] });
+      const { revision } = await this.#direct.txn({ then: [op, ...owners.map((owner) => Op.delete(owner))] });
+      for (const each of [key, ...owners]) undoneAt.set(each.toString('hex'), revision);
       for (const config of configs) if (String(key).startsWith(config.prefix)) revisions.set(config, revision);
     }
     for (const guard of this.#hook.created<Guard>('key')) {
-      const name = guard.key.toString('hex');
-      if (keys.has(name) && !this.#kept.keys.has(name)) await this.#awaitLoss(guard);
+      // A partition's next guard has the same key, and a later token.
+      if (guard.token < (undoneAt.get(guard.key.toString('hex')) ?? 0)) await this.#awaitLoss(guard);
     }
     for (const [config, revision] of revisions) {
       await this.#until(`the configuration ${config.prefix} to be reset`, () => hasReached(config, revision));

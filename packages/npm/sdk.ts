@@ -16,6 +16,8 @@ interface Fired {
 export interface Client {
   core: {
     fireSchedule(name: string, scheduledMs: number | undefined, timeoutMs: number): Promise<Fired>;
+    takePartition(group: string, partition: string, timeoutMs: number): Promise<Buffer | null>;
+    givePartition(group: string, partition: string, checkpoint: unknown, timeoutMs: number): Promise<void>;
   };
   connectionState: string;
   connected(): Promise<void>;
@@ -44,6 +46,7 @@ export interface WebServer {
 export interface Guard extends NodeJS.EventEmitter {
   name?: string;
   key: Buffer;
+  token: number;
   isLost: boolean;
   waitLost(options: { signal: AbortSignal }): Promise<boolean>;
 }

@@ -123,6 +123,49 @@ test('a schedule runs when it is fired', async () => {
   await running;
 });
 
+test('a partition is taken with its checkpoint, and given back with another', async () => {
+  const group = client.partitions('collectors', { count: 2 });
+  const running = group.run(async (partition) => {
+    await partition.waitStopping();
+    await partition.save(`${partition.checkpoint ?? ''}+`);
+  });
+  await sandbox.give('collectors', 1);
+  assert.equal(String(await sandbox.take('collectors', 1)), '+');
+  await sandbox.give('collectors', '1');
+  assert.equal(String(await sandbox.take('collectors', '1')), '++');
+  await sandbox.give('collectors', 1, 'line 7');
+  assert.equal(String(await sandbox.take('collectors', 1)), 'line 7+');
+  await assert.rejects(sandbox.take('collectors', 2));
+  group.stop();
+  await running;
+});
+
+test('a group that outlives a reset gets its partitions back, without the checkpoints of the test', async () => {
+  const [group, started] = [client.partitions('shards', { count: 2 }), []];
+  const running = group.run(async (partition) => {
+    started.push(partition);
+    await partition.waitStopping();
+  });
+  const starts = async (count) => {
+    while (started.length < count) await delay(5);
+    return started.at(-1);
+  };
+  await starts(2);
+  await sandbox.checkpoint();
+  await sandbox.take('shards', 0);
+  await sandbox.give('shards', 0, 'of the test');
+  const given = await starts(3);
+  await sandbox.takeAway('0');
+  assert.ok(given.isLost);
+  await starts(4);
+  await sandbox.take('shards', 1);
+  await sandbox.reset();
+  while (started.filter(({ stopping }) => !stopping).length < 2) await delay(5);
+  assert.ok(started.slice(4).every(({ checkpoint }) => checkpoint === null));
+  group.stop();
+  await running;
+});
+
 test('a throwaway server stays separate', async () => {
   const server = await startServer();
   const other = new Client(server.endpoint);
