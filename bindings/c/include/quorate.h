@@ -833,10 +833,15 @@ typedef struct quorate_lease_t quorate_lease_t;
 
 /**
  * A held lock, renewed in the background until it is unlocked or freed. A semaphore's permit, a
- * work queue's claim, a barrier's hold, a double barrier's participant and a run are locks too:
- * every `quorate_lock_` function takes them.
+ * work queue's claim, a barrier's hold, a double barrier's participant, a run and a partition are locks
+ * too: every `quorate_lock_` function takes them.
  */
 typedef struct quorate_lock_t quorate_lock_t;
+
+/**
+ * A group of partitions, which its live workers divide among them.
+ */
+typedef struct quorate_partitions_t quorate_partitions_t;
 
 /**
  * An instance chosen for one call. Say how the call went with quorate_pick_report(), then free it;
@@ -2142,6 +2147,73 @@ typedef struct quorate_lease_info_t {
  * and to detect a loss, but not after it returns. It must not throw or jump out.
  */
 typedef bool (*quorate_job_t)(const struct quorate_lock_t *run, void *user_data);
+
+/**
+ * The set of a group, and the settings of this program's workers. Initialise it with
+ * quorate_partitions_options_init().
+ */
+typedef struct quorate_partitions_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * The number of partitions, 1 to 16384, which are named from "0" up. Default: QUORATE_UNSET, for
+   * the names of quorate_partitions_add().
+   */
+  int64_t count;
+  /**
+   * How long after this program's death other workers take over. Default: 10000.
+   */
+  int64_t ttl_ms;
+  /**
+   * The worker's share relative to the others: 1 to 65535. Default: 100.
+   */
+  int64_t weight;
+  /**
+   * A name that the worker keeps across restarts. A second live worker of that name stands by.
+   * Default: NULL.
+   */
+  const char *worker;
+  /**
+   * Only with `worker`: how long its partitions stay unowned and wait for its return. It is rounded
+   * up to whole seconds; with 0 they move at once. Default: QUORATE_UNSET, which is 30000.
+   */
+  int64_t grace_ms;
+  /**
+   * A job that has not returned this long after a handover was requested loses its partition, which
+   * passes on a TTL later. Default: 30000.
+   */
+  int64_t handover_timeout_ms;
+  /**
+   * The maximum hold time of a partition; see quorate_hold_options_t. Default: 0, no limit.
+   */
+  int64_t max_hold_ms;
+  /**
+   * A health check. While it fails, the worker is not in the group. Default: NULL.
+   */
+  const struct quorate_hold_check_t *check;
+  /**
+   * A service that the worker is an instance of while it runs. A pick of that service with a key
+   * goes to the owner of the key's partition. Default: NULL.
+   */
+  const char *service;
+  /**
+   * The address of that instance, as for quorate_register().
+   */
+  const char *address;
+  /**
+   * The options of that instance. May be NULL.
+   */
+  const struct quorate_instance_options_t *instance;
+} quorate_partitions_options_t;
+
+/**
+ * The job of quorate_partitions_run(). It works until quorate_partition_is_stopping(), and returns a
+ * code as a quorate_work_job_t does. `partition` is a lock too, for the token, the loss and fenced
+ * writes. The job must not keep or free it, throw or jump out.
+ */
+typedef int32_t (*quorate_partition_job_t)(struct quorate_lock_t *partition, void *user_data);
 
 /**
  * What a call wants of its instance. Initialise it with quorate_pick_options_init().
@@ -3923,6 +3995,134 @@ void quorate_leadership_abandon(struct quorate_leadership_t **leadership);
 /**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
  */
+void quorate_partitions_options_init(struct quorate_partitions_options_t *options,
+                                     size_t struct_size);
+
+/**
+ * Makes a handle of a group, without contacting a server. `options` may be NULL. Free it with
+ * quorate_partitions_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_partitions_open(const struct quorate_client_t *client,
+                                       const char *name,
+                                       const struct quorate_partitions_options_t *options,
+                                       struct quorate_partitions_t **group,
+                                       struct quorate_error_t **error);
+
+/**
+ * Frees the handle and sets the program's pointer to NULL. The group and its checkpoints remain. Does
+ * nothing with NULL.
+ */
+void quorate_partitions_free(struct quorate_partitions_t **group);
+
+/**
+ * Joins the group as one worker, and calls `job` with `user_data` for each partition that it owns,
+ * through any outage. Each call has a new thread, which inherits this thread's signal mask.
+ *
+ * A code other than QUORATE_OK is logged (see quorate_job_set_error()), and only that partition starts
+ * again, after 250 ms that double up to 30 s. A job that returns unasked starts again after 1 s.
+ *
+ * Firing `cancel` hands all partitions over, and the call returns QUORATE_OK when all jobs have returned.
+ *
+ * Errors: QUORATE_CONFLICT if the group has another count; QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT,
+ * QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED.
+ */
+quorate_code_t quorate_partitions_run(const struct quorate_partitions_t *group,
+                                      struct quorate_cancel_t *cancel,
+                                      quorate_partition_job_t job,
+                                      void *user_data,
+                                      struct quorate_error_t **error);
+
+/**
+ * Adds partitions to a group without a count, all or none. A name has 1 to 128 bytes without control
+ * characters, and a group at most 10000 names. Adding a name again changes nothing.
+ *
+ * Errors: QUORATE_CONFLICT if the group has a count; otherwise as quorate_put().
+ */
+quorate_code_t quorate_partitions_add(const struct quorate_partitions_t *group,
+                                      const char *const *names,
+                                      size_t name_count,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      struct quorate_error_t **error);
+
+/**
+ * Removes partitions and their checkpoints, and stops their jobs; see quorate_partitions_add().
+ */
+quorate_code_t quorate_partitions_remove(const struct quorate_partitions_t *group,
+                                         const char *const *names,
+                                         size_t name_count,
+                                         int64_t timeout_ms,
+                                         struct quorate_cancel_t *cancel,
+                                         struct quorate_error_t **error);
+
+/**
+ * The name of the partition that a pick with this `sticky` key goes to: the key's XXH3-64 modulo the
+ * count, or the key itself in a group of names. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_partition_of(const struct quorate_partitions_t *group,
+                                    const void *key,
+                                    size_t key_size,
+                                    struct quorate_text_t **partition,
+                                    struct quorate_error_t **error);
+
+/**
+ * The partition's name, as from quorate_lock_name().
+ */
+const char *quorate_partition_name(const struct quorate_lock_t *partition);
+
+/**
+ * The partition's number, from 0. -1 in a group of names, and for no partition.
+ */
+int64_t quorate_partition_index(const struct quorate_lock_t *partition);
+
+/**
+ * A copy of the checkpoint, as this job received or last saved it; NULL if there is none. It may hold
+ * any bytes. Never waits. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_partition_checkpoint(const struct quorate_lock_t *partition,
+                                            struct quorate_text_t **checkpoint,
+                                            struct quorate_error_t **error);
+
+/**
+ * Writes the checkpoint, of at most 16 KiB, that the partition's next job receives. It also works
+ * during a handover.
+ *
+ * Errors: as quorate_lock_put().
+ */
+quorate_code_t quorate_partition_save(const struct quorate_lock_t *partition,
+                                      const void *value,
+                                      size_t value_size,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      struct quorate_error_t **error);
+
+/**
+ * Whether the job should return: a handover is requested, the run is stopped, or the partition is
+ * lost. Only the last is a loss; otherwise the next owner starts when the job has returned. `true` for
+ * no partition and in a forked child.
+ */
+bool quorate_partition_is_stopping(const struct quorate_lock_t *partition);
+
+/**
+ * Waits until the partition is stopping, and writes `true`; `false` when the time is up.
+ *
+ * Errors: QUORATE_CANCELLED, QUORATE_FORKED, QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_partition_wait_stopping(const struct quorate_lock_t *partition,
+                                               int64_t timeout_ms,
+                                               struct quorate_cancel_t *cancel,
+                                               bool *stopping,
+                                               struct quorate_error_t **error);
+
+/**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
 void quorate_pick_options_init(struct quorate_pick_options_t *options, size_t struct_size);
 
 /**
@@ -4526,9 +4726,9 @@ quorate_code_t quorate_run_schedule(const struct quorate_client_t *client,
                                     struct quorate_error_t **error);
 
 /**
- * Describes the failure that a job of quorate_work_queue_run() or quorate_run_schedule() is about to
- * return; `lock` is its claim or run. The text is copied, and replaces the code's name in the log and in
- * the stored error, which keeps 1 KiB. Only the first call counts. Does nothing with NULL.
+ * Describes the failure that a job is about to return; `lock` is its claim, run or partition. The text
+ * is copied, and replaces the code's name in the log and in the stored error, which keeps 1 KiB. Only
+ * the first call counts. Does nothing with NULL.
  */
 void quorate_job_set_error(const struct quorate_lock_t *lock,
                            const char *text);

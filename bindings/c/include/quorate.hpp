@@ -1287,6 +1287,104 @@ class WorkQueue {
   detail::Owned<quorate_work_queue_t, quorate_work_queue_free> handle_;
 };
 
+/* Partitions */
+
+/* The instance that a worker is while it runs: see `service` in quorate_partitions_options_t. */
+struct PartitionsInstance {
+  std::string service, address;
+  InstanceOptions options = {};
+};
+
+/* See quorate_partitions_options_t. Without a count, the group has names. */
+struct PartitionsOptions {
+  std::optional<std::int64_t> count = {};
+  std::optional<milliseconds> ttl = {};
+  std::optional<std::int64_t> weight = {};
+  std::optional<std::string> worker = {};
+  std::optional<milliseconds> grace = {}, handover_timeout = {};
+  milliseconds max_hold = {};
+  const HoldCheck *check = nullptr;
+  std::optional<PartitionsInstance> instance = {};
+};
+
+/* The guard of a job of Partitions::run(). Its name() is the partition's. */
+class Partition : public Lock {
+ public:
+  /* Empty in a group of names. */
+  std::optional<std::int64_t> index() const noexcept {
+    std::int64_t index = quorate_partition_index(handle_.get());
+    return index < 0 ? std::nullopt : std::make_optional(index);
+  }
+  /* As this job received or last saved it. */
+  std::optional<std::string> checkpoint() const {
+    return detail::text_of([&](quorate_text_t **made, auto error) {
+      return quorate_partition_checkpoint(handle_.get(), made, error);
+    });
+  }
+  /* A fenced write of the checkpoint that the partition's next job receives. */
+  void save(std::string_view value, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_partition_save(handle_.get(), value.data(), value.size(), wait.limit_ms,
+                                    wait.cancel, error);
+    });
+  }
+  /* Whether the job should return: see quorate_partition_is_stopping(). */
+  bool is_stopping() const noexcept { return quorate_partition_is_stopping(handle_.get()); }
+  /* True once it is stopping; false when the time is up. */
+  bool wait_stopping(Wait wait = {}) const {
+    bool stopping = false;
+    detail::call([&](auto error) {
+      return quorate_partition_wait_stopping(handle_.get(), wait.limit_ms, wait.cancel, &stopping,
+                                             error);
+    });
+    return stopping;
+  }
+
+ private:
+  friend class Partitions;
+  Partition() = default;
+};
+
+/* A group of partitions, which its live workers divide among them. */
+class Partitions {
+ public:
+  /* Calls `job` on a new thread for each owned partition, until `stop` is fired: see
+   * quorate_partitions_run(). An exception from it restarts only that partition. */
+  void run(std::function<void(const Partition &)> job, const Cancel *stop = nullptr) const {
+    auto turn = [](quorate_lock_t *lent, void *data) noexcept {
+      return Partition::lend(lent, Partition(), *static_cast<decltype(job) *>(data));
+    };
+    detail::call([&](auto error) {
+      return quorate_partitions_run(handle_.get(), stop ? stop->get() : nullptr, turn, &job, error);
+    });
+  }
+  /* These change a group without a count. Removing a name also deletes its checkpoint. */
+  void add(const std::vector<std::string> &names, Wait wait = {}) const {
+    change(quorate_partitions_add, names, wait);
+  }
+  void remove(const std::vector<std::string> &names, Wait wait = {}) const {
+    change(quorate_partitions_remove, names, wait);
+  }
+  /* The name of the partition that a pick with this key goes to. */
+  std::string partition_of(std::string_view key) const {
+    return *detail::text_of([&](quorate_text_t **made, auto error) {
+      return quorate_partition_of(handle_.get(), key.data(), key.size(), made, error);
+    });
+  }
+
+ private:
+  friend class Client;
+  template <typename F>
+  void change(F function, const std::vector<std::string> &names, Wait wait) const {
+    std::vector<const char *> texts;
+    for (const std::string &name : names) texts.push_back(detail::text(name));
+    detail::call([&](auto error) {
+      return function(handle_.get(), texts.data(), texts.size(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+  detail::Owned<quorate_partitions_t, quorate_partitions_free> handle_;
+};
+
 /* Live configuration */
 
 /* A whole configuration at one revision; its keys are relative to the prefix. */
@@ -1908,6 +2006,32 @@ class Client {
       return quorate_run_schedule(handle_.get(), detail::text(name), detail::text(when), &options,
                                   stop ? stop->get() : nullptr, turn, &job, error);
     });
+  }
+
+  Partitions partitions(const std::string &name, const PartitionsOptions &given = {}) const {
+    quorate_partitions_options_t options;
+    quorate_partitions_options_init(&options, sizeof options);
+    set_hold(options, given);
+    if (given.count) options.count = *given.count;
+    if (given.weight) options.weight = *given.weight;
+    options.worker = detail::optional_text(given.worker);
+    if (given.grace) options.grace_ms = given.grace->count();
+    if (given.handover_timeout) options.handover_timeout_ms = given.handover_timeout->count();
+    detail::Labels labels;
+    quorate_instance_options_t instance;
+    if (given.instance) {
+      labels = detail::labels(given.instance->options.metadata);
+      instance = detail::options_of(given.instance->options, labels);
+      options.service = detail::text(given.instance->service);
+      options.address = detail::text(given.instance->address);
+      options.instance = &instance;
+    }
+    Partitions group;
+    detail::call([&](auto error) {
+      return quorate_partitions_open(handle_.get(), detail::text(name), &options,
+                                     detail::Into(group.handle_), error);
+    });
+    return group;
   }
 
   Config config(const std::string &prefix, const ConfigOptions &given = {}, Wait wait = {}) const {

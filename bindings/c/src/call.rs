@@ -185,9 +185,13 @@ pub struct quorate_text_t {
 }
 
 pub(crate) fn own_text(text: &str) -> *mut quorate_text_t {
+    own_bytes(text.as_bytes())
+}
+
+pub(crate) fn own_bytes(bytes: &[u8]) -> *mut quorate_text_t {
     memory::own(|memory| quorate_text_t {
-        text: memory::text(memory, text),
-        size: text.len(),
+        text: memory::bytes(memory, bytes),
+        size: bytes.len(),
     })
 }
 

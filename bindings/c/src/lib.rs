@@ -10,7 +10,7 @@
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
-//! - [`leading`], [`runner`]: the loops that call a job for each leadership, item or scheduled time;
+//! - [`leading`], [`runner`], [`partitions`]: the loops that call a job for each leadership, item, time or partition;
 //! - [`ownership`]: the threads that work under a guard; [`hold_check`]: the limits that end a guard;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
@@ -59,6 +59,7 @@ pub mod operation;
 pub mod options;
 pub mod outcome;
 pub mod ownership;
+pub mod partitions;
 pub mod pick;
 pub mod policy;
 pub mod provider;

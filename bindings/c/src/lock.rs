@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use quorate::lock::{self, HoldLimits, LockGuard, LockRequest};
+use quorate::partitions::Tenure;
 use quorate::{Client, Error, Worker};
-use quorate_bridge::Holding;
+use quorate_bridge::{Holding, Inherited};
 
 use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
@@ -25,8 +26,8 @@ use crate::runtime;
 use crate::watch::{Source, quorate_watch_t};
 
 /// A held lock, renewed in the background until it is unlocked or freed. A semaphore's permit, a
-/// work queue's claim, a barrier's hold, a double barrier's participant and a run are locks too:
-/// every `quorate_lock_` function takes them.
+/// work queue's claim, a barrier's hold, a double barrier's participant, a run and a partition are locks
+/// too: every `quorate_lock_` function takes them.
 pub struct quorate_lock_t {
     _opaque: [u8; 0],
 }
@@ -39,6 +40,7 @@ pub(crate) enum Kind {
     Claim,
     Participant,
     Run,
+    Partition,
 }
 
 pub(crate) struct State {
@@ -46,10 +48,34 @@ pub(crate) struct State {
     pub(crate) fence: TrackedFence,
     /// From quorate_job_set_error(). The core gets it only with the job's code, which decides whether it counts.
     pub(crate) job_error: OnceLock<String>,
+    pub(crate) tenure: Option<Inherited<Tenure>>,
     kind: Kind,
     name: CString,
     key: Vec<u8>,
     token: i64,
+}
+
+impl State {
+    pub(crate) fn new(guard: LockGuard, kind: Kind, acquirer: Option<Worker>) -> Self {
+        let lost = guard.lost();
+        Self {
+            fence: TrackedFence::new(guard.fence(), acquirer),
+            job_error: OnceLock::new(),
+            tenure: None,
+            kind,
+            name: c_text(guard.name()),
+            key: [guard.key(), b"\0"].concat(),
+            token: guard.token(),
+            holding: Holding::new(guard, lost),
+        }
+    }
+
+    pub(crate) fn partition(guard: LockGuard, tenure: Tenure) -> Self {
+        Self {
+            tenure: Some(Inherited::new(tenure)),
+            ..Self::new(guard, Kind::Partition, None)
+        }
+    }
 }
 
 /// A new handle that owns a guard.
@@ -58,16 +84,7 @@ pub(crate) fn handle(
     kind: Kind,
     acquirer: Option<Worker>,
 ) -> *mut quorate_lock_t {
-    let lost = guard.lost();
-    give(State {
-        fence: TrackedFence::new(guard.fence(), acquirer),
-        job_error: OnceLock::new(),
-        kind,
-        name: c_text(guard.name()),
-        key: [guard.key(), b"\0"].concat(),
-        token: guard.token(),
-        holding: Holding::new(guard, lost),
-    })
+    give(State::new(guard, kind, acquirer))
 }
 
 /// The guard behind a handle, which must be of this kind.
@@ -88,6 +105,7 @@ pub(crate) unsafe fn guard<'a>(
         Kind::Claim => "a claim: use quorate_claim_ack()",
         Kind::Participant => "a participant: use quorate_double_barrier_leave()",
         Kind::Run => "a run: use quorate_once_done()",
+        Kind::Partition => "a partition: return from its job",
     };
     Err(arguments::invalid(format!("the handle is {instead}")))
 }

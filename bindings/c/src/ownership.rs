@@ -32,6 +32,10 @@ impl TrackedFence {
         Self(Inherited::new(fence))
     }
 
+    pub(crate) fn get(&self) -> Result<&Fence, Error> {
+        self.0.get()
+    }
+
     /// Counts the calling thread as a worker, and returns the fence.
     pub(crate) fn enter(&self) -> Result<&Fence, Error> {
         self.0.get().inspect(|fence| fence.add_worker())

@@ -1,9 +1,10 @@
-//! Runs a job for each item of a work queue or each time of a schedule, with a thread for each of the core's lanes.
+//! Runs the program's jobs: on a thread for each lane of a work queue or a schedule, or for each partition.
 
 use std::ffi::{c_char, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
+use std::sync::mpsc;
 use std::time::UNIX_EPOCH;
-use std::{panic, ptr, thread};
+use std::{io, panic, ptr, thread};
 
 use bumpalo::Bump;
 use quorate::lock::LockGuard;
@@ -18,9 +19,9 @@ use crate::call::lossy;
 use crate::cancel::{Interrupt, block_for, optional, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
-use crate::handle::borrow;
+use crate::handle::{borrow, give};
 use crate::hold_check::{self, quorate_hold_check_t};
-use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_free, quorate_lock_t};
+use crate::lock::{Kind, State, quorate_hold_options_t, quorate_lock_free, quorate_lock_t};
 use crate::work_queue::{self, quorate_work_item_t, quorate_work_queue_t, work_item};
 
 /// The usual stack of a C program's thread. Rust's default is a quarter of it.
@@ -118,7 +119,7 @@ pub unsafe extern "C" fn quorate_work_queue_run(
             run_lanes(&runner, optional(cancel)?, |claim| {
                 let ((guard, item), memory) = (claim.into_parts(), Bump::new());
                 let item = work_item(&memory, &item);
-                run_turn(&runner, guard, Kind::Claim, |claim| {
+                run_turn(&runner, State::new(guard, Kind::Claim, None), |claim| {
                     job(claim, &raw const item, user_data.load(Relaxed))
                 })
             })
@@ -225,7 +226,7 @@ pub unsafe extern "C" fn quorate_run_schedule(
             run_lanes(&runner, optional(cancel)?, |run| {
                 let scheduled = run.scheduled().duration_since(UNIX_EPOCH);
                 let scheduled_ms = scheduled.unwrap_or_default().as_millis() as i64;
-                run_turn(&runner, run.into(), Kind::Run, |run| {
+                run_turn(&runner, State::new(run.into(), Kind::Run, None), |run| {
                     job(run, scheduled_ms, user_data.load(Relaxed))
                 })
             })
@@ -233,9 +234,9 @@ pub unsafe extern "C" fn quorate_run_schedule(
     }
 }
 
-/// Describes the failure that a job of quorate_work_queue_run() or quorate_run_schedule() is about to
-/// return; `lock` is its claim or run. The text is copied, and replaces the code's name in the log and in
-/// the stored error, which keeps 1 KiB. Only the first call counts. Does nothing with NULL.
+/// Describes the failure that a job is about to return; `lock` is its claim, run or partition. The text
+/// is copied, and replaces the code's name in the log and in the stored error, which keeps 1 KiB. Only
+/// the first call counts. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_job_set_error(lock: *const quorate_lock_t, text: *const c_char) {
     plain((), || {
@@ -254,27 +255,12 @@ fn run_lanes<G: Guard>(
     cancel: Option<&Interrupt>,
     work: impl Fn(G) -> Result<(), Error> + Sync,
 ) -> Result<(), Error> {
-    let lane = || {
-        let _stopping = StopOnDrop(runner);
-        loop {
-            match block_for(runner.next(), None, cancel) {
-                Ok(Some(turn)) => work(turn)?,
-                Err(error) if error.code() != ErrorCode::Cancelled => return Err(error),
-                _ => return Ok(()),
-            }
-        }
-    };
+    let lane = || run_lane(runner, cancel, &work);
     thread::scope(|scope| {
         let _stopping = StopOnDrop(runner);
-        let start = |_| {
-            let thread = thread::Builder::new().name("quorate-job".to_owned());
-            thread.stack_size(STACK_BYTES).spawn_scoped(scope, lane)
-        };
+        let start = |_| job_thread().spawn_scoped(scope, lane);
         let others: Result<Vec<_>, _> = (1..runner.lanes()).map(start).collect();
-        let others = others.map_err(|error| {
-            let message = format!("cannot start a thread for the job: {error}");
-            Error::new(ErrorCode::ResourceExhausted, message)
-        })?;
+        let others = others.map_err(|error| no_thread(&error))?;
         let mut result = lane();
         for other in others {
             let ended = other.join();
@@ -282,6 +268,63 @@ fn run_lanes<G: Guard>(
         }
         result
     })
+}
+
+/// Calls `job` on a new thread for each turn, and returns when the turns and all jobs have ended.
+///
+/// # Safety
+/// As [`run_turn`].
+pub(crate) unsafe fn run_concurrently<G: Guard>(
+    runner: &Runner<G>,
+    cancel: Option<&Interrupt>,
+    lend: impl Fn(G) -> State,
+    job: impl Fn(*mut quorate_lock_t) -> i32 + Sync,
+) -> Result<(), Error> {
+    let job = &job;
+    thread::scope(|scope| {
+        run_lane(runner, cancel, |turn| {
+            // The turn follows through a channel, so that it is still here if the thread does not start.
+            let (sender, receiver) = mpsc::channel();
+            // SAFETY: as the caller promises.
+            let run = move |turn| unsafe { run_turn(runner, turn, job) };
+            let work = move || receiver.recv().map(run);
+            let turn = lend(turn);
+            let Err(error) = job_thread().spawn_scoped(scope, work) else {
+                let _ = sender.send(turn);
+                return Ok(());
+            };
+            let error = no_thread(&error);
+            let _ = turn.job_error.set(error.message().to_owned());
+            // SAFETY: this job does not use the handle.
+            unsafe { run_turn(runner, turn, |_| error.code().number().into()) }
+        })
+    })
+}
+
+/// Calls `work` for one turn after another, and stops the runner when it returns.
+fn run_lane<G: Guard>(
+    runner: &Runner<G>,
+    cancel: Option<&Interrupt>,
+    work: impl Fn(G) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let _stopping = StopOnDrop(runner);
+    loop {
+        match block_for(runner.next(), None, cancel) {
+            Ok(Some(turn)) => work(turn)?,
+            Err(error) if error.code() != ErrorCode::Cancelled => return Err(error),
+            _ => return Ok(()),
+        }
+    }
+}
+
+fn job_thread() -> thread::Builder {
+    let thread = thread::Builder::new().name("quorate-job".to_owned());
+    thread.stack_size(STACK_BYTES)
+}
+
+fn no_thread(error: &io::Error) -> Error {
+    let message = format!("cannot start a thread for the job: {error}");
+    Error::new(ErrorCode::ResourceExhausted, message)
 }
 
 /// Ends all lanes with the first one that ends.
@@ -299,12 +342,11 @@ impl<G: Guard> Drop for StopOnDrop<'_, G> {
 /// `job` neither keeps nor frees the handle.
 unsafe fn run_turn<G: Guard>(
     runner: &Runner<G>,
-    guard: LockGuard,
-    kind: Kind,
+    guard: State,
     job: impl FnOnce(*mut quorate_lock_t) -> i32,
 ) -> Result<(), Error> {
-    let fence = guard.fence();
-    let mut handle = lock::handle(guard, kind, None);
+    let fence = guard.fence.get()?.clone();
+    let mut handle = give(guard);
     let number = job(handle);
     // SAFETY: the handle is freed only below.
     let state = unsafe { borrow(handle) }?;

@@ -78,6 +78,11 @@ fn workers() {
 }
 
 #[test]
+fn partitions() {
+    passes("partitions");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }

@@ -279,6 +279,34 @@ static void workers(const quorate::Client &client) {
   CHECK(!client.once("cpp-tick", times[0]) && !client.once("cpp-tick", times[1]));
 }
 
+static void partitions(const quorate::Client &client) {
+  fails(QUORATE_INVALID_ARGUMENT, [&] { client.partitions("cpp-shards", {0}); });
+  CHECK(client.partitions("cpp-shards", {1}).partition_of("ada") == "0");
+  quorate::PartitionsOptions options;
+  options.instance = {"cpp-tenants", "10.0.0.1:80"};
+  options.instance->options.metadata = {{"rack", "7"}};
+  quorate::Partitions group = client.partitions("cpp-tenants", options);
+  group.add({"ada", "bob"});
+  group.remove({"bob"});
+  quorate::Cancel stop;
+  int calls = 0;
+  auto job = [&](const quorate::Partition &partition) {
+    CHECK(partition.name() == "ada" && !partition.index());
+    if (calls++ == 0) {
+      CHECK(!partition.checkpoint() && !partition.wait_stopping(1ms));
+      partition.save("7");
+      throw std::runtime_error("the disk is full");
+    }
+    CHECK(partition.checkpoint() == "7" && !partition.is_stopping());
+    while (client.discover("cpp-tenants").instances.empty()) partition.wait_stopping(10ms);
+    CHECK(client.discover("cpp-tenants").instances.at(0).metadata.at("rack") == "7");
+    stop.fire();
+    CHECK(partition.wait_stopping() && !partition.is_lost());
+  };
+  group.run(job, &stop);
+  CHECK(calls == 2);
+}
+
 static void configuration(const quorate::Client &client) {
   quorate::ConfigOptions options;
   options.json = true;
@@ -319,6 +347,7 @@ int main(int argc, char **argv) {
   limits(client);
   work_queues(client);
   workers(client);
+  partitions(client);
   configuration(client);
   CHECK(client.connection_state() == QUORATE_CONNECTION_CONNECTED);
   client.close();
