@@ -18,6 +18,7 @@ extern const struct entry config_operations[];
 extern const struct entry discovery_operations[];
 extern const struct entry holding_operations[];
 extern const struct entry key_operations[];
+extern const struct entry partition_operations[];
 extern const struct entry queue_operations[];
 extern const struct entry watch_operations[];
 

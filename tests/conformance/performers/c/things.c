@@ -20,6 +20,7 @@ static void destroy(struct thing *thing) {
   quorate_work_queue_free(&thing->work_queue);
   quorate_config_free(&thing->config);
   free(thing->reject_key);
+  quorate_cancel_free(&thing->stop);
   quorate_client_free(&thing->client);
   free(thing->name);
   free(thing);

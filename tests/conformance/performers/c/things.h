@@ -4,7 +4,9 @@
 
 #include "lines.h"
 
-enum kind { CLIENT, REGISTRATION, WATCH, PICK, ADMISSION, LOCK, LEADERSHIP, LEASE, QUEUE, CONFIG };
+enum kind {
+  CLIENT, REGISTRATION, WATCH, PICK, ADMISSION, LOCK, LEADERSHIP, LEASE, QUEUE, CONFIG, WORKER
+};
 
 struct thing {
   char *name;
@@ -23,6 +25,7 @@ struct thing {
   quorate_work_queue_t *work_queue;
   quorate_config_t *config;
   char *reject_key; /* of the configuration's validator */
+  quorate_cancel_t *stop; /* of a worker of partitions */
   struct thing *next;
 };
 

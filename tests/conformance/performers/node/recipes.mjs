@@ -1,4 +1,5 @@
-// The operations of queues, barriers, scheduled runs and live configuration.
+// The operations of queues, barriers, scheduled runs, partitions and live configuration.
+import { isUtf8 } from 'node:buffer';
 import { Fields, given } from './lines.mjs';
 import { hold, named, nothing, things } from './things.mjs';
 import * as values from './values.mjs';
@@ -189,6 +190,61 @@ export async function run_schedule(args) {
 
 export const leave = method('holding', 'leave');
 export const done = method('holding', 'done');
+
+// Partitions
+
+/** The group that the remaining arguments describe. */
+function group(args, options = {}) {
+  const [client, name, count] = [named(args, 'client'), args.neededText('name'), args.number('count')];
+  args.end();
+  return client.partitions(name, given({ count, ...options }));
+}
+
+export async function run_partitions(args) {
+  const [as, prefix, save] = [args.neededText('as'), args.neededText('prefix'), args.needed('save')];
+  const [service, address] = [args.text('service'), args.text('address')];
+  const partitions = group(args, {
+    ttlMs: args.duration('ttl'),
+    weight: args.number('weight'),
+    worker: args.text('worker'),
+    graceMs: args.duration('grace'),
+    handoverTimeoutMs: args.duration('handover_timeout'),
+  });
+  if (service !== undefined) partitions.register(service, address);
+  things.set(as, partitions);
+  const counts = { calls: 0, saved: 0 };
+  await partitions.run(async (partition) => {
+    counts.calls++;
+    await partition.put(prefix + partition.name, `${partition.index ?? 'none'}:${partition.checkpoint ?? 'none'}`);
+    while (!partition.stopping) await partition.waitStopping();
+    await partition.save(save);
+    counts.saved++;
+  });
+  return new Fields(counts);
+}
+
+export async function stop_partitions(args) {
+  const partitions = named(args, 'run');
+  args.end();
+  partitions.stop();
+  return nothing;
+}
+
+function changeNames(change) {
+  return async (args, signal) => {
+    const names = args.texts('names');
+    await group(args)[change](names, { signal });
+    return nothing;
+  };
+}
+
+export const add_partitions = changeNames('add');
+export const remove_partitions = changeNames('remove');
+
+export async function partition_of(args) {
+  const key = args.needed('key');
+  return new Fields({ value: group(args).partitionOf(isUtf8(key) ? String(key) : key) });
+}
 
 // Live configuration
 

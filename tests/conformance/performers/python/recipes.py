@@ -1,8 +1,9 @@
-"""The commands for queues, barriers, run once, schedules and live configuration."""
+"""The commands for queues, barriers, run once, schedules, partitions and live configuration."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import quorate
@@ -200,6 +201,63 @@ class RecipeOperations(Operations):
 
         return async_job if self._client_class is quorate.AsyncClient else job
 
+    # Partitions
+
+    def _group(self, arguments: Arguments, **options: object) -> Any:
+        """The group that the remaining arguments describe."""
+        name, count = arguments.needed_text("name"), arguments.number("count")
+        return self._only(arguments, "client").partitions(name, **given(count=count, **options))
+
+    async def run_partitions(self, arguments: Arguments) -> Fields:
+        name, prefix, save = arguments.needed_text("as"), arguments.needed_text("prefix"), arguments.needed("save")
+        service, address = arguments.text("service"), arguments.text("address")
+        group = self._things[name] = self._group(
+            arguments,
+            ttl=arguments.seconds("ttl_ms"),
+            weight=arguments.number("weight"),
+            worker=arguments.text("worker"),
+            grace=arguments.seconds("grace_ms"),
+            handover_timeout=arguments.seconds("handover_timeout_ms"),
+        )
+        if service is not None:
+            group.register(service, address)
+        calls, saved = [], []
+
+        async def job(partition: Any) -> None:
+            calls.append(partition.name)
+            index = "none" if partition.index is None else partition.index
+            checkpoint = "none" if partition.checkpoint is None else partition.checkpoint.decode()
+            await done(partition.put(prefix + partition.name, f"{index}:{checkpoint}"))
+            while not partition.stopping:
+                await done(partition.wait_stopping())
+            await done(partition.save(save))
+            saved.append(partition.name)
+
+        def blocking_job(partition: quorate.Partition) -> None:
+            with suppress(StopIteration):
+                job(partition).send(None)
+
+        await done(group.run(job if self._client_class is quorate.AsyncClient else blocking_job))
+        return Fields(calls=len(calls), saved=len(saved))
+
+    async def stop_partitions(self, arguments: Arguments) -> Fields:
+        self._only(arguments, "run").stop()
+        return Fields()
+
+    async def add_partitions(self, arguments: Arguments) -> Fields:
+        names = arguments.texts("names")
+        await done(self._group(arguments).add(names))
+        return Fields()
+
+    async def remove_partitions(self, arguments: Arguments) -> Fields:
+        names = arguments.texts("names")
+        await done(self._group(arguments).remove(names))
+        return Fields()
+
+    async def partition_of(self, arguments: Arguments) -> Fields:
+        key = _text_or_bytes(arguments.needed("key"))
+        return Fields(value=self._group(arguments).partition_of(key))
+
     # Live configuration
 
     async def config(self, arguments: Arguments) -> Fields:
@@ -251,6 +309,13 @@ class RecipeOperations(Operations):
         named = self._named(arguments, key)
         arguments.end()
         return named
+
+
+def _text_or_bytes(key: bytes) -> str | bytes:
+    try:
+        return key.decode()
+    except UnicodeDecodeError:
+        return key
 
 
 def _item(item: quorate.QueueItem | quorate.Claim) -> Fields:

@@ -19,6 +19,7 @@ mod holdings;
 mod keys;
 mod names;
 mod once;
+mod partitions;
 mod picks;
 mod policies;
 mod queues;
@@ -148,6 +149,11 @@ async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
         "done" => once::done(arguments).await,
         "run_once" => once::run_once(arguments).await,
         "run_schedule" => once::run_schedule(arguments).await,
+        "run_partitions" => partitions::run_partitions(arguments).await,
+        "stop_partitions" => partitions::stop_partitions(arguments),
+        "add_partitions" => partitions::add_partitions(arguments).await,
+        "remove_partitions" => partitions::remove_partitions(arguments).await,
+        "partition_of" => partitions::partition_of(arguments),
         "config" => config::config(arguments).await,
         "config_get" => config::config_get(arguments),
         "config_snapshot" => config::config_snapshot(arguments),

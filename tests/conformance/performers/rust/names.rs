@@ -10,6 +10,7 @@ use quorate::election::Leadership;
 use quorate::lease::Lease;
 use quorate::lock::{Fence, LockGuard};
 use quorate::once::Run;
+use quorate::partitions::Partitions;
 use quorate::queue::{Claim, Queue};
 use quorate::{Admission, Client, Pick, Registered};
 use quorate_tests::conformance::line::{Answer, Fields};
@@ -28,6 +29,7 @@ pub(crate) enum Thing {
     Holding(Arc<Holding>),
     Queue(Queue),
     Config(Config),
+    Worker(Box<Partitions>),
 }
 
 /// A thing that is held.
