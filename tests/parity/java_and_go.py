@@ -41,6 +41,7 @@ NO_DELAYS = Lacks("Not offered yet. The SDK delivers the delayed items of other 
 NO_LAST_ERROR = Lacks("Not offered yet.")
 CLAIM_AGAIN = Lacks("Not offered yet. Claim in a loop.")
 OWN_CLOCK = Lacks("Not offered yet. Let a scheduler call `run_once` for each time.")
+NO_PARTITIONS = Lacks("Not offered yet. The SDK's picks with a key do reach a partition's owner.")
 
 CLIENT: Names = {
     "next_event": ("EventStream.next EventStream.next(timeout)", "Stream.Next"),
@@ -183,6 +184,11 @@ RECIPES: Names = {
     **timed("run_once", "Once"),
     **lacking(OWN_CLOCK, "schedule schedule.zone schedule.grace schedule.overlap schedule.ttl"),
     **lacking(OWN_CLOCK, "run_schedule run_schedule.scheduled run_schedule.stop"),
+    **lacking(NO_PARTITIONS, "partitions partitions.count partitions.ttl partitions.weight partitions.worker"),
+    **lacking(NO_PARTITIONS, "partitions.grace partitions.handover_timeout partitions.register"),
+    **lacking(NO_PARTITIONS, "run_partitions run_partitions.stop add_partitions remove_partitions partition_of"),
+    **lacking(NO_PARTITIONS, "partition.name partition.index partition.checkpoint partition.save"),
+    **lacking(NO_PARTITIONS, "partition.stopping partition.wait_stopping"),
 }
 
 CONFIG: Names = {

@@ -65,7 +65,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
 GUARDS = ("Claim", "Participant", "Run")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
-C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t quorate_schedule_options_t"
+C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t quorate_schedule_options_t quorate_partitions_options_t"
 IS_DICT = lacks("A snapshot is a read-only `dict`.")
 NO_HANDLE = lacks("There is no handle: each operation takes the name.")
 REFUSED_IN_ERROR = lacks("It is `refused` of the error.")
@@ -196,7 +196,7 @@ GROUPS: dict[str, list[Row]] = {
         row("guard.lost", "LockGuard::lost", "LockGuard.lost LostSignal.is_set LostSignal.wait LostSignal.wait(timeout)", "LockGuard:lost LockGuard.signal LockGuard.waitLost LockGuard.waitLost(timeoutMs)", "quorate_lock_wait_lost quorate_lock_notify"),
         *fenced("guard", "LockGuard", "quorate_lock"),
         row("unlock", "LockGuard::unlock", "LockGuard.unlock", "LockGuard.unlock", "quorate_lock_unlock"),
-        row("limits", "HoldLimits::new " + each("LockRequest Election Queue Once Schedule", "::limits"), each("Client.lock Client.try_lock Client.semaphore Client.election Client.queue Client.once Client.run_once Client.schedule", "(limits)"), each("Client.lock Client.tryLock Client.withLock Client.semaphore Client.election Client.queue Client.once Client.runOnce Client.schedule", "(limits)"), "quorate_lock(options) quorate_work_queue_open(options) quorate_run_schedule(options)"),
+        row("limits", "HoldLimits::new " + each("LockRequest Election Queue Once Schedule Partitions", "::limits"), each("Client.lock Client.try_lock Client.semaphore Client.election Client.queue Client.once Client.run_once Client.schedule Client.partitions", "(limits)"), each("Client.lock Client.tryLock Client.withLock Client.semaphore Client.election Client.queue Client.once Client.runOnce Client.schedule Client.partitions", "(limits)"), "quorate_lock(options) quorate_work_queue_open(options) quorate_run_schedule(options) quorate_partitions_open(options)"),
         row("limits.max_hold", "HoldLimits::max_hold", lacks("It is the field `max_hold` of `HoldLimits`."), lacks("It is the property `maxHoldMs` of `limits`."), each(C_LIMITS, ".max_hold_ms")),
         row("limits.check", "HoldLimits::check", lacks("It is the fields `healthy` and `interval` of `HoldLimits`."), lacks("It is the properties `healthy` and `intervalMs` of `limits`."), "quorate_hold_check_open quorate_hold_check_report " + each(C_LIMITS, ".check")),
         row("election", "Client::election", "Client.election", "Client.election", lacks("There is no election handle: each operation takes the election's name.")),
@@ -306,6 +306,27 @@ GROUPS: dict[str, list[Row]] = {
         row("run_schedule.scheduled", "ScheduledRun::scheduled", *["ScheduledRun.scheduled"] * 2, lacks("It is the job's parameter `scheduled_ms`.")),
         row("run_schedule.stop", "Schedule::stop", "Schedule.stop", "Schedule.run(signal)", "quorate_run_schedule(cancel)"),
     ],
+    "Partitions": [
+        row("partitions", "Client::partitions", *["Client.partitions Partitions.name"] * 2, "quorate_partitions_open"),
+        *(
+            row(f"partitions.{name}", f"Partitions::{name}", f"Client.partitions({name})", f"Client.partitions({camel(name + unit)})", f"quorate_partitions_options_t.{name}{unit}")
+            for name, unit in (("count", ""), ("ttl", "_ms"), ("weight", ""), ("worker", ""), ("grace", "_ms"), ("handover_timeout", "_ms"))
+        ),
+        row(
+            "partitions.register",
+            "Partitions::register",
+            *("Partitions.register " + " ".join(f"Partitions.register({name})" for name in (*INSTANCE, ttl)) for ttl in ("ttl", "ttlMs")),
+            "quorate_partitions_options_t.service quorate_partitions_options_t.address quorate_partitions_options_t.instance",
+        ),
+        row("run_partitions", "Partitions::run", "Partitions.run", "Partitions.run", "quorate_partitions_run"),
+        row("run_partitions.stop", "Partitions::stop", "Partitions.stop", "Partitions.stop Partitions.run(signal)", "quorate_partitions_run(cancel)"),
+        *(row(f"{name}_partitions", f"Partitions::{name}", *[f"Partitions.{name}"] * 2, f"quorate_partitions_{name}") for name in ("add", "remove")),
+        row("partition_of", "Partitions::partition_of", "Partitions.partition_of", "Partitions.partitionOf", "quorate_partition_of"),
+        row("partition.name", "LockGuard::name", "Partition.name", "Partition.name", "quorate_partition_name"),
+        *(row(f"partition.{name}", f"Partition::{name}", *[f"Partition.{name}"] * 2, f"quorate_partition_{name}") for name in ("index", "checkpoint", "save")),
+        row("partition.stopping", "Partition::is_stopping", "Partition.stopping", "Partition.stopping", "quorate_partition_is_stopping"),
+        row("partition.wait_stopping", "Partition::stopping", "Partition.wait_stopping Partition.wait_stopping(timeout)", "Partition.waitStopping Partition.waitStopping(timeoutMs) Partition.stopSignal", "quorate_partition_wait_stopping"),
+    ],
     "Live configuration": [
         row("config", "Client::config ConfigRequest::open", "Client.config", "Client.config", "quorate_config_open"),
         row("config.document", "ConfigRequest::document", "Client.config(document)", "Client.config(document)", "quorate_config_options_t.document"),
@@ -397,8 +418,6 @@ BESIDE: dict[str, dict[str, str]] = {
         "*::fence": "Fenced writes for another task, without the guard. The other SDKs share the guard itself.",
         "Fence::*": "The fenced writes of a guard.",
         "Queue::purge_dead_letters": "Deletes only the items that were set aside, for the command line.",
-        "Client::job_status": "A job's schedule and its latest runs, for the command line.",
-        "Client::fire_schedule": "Runs a scheduled time now, for the command line and the sandbox.",
         "ConfigValue::*": "A configuration value with its key. The other SDKs return the bytes or the decoded value.",
         "ConfigSnapshot::changed_keys": "The keys in which two snapshots differ.",
         "ConnectionState::name": "The state as a string.",
@@ -427,6 +446,7 @@ BESIDE: dict[str, dict[str, str]] = {
         "Queue.process*": "Acknowledges when its callback returns and releases when it throws, like Python's context manager.",
         "Queue.claims": "An async iterator of claims.",
         **dict.fromkeys(("ScheduledRun.done", "ScheduledRun.release"), "Ends the run before its job returns, as for a `Run`."),
+        "Partition.release": "Gives the partition up before its job returns, as for a `Run`.",
         "Pick.run": "Reports the outcome automatically, like Python's context manager.",
         "Election.name": "The name that the election was created with.",
     },

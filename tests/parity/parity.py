@@ -45,8 +45,8 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
             lock = "Lock" if language == "Go" else "LockGuard"
             members = [name.removeprefix(lock) for name in names if name.startswith(lock)]
             names += [guard + member for guard in GUARDS for member in members]
-            # Go has no schedules.
-            names += ["ScheduledRun" + member for member in members if language != "Go"]
+            if language != "Go":
+                names += [guard + member for guard in ("ScheduledRun", "Partition") for member in members]
         claimed |= set(names)
         for name in names:
             if name not in surface:
@@ -87,7 +87,7 @@ def page(codes: dict[str, dict[str, str]]) -> str:
         "- In Java, a method that waits has a twin that returns a `CompletableFuture`: `put` and `putAsync`.",
         "- Kotlin uses the Java API, and has a suspending extension for each such twin: `awaitPut`. The irregular names are",
         "  " + ", ".join(f"`{kotlin}` for `{java}`" for java, kotlin in jvm.SUSPENDING.items()) + ".",
-        "- A claim, a participant and a run are guards too: the rows `guard.*` apply to them.",
+        "- A claim, a participant, a run and a partition are guards too: the rows `guard.*` apply to them.",
         "",
         "[Balancer settings](balancer-settings.md) have the same names in every language.",
     ]

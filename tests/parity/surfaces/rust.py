@@ -34,7 +34,7 @@ def surface() -> set[str]:
             if item.type == "impl_item" and item.child_by_field_name("trait") is None:
                 name = field(item, "type").partition("<")[0]
                 body = item.child_by_field_name("body")
-                if name in public and body is not None:
+                if name in public and body is not None and not _is_hidden(item):
                     methods = filter(_is_public, of_type(body, "function_item"))
                     found |= {f"{name}::{field(method, 'name')}" for method in methods}
             elif item.type == "struct_item" and field(item, "name") in public:
@@ -67,14 +67,18 @@ def _parse(file: Path) -> tree_sitter.Node:
     return parse(tree_sitter_rust.language(), file.read_bytes())
 
 
-def _is_public(item: tree_sitter.Node) -> bool:
-    """Whether it is `pub`, and not hidden from the documentation."""
+def _is_hidden(item: tree_sitter.Node) -> bool:
     attribute = item.prev_named_sibling
     while attribute is not None and attribute.type == "attribute_item":
         if text(attribute) == "#[doc(hidden)]":
-            return False
+            return True
         attribute = attribute.prev_named_sibling
-    return [text(child) for child in of_type(item, "visibility_modifier")] == ["pub"]
+    return False
+
+
+def _is_public(item: tree_sitter.Node) -> bool:
+    """Whether it is `pub`, and not hidden from the documentation."""
+    return not _is_hidden(item) and [text(child) for child in of_type(item, "visibility_modifier")] == ["pub"]
 
 
 def _public(file: Path) -> set[str]:
