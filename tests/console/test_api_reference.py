@@ -151,6 +151,10 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     assert call("listDeadLetters")["dead_letters"]
     connect(server, "root").run_once("backup", 1, lambda run: None)
     assert call("listJobs")["jobs"][0]["runs"]
+    for key, value in [("set", '{"count":2}'), ("workers/a", "{}"), ("owners/0", "a")]:
+        connect(server, "root").put(f"__quorate/partitions/collectors/{key}", value)
+    assert call("listPartitionGroups")["groups"]
+    assert call("getPartitionGroup")["workers"]
     lease = connect(server, "root").lease(600, keep=True)
     call.each("getLease", "revokeLease", id=f"{lease.id:x}")
 

@@ -177,6 +177,8 @@ pub(crate) const METHODS: Methods = Methods {
         "GET /v1/queues",
         "GET /v1/queue/dead-letters",
         "GET /v1/jobs",
+        "GET /v1/partition-groups",
+        "GET /v1/partition-group",
         "GET /v1/roles",
         "POST /v1/roles",
         "GET /v1/role",

@@ -85,7 +85,7 @@ impl Service {
     ) -> Result<JobPage, ServiceError> {
         let runs = runs.clamp(1, MAX_RUNS);
         search.limit = search.limit.min(MAX_RUNS / runs);
-        let describe = move |store: &Store, name: &str| describe(store, name, runs);
+        let describe = move |store: &Store, name: &str| Ok((describe(store, name, runs)?, 0));
         let found = self.search(caller, Recipe::Job, search, describe).await?;
         Ok(JobPage {
             jobs: found.entries,

@@ -1,4 +1,5 @@
-//! Keys, leases, locks, queues, jobs, users and roles for operators: paged reads that need no quorum, and audited changes.
+//! Keys, leases, locks, queues, jobs, partitions, users and roles for operators: paged reads that need no quorum, and
+//! audited changes.
 //!
 //! These operations return the documents of the HTTP API, which has no gRPC counterpart for them.
 
@@ -7,6 +8,7 @@ pub mod key_changes;
 pub mod keys;
 pub mod leases;
 pub mod locks;
+pub mod partitions;
 pub mod queues;
 pub mod search;
 pub mod users;

@@ -103,6 +103,7 @@ impl Service {
         caller: &Caller,
         search: Search,
     ) -> Result<QueuePage, ServiceError> {
+        let describe = |store: &Store, name: &str| Ok((describe(store, name)?, 0));
         let found = self.search(caller, Recipe::Queue, search, describe).await?;
         Ok(QueuePage {
             queues: found.entries,

@@ -1,4 +1,4 @@
-//! Finds the names of queues and scheduled jobs. docs/reference/recipes.md describes their keys.
+//! Finds the names of queues, scheduled jobs and partition groups. docs/reference/recipes.md describes their keys.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -15,6 +15,8 @@ use crate::{Caller, Service};
 const MAX_VISITED: usize = 2_000;
 /// Maximum number of entries visited in one folder, so that a large one does not hide the others.
 const MAX_VISITED_IN_FOLDER: usize = 200;
+/// A page ends once its entries have cost this much, in keys read or the like.
+const MAX_PAGE_COST: usize = 100_000;
 /// Longer JSON about an item or a run is ignored. The SDKs store at most 1 KiB of an error, before escaping.
 pub(super) const MAX_RECORD_BYTES: usize = 8 << 10;
 
@@ -23,6 +25,7 @@ pub(super) const MAX_RECORD_BYTES: usize = 8 << 10;
 pub(super) enum Recipe {
     Queue,
     Job,
+    Partitions,
 }
 
 impl Recipe {
@@ -30,6 +33,7 @@ impl Recipe {
         match self {
             Self::Queue => "__quorate/queue/",
             Self::Job => "__quorate/once/",
+            Self::Partitions => "__quorate/partitions/",
         }
     }
 
@@ -38,7 +42,7 @@ impl Recipe {
         format!("{folder}{}{last}/", self.directory())
     }
 
-    fn is_readable(self, rights: &Rights<'_>, name: &str) -> bool {
+    pub(super) fn is_readable(self, rights: &Rights<'_>, name: &str) -> bool {
         may_read_all(rights, &self.state_prefix(name))
             && (self != Self::Queue || may_read_all(rights, &format!("{name}/")))
     }
@@ -54,7 +58,7 @@ pub struct Search {
     pub limit: usize,
 }
 
-/// A page of queues or jobs.
+/// A page of queues, jobs or partition groups.
 pub(super) struct Found<T> {
     pub(super) entries: Vec<T>,
     pub(super) next: Option<String>,
@@ -64,19 +68,26 @@ pub(super) struct Found<T> {
 
 impl Service {
     /// For a user who may read any key; describes the names whose keys are all readable.
+    ///
+    /// `describe` also returns its cost, or 0 if the limit of the search bounds that well enough.
     pub(super) async fn search<T: Send + 'static>(
         &self,
         caller: &Caller,
         recipe: Recipe,
         search: Search,
-        describe: impl Fn(&Store, &str) -> Result<T, EtcdError> + Send + 'static,
+        describe: impl Fn(&Store, &str) -> Result<(T, usize), EtcdError> + Send + 'static,
     ) -> Result<Found<T>, ServiceError> {
         let read = move |store: &Store, visible: &VisibleKeys| {
             let (names, incomplete) = find(store, visible, recipe, &search.prefix)?;
             let mut names = names.into_iter().filter(|name| *name > search.after);
-            let mut page = Vec::new();
+            let (mut page, mut page_cost) = (Vec::new(), 0);
             for name in names.by_ref().take(search.limit) {
-                page.push((describe(store, &name)?, name));
+                let (entry, cost) = describe(store, &name)?;
+                page.push((entry, name));
+                page_cost += cost;
+                if page_cost >= MAX_PAGE_COST {
+                    break;
+                }
             }
             let next = names.next().and(page.last()).map(|(_, name)| name.clone());
             Ok((page, next, incomplete))
@@ -129,7 +140,7 @@ fn folders(page: ListingPage) -> impl Iterator<Item = String> {
 }
 
 /// Searches the folders breadth first. Returns the names, and whether a bound has cut the search short.
-fn find(
+pub(super) fn find(
     store: &Store,
     visible: &VisibleKeys,
     recipe: Recipe,

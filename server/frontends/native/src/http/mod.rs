@@ -26,6 +26,7 @@ mod locks;
 mod login;
 mod me;
 mod page;
+mod partitions;
 mod policies;
 mod prometheus;
 mod queues;
@@ -84,6 +85,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Locks", locks::routes()),
         Group::new("Queues", queues::routes()),
         Group::new("Jobs", jobs::routes()),
+        Group::new("Partitions", partitions::routes()),
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),
         Group::new("Quotas", quotas::routes()),
