@@ -570,3 +570,47 @@ tests:
             exp_annotations:
               summary: "The region of quorate has been drained for an hour."
               runbook: docs/operations/runbook.md#quorateregiondrained
+
+  - name: QuoratePartitionsUnowned
+    interval: 1m
+    input_series:
+      # The leader changes after 3 minutes.
+      - series: 'quorate_partition_group_unowned_partitions{job="quorate", instance="a", partition_group="logs"}'
+        values: 4x2 stale
+      - series: 'quorate_partition_group_unowned_partitions{job="quorate", instance="b", partition_group="logs"}'
+        values: _x3 4x90
+      - series: 'quorate_partition_group_unowned_partitions{job="quorate", instance="b", partition_group="restarted"}'
+        values: 0x2 8 8 0 8 8 0x80
+      - series: 'quorate_partition_group_unowned_partitions{job="secured", instance="c"}'
+        values: 1x90
+    alert_rule_test:
+      - { alertname: QuoratePartitionsUnowned, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuoratePartitionsUnowned
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", partition_group: "logs" }
+            exp_annotations:
+              summary: "Partitions of logs in quorate have had no owner for 5 minutes."
+              runbook: docs/operations/runbook.md#quoratepartitionsunowned
+          - exp_labels: { severity: warning, job: "secured" }
+            exp_annotations:
+              summary: "Partitions of a group in secured have had no owner for 5 minutes."
+              runbook: docs/operations/runbook.md#quoratepartitionsunowned
+
+  - name: QuorateSlowHandovers
+    interval: 1m
+    input_series:
+      - series: 'quorate_partition_group_slow_handovers{job="quorate", instance="a", partition_group="logs"}'
+        values: 2 0 0 1 0 0 0 3 0 0 1 0x60
+      - series: 'quorate_partition_group_slow_handovers{job="quorate", instance="a", partition_group="once"}'
+        values: 0 0 5 5 0x60
+    alert_rule_test:
+      - { alertname: QuorateSlowHandovers, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowHandovers
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", partition_group: "logs" }
+            exp_annotations:
+              summary: "Handovers of logs in quorate keep taking more than 5 s."
+              runbook: docs/operations/runbook.md#quorateslowhandovers
+      - { alertname: QuorateSlowHandovers, eval_time: 20m, exp_alerts: [] }

@@ -300,3 +300,25 @@ groups:
         annotations:
           summary: "The region of {{ $labels.job }} has been drained for an hour."
           runbook: docs/operations/runbook.md#quorateregiondrained
+
+  # Only the leader has these series. Those without a name are sums of the groups whose keys Prometheus may not read.
+  - name: quorate-partitions
+    rules:
+      - alert: QuoratePartitionsUnowned
+        expr: max by (job, namespace, partition_group) (quorate_partition_group_unowned_partitions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Partitions of {{ or $labels.partition_group "a group" }} in {{ $labels.job }} have had no owner for 5 minutes.'
+          runbook: docs/operations/runbook.md#quoratepartitionsunowned
+
+      # The handover timeout ends a slow handover, by default after 30 s, so the rule looks for repeated ones.
+      - alert: QuorateSlowHandovers
+        expr: max by (job, namespace, partition_group) (max_over_time(quorate_partition_group_slow_handovers[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Handovers of {{ or $labels.partition_group "a group" }} in {{ $labels.job }} keep taking more than 5 s.'
+          runbook: docs/operations/runbook.md#quorateslowhandovers

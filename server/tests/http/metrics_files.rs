@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::ensure;
-use quorate_tests::cluster::{Cluster, eventually};
+use quorate_proto::etcdserverpb::PutRequest;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_tests::cluster::{Cluster, connect, eventually};
 use quorate_tests::pki::Pki;
 use reqwest::Method;
 
@@ -44,6 +46,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_store_", "Key-value store"),
     ("quorate_standby", "Standby"),
     ("quorate_quota_", "Quotas"),
+    ("quorate_partition_", "Partitions"),
     ("quorate_backup", "Backups"),
     ("quorate_edge", "Edge nodes"),
     ("quorate_log_lines_", "Process"),
@@ -66,7 +69,16 @@ async fn full_scrape() -> String {
     let pki = Pki::new().unwrap();
     let binary = Path::new(env!("CARGO_BIN_EXE_quorate"));
     let cluster = Cluster::start_binary(binary, 2, &pki.peer_flags()).unwrap();
-    let server = &cluster.members()[0];
+    let server = &cluster.members()[cluster.leader().await.unwrap()];
+    let mut kv = KvClient::new(connect(server).await.unwrap());
+    for (key, value) in [("set", r#"{"count":1}"#), ("workers/w", "{}")] {
+        let put = PutRequest {
+            key: format!("__quorate/partitions/collectors/{key}").into(),
+            value: value.into(),
+            ..PutRequest::default()
+        };
+        kv.put(put).await.unwrap();
+    }
     ok(server, Method::PUT, "/v1/services/web/instances/h:1").await;
     let quota = reqwest::Client::new().post(format!("{}/v1/quotas", server.url()));
     let set = quota
@@ -75,7 +87,11 @@ async fn full_scrape() -> String {
     set.await.unwrap().error_for_status().unwrap();
     let scraped = eventually(async || {
         let text = scrape(server).await;
-        for name in ["quorate_peer_up", "quorate_registry_service_instances"] {
+        for name in [
+            "quorate_peer_up",
+            "quorate_registry_service_instances",
+            "quorate_partition_worker_owned_partitions",
+        ] {
             ensure!(text.contains(&format!("{name}{{")), "no {name}");
         }
         Ok(text)

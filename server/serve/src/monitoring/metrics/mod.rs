@@ -9,6 +9,7 @@ mod cluster;
 
 mod etcd;
 mod etcd_operations;
+mod partitions;
 mod process;
 pub(crate) mod quotas;
 mod registry;
@@ -34,6 +35,7 @@ use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_node::tls::Tls;
 use quorate_server_service::User;
+use quorate_server_service::browse::partitions::survey::Figures;
 
 use super::Watched;
 
@@ -82,21 +84,26 @@ pub(crate) fn respond(scrape: impl Collector) -> Response {
 }
 
 /// One request for a member's metrics.
-#[derive(Debug)]
 struct Scrape {
     watched: Watched,
     /// The scraping user; `None` for an unauthenticated request.
     user: Option<User>,
     replica: traffic::ReplicaState,
+    partitions: Figures,
 }
 
 pub(super) async fn metrics(State(watched): State<Watched>, Calling(caller): Calling) -> Response {
     let user = User::of(&watched.auth, &caller).ok();
     let replica = watched.replica_state().await;
+    let surveyor = &watched.partitions;
+    let partitions = surveyor
+        .figures(&watched.member, &watched.auth, user.as_ref())
+        .await;
     respond(Scrape {
         watched,
         user,
         replica,
+        partitions,
     })
 }
 
@@ -113,6 +120,7 @@ impl Collector for Scrape {
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
         watched.quotas(self.user.as_ref(), &mut sheet)?;
+        partitions::write(&self.partitions, &mut sheet)?;
         watched.backups(&mut sheet)?;
 
         process::write(&mut sheet)?;
@@ -124,8 +132,8 @@ impl Collector for Scrape {
     }
 }
 
-impl fmt::Debug for Watched {
+impl fmt::Debug for Scrape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Watched").finish_non_exhaustive()
+        f.debug_struct("Scrape").finish_non_exhaustive()
     }
 }
