@@ -45,6 +45,7 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
       page('locks', 'Locks', () => import('../pages/locks'), seesKeys),
       page('queues', 'Queues', () => import('../pages/queues'), seesKeys),
       page('schedules', 'Schedules', () => import('../pages/schedules'), seesKeys),
+      page('partitions', 'Partitions', () => import('../pages/partitions'), seesKeys),
     ],
   },
   {
