@@ -17,6 +17,8 @@ import judge
 import loop_judge
 import loops
 import outages
+import partition_judge
+import partitioned
 import runner
 import scenario as stops
 from scenario import GROUP
@@ -27,11 +29,14 @@ KINDS = {
     stops.Scenario: (runner.execute, judge.judge),
     outages.OutageScenario: (outages.execute, outages.judge),
     loops.LoopScenario: (loops.execute, loop_judge.judge),
+    partitioned.PartitionScenario: (partitioned.execute, partition_judge.judge),
 }
+#: The modules that draw the seeds with a prefix.
+PREFIXES = {module.PREFIX: module for module in (loops, partitioned)}
 
 
 def draw(number, prefix=""):
-    return (loops if prefix else outages if outages.has_outage(number) else stops).draw(number)
+    return (PREFIXES[prefix] if prefix else outages if outages.has_outage(number) else stops).draw(number)
 
 
 def check(options, scenarios):
@@ -58,7 +63,7 @@ def report(scenario, verdicts, options):
 
 
 def seeds(text):
-    prefix = loops.PREFIX * text.startswith(loops.PREFIX)
+    prefix = text[:1] if text[:1] in PREFIXES else ""
     first, _, end = text.removeprefix(prefix).partition("..")
     if chosen := range(int(first), int(end or int(first) + 1)):
         return [(prefix, number) for number in chosen]
@@ -67,7 +72,7 @@ def seeds(text):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L0..50")
+    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L3, P0..9")
     parser.add_argument("--build", type=Path, default=ROOT, help="the built checkout to test (default: this one)")
     parser.add_argument("--jobs", type=int, default=3, help=f"clusters at a time, for {GROUP} seeds each (default: 3)")
     parser.add_argument("--directory", type=Path, default=ROOT / "target/holders", help="for failing scenarios")
@@ -85,8 +90,9 @@ def main():
             parser.error(f"{options.build} has no {part}; run 'make debug python node c' there")
     options.directory.mkdir(parents=True, exist_ok=True)
     options.directory = Path(tempfile.mkdtemp(prefix="run-", dir=options.directory.resolve()))
-    # Release 0.4.0, which `--build` may name, has no loops.
-    for name in "holder", "guides", *["worker"] * isinstance(scenarios[-1], loops.LoopScenario):
+    # Release 0.4.0, which `--build` may name, has no loops and no partitions.
+    sources = {loops.LoopScenario: "worker", partitioned.PartitionScenario: "owner"}
+    for name in {"holder", "guides", *(sources.get(type(scenario), "holder") for scenario in scenarios)}:
         runner.compile_program(options.build, options.directory / name)
     failed = []
     sys.stdout.reconfigure(line_buffering=True)

@@ -47,12 +47,12 @@ class Trouble(NamedTuple):
 class Record:
     """The lines of a scenario, as turns and troubles."""
 
-    def __init__(self, scenario, lines):
+    def __init__(self, scenario, lines, turn_type=Turn):
         self.scenario, self.lines = scenario, lines
         turns, self.subjects, self.events = defaultdict(list), defaultdict(list), defaultdict(list)
         for line in lines:
             (self.events[line.program] if line.turn == "0" else turns[line.program, line.turn]).append(line)
-        self.turns = [Turn(turn) for turn in turns.values()]
+        self.turns = [turn_type(turn) for turn in turns.values()]
         for turn in self.turns:
             self.subjects[turn.subject].append(turn)
         self.starts = {line.program: line for line in select(lines, "start")}

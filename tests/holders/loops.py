@@ -6,6 +6,7 @@ import random
 import signal
 import time
 from dataclasses import dataclass
+from functools import partial
 
 from judge import RECOVERY, parse, select
 from loop_judge import SLACK, Record
@@ -101,36 +102,31 @@ def wait(seconds, condition=lambda: False):
         yield
 
 
-class LoopContest(Contest):
-    def __init__(self, scenario, servers, members, options, phase):
+class Fleet(Contest):
+    """Workers that a story starts and stops. Their source is programs/SOURCE in each language."""
+
+    SOURCE = "worker"
+
+    def __init__(self, scenario, servers, members, options):
         super().__init__(scenario, servers, members, options)
         self.random, self.count = random.Random(scenario.seed), 0
         #: The programs that are alive, and the workers among them that nobody has stopped.
         self.alive, self.serving = {}, []
-        self.when, self.seconds = scenario.when, WHENS.get(scenario.when, [])
-        if scenario.when == "burst":
-            self.seconds = [second for second in range(60) if (second - phase) % CYCLE in BURST]
-            self.when = f"{','.join(map(str, self.seconds))} * * * * *"
-        self.note("all", "clock", time.time() - time.monotonic())
-        for _ in range(scenario.workers):
-            # In the story "cut", each worker has proxies of its own.
-            self.start_worker(self.start_proxies() if scenario.story == "cut" else None)
 
     def start_program(self, name, language, endpoints=None, **settings):
         build = self.options.build
         command = {
-            "node": ["node", PROGRAMS / "worker.cjs", build / "bindings/node"],
-            "c": [self.options.directory / "worker"],
-        }.get(language, [build / ".venv/bin/python", PROGRAMS / "worker.py"])
-        settings |= dataclasses.asdict(self.scenario) | {"language": language, "when": self.when, "pace": PACE}
+            "node": ["node", PROGRAMS / f"{self.SOURCE}.cjs", build / "bindings/node"],
+            "c": [self.options.directory / self.SOURCE],
+        }.get(language, [build / ".venv/bin/python", PROGRAMS / f"{self.SOURCE}.py"])
+        settings = dataclasses.asdict(self.scenario) | {"language": language} | settings
         self.alive[name] = self.spawn(name, command, self.environment(name, settings, endpoints or self.endpoints))
 
-    def start_worker(self, endpoints=None):
+    def next_program(self):
+        """Returns a new name, and its language."""
         language = self.scenario.languages[self.count % len(self.scenario.languages)]
         self.count += 1
-        self.serving.append(name := f"{language}{self.count}")
-        self.note(name, "start", ",".join(map(str, self.seconds)))
-        self.start_program(name, language, endpoints)
+        return f"{language}{self.count}", language
 
     def supervise(self):
         for name, program in list(self.alive.items()):
@@ -141,9 +137,6 @@ class LoopContest(Contest):
                     self.serving.remove(name)
                     self.start_worker()
 
-    def record(self):
-        return Record(self.scenario, parse(self.steps.read_text()))
-
     def until_ready(self):
         def are_ready():
             return {line.program for line in select(self.record().lines, "ready")} >= set(self.serving)
@@ -151,6 +144,35 @@ class LoopContest(Contest):
         yield from wait(TIMEOUT, are_ready)
         # `run` has yet to set its signal handlers.
         yield from wait(SLACK)
+
+    def stop_workers(self, *names):
+        for name in names:
+            self.serving.remove(name)
+            self.note(name, "stop")
+            send([self.alive[name]], signal.SIGTERM)
+        yield from wait(TIMEOUT, lambda: self.alive.keys().isdisjoint(names))
+
+
+class LoopContest(Fleet):
+    def __init__(self, scenario, servers, members, options, phase):
+        super().__init__(scenario, servers, members, options)
+        self.when, self.seconds = scenario.when, WHENS.get(scenario.when, [])
+        if scenario.when == "burst":
+            self.seconds = [second for second in range(60) if (second - phase) % CYCLE in BURST]
+            self.when = f"{','.join(map(str, self.seconds))} * * * * *"
+        self.note("all", "clock", time.time() - time.monotonic())
+        for _ in range(scenario.workers):
+            # In the story "cut", each worker has proxies of its own.
+            self.start_worker(self.start_proxies() if scenario.story == "cut" else None)
+
+    def start_worker(self, endpoints=None):
+        name, language = self.next_program()
+        self.serving.append(name)
+        self.note(name, "start", ",".join(map(str, self.seconds)))
+        self.start_program(name, language, endpoints, when=self.when)
+
+    def record(self):
+        return Record(self.scenario, parse(self.steps.read_text()))
 
     def until_at_work(self):
         """Returns a worker, if possible one with a turn in hand."""
@@ -161,13 +183,6 @@ class LoopContest(Contest):
         yield from wait(self.random.uniform(0.5, 2))
         yield from wait(4, at_work)
         return [*self.serving, *at_work()][-1]
-
-    def stop_workers(self, *names):
-        for name in names:
-            self.serving.remove(name)
-            self.note(name, "stop")
-            send([self.alive[name]], signal.SIGTERM)
-        yield from wait(TIMEOUT, lambda: self.alive.keys().isdisjoint(names))
 
     def healthy(self):
         yield
@@ -232,7 +247,7 @@ class LoopContest(Contest):
         items = [f"{value} {self.random.choice([0, 0, 0, 0.3, 1, 2.5])}" for value in values]
         if self.scenario.story == "poison":
             items.insert(4, "poison 0")
-        self.start_program("producer", self.scenario.languages[-1], items=" ".join(items))
+        self.start_program("producer", self.scenario.languages[-1], items=" ".join(items), pace=PACE)
 
     def play(self, servers_are_well):
         scenario, began = self.scenario, time.monotonic()
@@ -276,24 +291,25 @@ def disturb_servers(fault, members, note):
             note("servers", "heal")
 
 
+def note_all(contests, *line, at=None):
+    for contest in contests:
+        contest.note(*line, at=at)
+
+
+def play(contests, stories):
+    while stories := [story for story in stories if next(story, "ended") != "ended"]:
+        observe(time.monotonic() + 0.05, partial(note_all, contests))
+        for contest in contests:
+            contest.supervise()
+
+
 def execute(scenarios, options):
     with temporary_servers() as servers:
         members = servers.cluster("serve", 3, binary=[options.build / "target/debug/quorate"])
         phase = math.ceil(time.time()) + STARTUP
         contests = [LoopContest(scenario, servers, members, options, phase) for scenario in scenarios]
-
-        def note(*line, at=None):
-            for contest in contests:
-                contest.note(*line, at=at)
-
-        def play(stories):
-            while stories := [story for story in stories if next(story, "ended") != "ended"]:
-                observe(time.monotonic() + 0.05, note)
-                for contest in contests:
-                    contest.supervise()
-
-        play([contest.until_ready() for contest in contests])
+        play(contests, [contest.until_ready() for contest in contests])
         if any(scenario.when == "burst" for scenario in scenarios):
-            play([wait((phase - time.time()) % CYCLE)])
-        fault = disturb_servers(scenarios[0].fault, members, note)
-        play([fault, *(contest.play(lambda: fault.gi_frame is None) for contest in contests)])
+            play(contests, [wait((phase - time.time()) % CYCLE)])
+        fault = disturb_servers(scenarios[0].fault, members, partial(note_all, contests))
+        play(contests, [fault, *(contest.play(lambda: fault.gi_frame is None) for contest in contests)])

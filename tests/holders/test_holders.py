@@ -19,6 +19,8 @@ SCENARIOS = {
 OUTAGE = 233
 #: A rolling restart of `queue.run`, which release 0.4.0 does not have. It ends long before the outage.
 LOOP = 6
+#: A join and a rolling restart of `partitions.run`, on one cluster and in all languages.
+PARTITIONS = {0: "join", 2: "roll"}
 
 
 def test_the_seeds_still_draw_these_scenarios():
@@ -29,8 +31,12 @@ def test_the_seeds_still_draw_these_scenarios():
     assert (outage.recipe, outage.outage.kind, outage.outage.seconds) == ("once", "all-frozen", 12)
     loop = check.draw(LOOP, "L")
     assert (loop.loop, loop.story, loop.fault) == ("queue", "roll", None)
+    for number, story in PARTITIONS.items():
+        group = check.draw(number, "P")
+        assert (group.story, group.outage) == (story, None)
 
 
 def test_programs_work_one_at_a_time(tmp_path):
-    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 2
-    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *SCENARIOS, OUTAGE, f"L{LOOP}", timeout=300)
+    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 3
+    seeds = *SCENARIOS, OUTAGE, f"L{LOOP}", *(f"P{number}" for number in PARTITIONS)
+    run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *seeds, timeout=300)
