@@ -155,6 +155,10 @@ impl<G: Guard> Runner<G> {
     /// Logs the function's error, and notes its one-line `summary` for the dead letter or the record of the run.
     pub async fn failed(&self, turn: &Fence, failure: Failure, summary: &str) {
         let (hold, message) = (&turn.hold, failure.message);
+        // A worker loses all its partitions at once, and logs that once.
+        if self.is_open_ended() && hold.is_lost() && failure.code.is_some() {
+            return;
+        }
         if self.errors_are_final
             && (self.turns.met_outage(turn, failure.code).await || hold.is_lost())
         {
@@ -179,15 +183,8 @@ impl<G: Guard> Runner<G> {
     where
         T: Deref<Target = LockGuard> + Into<LockGuard>,
     {
-        let work = |turn| self.work_on(deliver(turn), &work);
         if !self.is_open_ended() {
-            let lane = |_| async {
-                while let Some(turn) = self.next().await? {
-                    work(turn).await;
-                }
-                Ok(())
-            };
-            let lanes = (0..self.lanes()).map(lane);
+            let lanes = (0..self.lanes()).map(|_| self.lane(&deliver, &work));
             return join_all(lanes).await.into_iter().collect();
         }
         let mut running = FuturesUnordered::new();
@@ -195,13 +192,27 @@ impl<G: Guard> Runner<G> {
             tokio::select! {
                 Some(()) = running.next() => {}
                 turn = self.next() => match turn {
-                    Ok(Some(turn)) => running.push(work(turn)),
+                    Ok(Some(turn)) => running.push(self.work_on(deliver(turn), &work)),
                     end => break end.map(drop),
                 },
             }
         };
         while running.next().await.is_some() {}
         result
+    }
+
+    async fn lane<T, E: Display>(
+        &self,
+        deliver: &impl Fn(G) -> T,
+        work: &impl AsyncFn(&T) -> Result<(), E>,
+    ) -> Result<(), Error>
+    where
+        T: Deref<Target = LockGuard> + Into<LockGuard>,
+    {
+        while let Some(turn) = self.next().await? {
+            self.work_on(deliver(turn), work).await;
+        }
+        Ok(())
     }
 
     async fn work_on<T, E: Display>(&self, turn: T, work: &impl AsyncFn(&T) -> Result<(), E>)

@@ -85,8 +85,8 @@ impl World {
         for change in self.group().replan(has_timer) {
             match change {
                 _ if !is_written() => {}
-                Change::Put(id, plan) => drop(self.put(key(&id), plan.encode(), 0)),
-                Change::Reserve(id, plan) => drop(self.put(key(&id), plan.encode(), TIMER)),
+                Change::Put(id, plan) => _ = self.put(key(&id), plan.encode(), 0),
+                Change::Reserve(id, plan) => _ = self.put(key(&id), plan.encode(), TIMER),
                 Change::Delete(id) => self.delete(&key(&id)),
             }
         }
@@ -280,10 +280,10 @@ impl World {
             (4, Some(index)) => self.expiring.push(self.processes.remove(index).lease),
             (5, _) => drop(self.expiring.pop().map(|lease| self.revoke(lease))),
             (6, _) if rng.bool() => self.revoke(TIMER),
-            (7..=9, _) if is_named => drop(self.put(format!("{}{name}", keys::NAMES), vec![], 0)),
+            (7..=9, _) if is_named => _ = self.put(format!("{}{name}", keys::NAMES), vec![], 0),
             (10, _) => self.delete(&format!("{}{name}", keys::NAMES)),
             (11, _) if rng.u8(..4) == 0 => {
-                drop(self.put(format!("{}{name}", keys::PAUSED), vec![], 0))
+                _ = self.put(format!("{}{name}", keys::PAUSED), vec![], 0)
             }
             (11, _) => self.delete(&format!("{}{name}", keys::PAUSED)),
             (12..=14, _) => self.replan(|| true),

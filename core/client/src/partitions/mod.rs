@@ -122,8 +122,8 @@ impl Partitions {
         self
     }
 
-    /// How long work may go on after it was asked to stop. Its guard is then lost, and the next owner starts a TTL
-    /// later. Default: [`DEFAULT_HANDOVER_TIMEOUT`].
+    /// How long work may go on after it was asked to stop. Its guard is then lost, and the next owner starts at the
+    /// latest a TTL later. Default: [`DEFAULT_HANDOVER_TIMEOUT`].
     pub fn handover_timeout(mut self, timeout: Duration) -> Self {
         self.handover_timeout = timeout;
         self

@@ -64,7 +64,7 @@ impl Partition {
     }
 
     /// Resolves when the work should end.
-    pub fn stopping(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub fn stopping(&self) -> impl Future<Output = ()> + Send + use<> {
         self.tenure.stopping()
     }
 }

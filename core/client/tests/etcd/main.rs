@@ -10,6 +10,7 @@ mod config;
 mod elections;
 mod keys;
 mod locks;
+mod partitions;
 mod queues;
 mod runners;
 mod server;
