@@ -104,13 +104,14 @@ impl Descendants {
     }
 
     fn scan(&mut self) -> Vec<Process> {
+        let supervisors = HashSet::from_iter(SUPERVISORS.lock().iter().copied());
         let all = if cfg!(target_os = "linux") {
-            list_from_proc()
+            let known = self.known.iter().map(|identity| identity.0);
+            list_from_proc(known.collect(), &supervisors)
         } else {
             list_from_ps()
         };
         let own = getpid().as_raw_pid();
-        let supervisors = SUPERVISORS.lock().clone();
         let mut found = Vec::new();
         let mut by_parent: HashMap<i32, Vec<Process>> = HashMap::new();
         for process in all.unwrap_or_default() {
@@ -136,14 +137,14 @@ impl Descendants {
     }
 }
 
-fn list_from_proc() -> Option<Vec<Process>> {
+/// Lists at least the descendants of this process and of the `known` ones, except the jobs of `supervisors`.
+fn list_from_proc(known: Vec<Pid>, supervisors: &HashSet<Pid>) -> Option<Vec<Process>> {
     // The /proc of another PID namespace has other numbers.
     if fs::read_link("/proc/self").ok()?.to_str()? != std::process::id().to_string() {
         return None;
     }
-    let read = |entry: fs::DirEntry| {
-        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
+    let read = |pid: Pid| {
+        let stat = fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
         // proc(5): the name in parentheses may hold any bytes. After it come the state and the parent (fields 3 and 4),
         // and later the start time (22).
         let stat = String::from_utf8_lossy(&stat);
@@ -154,13 +155,40 @@ fn list_from_proc() -> Option<Vec<Process>> {
             is_zombie: fields[0] == "Z",
         })
     };
-    Some(
-        fs::read_dir("/proc")
-            .ok()?
-            .flatten()
-            .filter_map(read)
-            .collect(),
-    )
+    let all = || {
+        let entries = fs::read_dir("/proc").ok()?.flatten();
+        let pids = entries.filter_map(|entry| parse_pid(entry.file_name().to_str()?));
+        Some(pids.collect())
+    };
+    let pids = walk_children(known, supervisors).or_else(all)?;
+    Some(pids.into_iter().filter_map(read).collect())
+}
+
+/// Finds descendants without reading every process of the host, which hundreds of jobs cannot all do within a TTL.
+/// `None` if the kernel has no lists of children.
+fn walk_children(known: Vec<Pid>, supervisors: &HashSet<Pid>) -> Option<HashSet<Pid>> {
+    let own = getpid();
+    fs::metadata(format!("/proc/self/task/{}/children", own.as_raw_pid())).ok()?;
+    let mut found = HashSet::from_iter(known);
+    // A pass can miss a process whose sibling or parent exits meanwhile.
+    for _ in 0..2 {
+        let mut parents = Vec::from_iter(found.iter().copied().chain([own]));
+        while let Some(parent) = parents.pop() {
+            let threads = fs::read_dir(format!("/proc/{}/task", parent.as_raw_pid()));
+            for thread in threads.into_iter().flatten().flatten() {
+                let list = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+                let children = list.split(' ').filter_map(parse_pid);
+                parents.extend(
+                    children.filter(|pid| !supervisors.contains(pid) && found.insert(*pid)),
+                );
+            }
+        }
+    }
+    Some(found)
+}
+
+fn parse_pid(text: &str) -> Option<Pid> {
+    Pid::from_raw(text.parse().ok()?)
 }
 
 fn list_from_ps() -> Option<Vec<Process>> {
