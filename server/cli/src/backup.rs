@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use clap::Args;
 use quorate::Builder;
 
-use super::security::path;
+use super::security::{file_variable, path};
 use super::{Connection, Context, With};
 
 #[derive(Args, Clone, Debug, Default)]
@@ -47,6 +47,18 @@ impl Backup {
             .iter()
             .any(|one| !one.trim().is_empty())
             && !self.is_of_another_cluster(endpoints)
+    }
+
+    /// The same standby, or none, for a child process that has `endpoints` in its environment.
+    pub(super) fn variables(&self, endpoints: &[String]) -> Vec<(&'static str, String)> {
+        let standby = match self.is_of_another_cluster(endpoints) {
+            true => String::new(),
+            false => self.backup_endpoints.join(","),
+        };
+        let credentials = file_variable(&self.backup_credentials, "QUORATE_BACKUP_CREDENTIALS");
+        let mut variables = vec![("QUORATE_BACKUP_ENDPOINTS", standby)];
+        variables.extend(credentials);
+        variables
     }
 
     pub(super) fn apply(&self, builder: Builder, endpoints: &[String]) -> Builder {

@@ -2,6 +2,8 @@
 
 use std::fs::File;
 use std::future::{Future, pending};
+use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +12,7 @@ use futures::future::BoxFuture;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use rustix::process::{Signal, getpgrp};
 use rustix::termios::tcgetpgrp;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Interval, MissedTickBehavior, interval};
 
 pub(crate) use crate::job::Signals;
 use crate::job::{GRACE, Job, Order, Report};
@@ -69,47 +71,15 @@ pub(super) async fn run_with_input(
     environment: &[(&str, String)],
     input: Option<Bytes>,
     signals: &mut Signals,
-    mut lease: Option<Lease<'_>>,
+    lease: Option<Lease<'_>>,
     withdraw: impl Future<Output = ()>,
 ) -> Result<Ended, Failure> {
-    let program = line
-        .first()
-        .ok_or_else(|| Failure::new(Exit::Usage, "no command given"))?;
-    let cannot_run = |why| Failure::new(Exit::CannotRun, format!("cannot run {program:?}: {why}"));
     signals.catch_fatal()?;
-    let mut job = Job::prepare(line, environment, input)
-        .await
-        .map_err(|error| cannot_run(format!("cannot start its supervisor: {error}")))?;
-    if let Some(lease) = &lease {
-        job.send(lease.deadline()).await;
-    }
-    job.send(Order::Start).await;
-
+    let job = Job::prepare(line, environment, input);
+    let mut running = Running::start(line, job, lease).await?;
     let withdraw = withdraw.shared();
-    let mut ticks = interval(lease.as_ref().map_or(GRACE, Lease::notice) / 8);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // The first reason to end decides the exit code.
-    let mut outcome = None;
     let mut was_signalled = false;
-    loop {
-        let event = tokio::select! {
-            biased;
-            signal = signals.next() => Report::Signal(signal.as_raw()),
-            report = job.next() => match report {
-                Some(report) => report,
-                None => break,
-            },
-            () = lost(&mut lease) => {
-                lease = None;
-                Report::Expired
-            }
-            _ = ticks.tick(), if lease.is_some() => {
-                if let Some(lease) = &lease {
-                    job.send(lease.deadline()).await;
-                }
-                continue;
-            }
-        };
+    while let Some(event) = running.next(signals.next()).await {
         withdraw.clone().await;
         was_signalled |= matches!(event, Report::Signal(_));
         let (ended, order) = match event {
@@ -123,21 +93,125 @@ pub(super) async fn run_with_input(
             }
             Report::Signal(signal) => (Some(Ok(Ended::Itself(128 + signal as u8))), Order::Stop),
             // Above 128, a signal has killed the command, or the last command of a script.
-            Report::Exited(code) if was_signalled || code > 128 || outcome.is_some() => {
+            Report::Exited(code) if was_signalled || code > 128 || running.outcome.is_some() => {
                 (Some(Ok(Ended::Itself(code))), Order::Stop)
             }
             Report::Exited(code) => (Some(Ok(Ended::Itself(code))), Order::Detach),
             Report::Expired => (Some(Ok(Ended::Lost)), Order::Stop),
-            Report::CannotRun(why) => (Some(Err(cannot_run(why))), Order::Stop),
+            Report::CannotRun(why) => (Some(Err(cannot_run(line, &why))), Order::Stop),
         };
-        outcome = outcome.or(ended);
-        job.send(order).await;
+        running.order(order, ended).await;
     }
-    let code = job.finish().await;
-    outcome.unwrap_or_else(|| {
-        warn("the command was killed because its supervisor process died");
-        Ok(Ended::Itself(code))
-    })
+    running.finish().await
+}
+
+/// Runs a command that gets one SIGTERM at the `handover`, and returns when none of its processes is left.
+///
+/// Only the loss of the lease limits their time after that signal. The job is in the background, so that Ctrl-C reaches
+/// it only as a handover.
+pub(super) async fn run_until(
+    line: &[String],
+    environment: &[(&str, String)],
+    input: Bytes,
+    lease: Lease<'_>,
+    handover: impl Future<Output = ()>,
+) -> Result<Ended, Failure> {
+    let job = Job::prepare_in_background_with(line, environment, input);
+    let mut running = Running::start(line, job, Some(lease)).await?;
+    let mut handover = pin!(handover.map(|()| Signal::TERM).fuse());
+    let mut is_terminated = false;
+    while let Some(event) = running.next(&mut handover).await {
+        let (ended, order) = match event {
+            Report::Signal(_) if is_terminated => continue,
+            Report::Signal(_) => (None, Order::Terminate),
+            // A script dies of the signal at once, while the program that it has started may still save its work.
+            Report::Exited(code) if is_terminated => (Some(Ok(Ended::Itself(code))), Order::Await),
+            Report::Exited(code) => (Some(Ok(Ended::Itself(code))), Order::Stop),
+            Report::Expired => {
+                // The loss also ends the processes that have outlived the command.
+                running.outcome.take_if(|outcome| outcome.is_ok());
+                (Some(Ok(Ended::Lost)), Order::Stop)
+            }
+            Report::CannotRun(why) => (Some(Err(cannot_run(line, &why))), Order::Stop),
+        };
+        is_terminated = true;
+        running.order(order, ended).await;
+    }
+    running.finish().await
+}
+
+/// A job that has started, and whose deadline follows its lease.
+struct Running<'a> {
+    job: Job,
+    lease: Option<Lease<'a>>,
+    ticks: Interval,
+    /// The first reason to end, which decides the exit code.
+    outcome: Option<Result<Ended, Failure>>,
+}
+
+impl<'a> Running<'a> {
+    async fn start(
+        line: &[String],
+        prepare: impl Future<Output = io::Result<Job>>,
+        lease: Option<Lease<'a>>,
+    ) -> Result<Self, Failure> {
+        if line.is_empty() {
+            return Err(Failure::new(Exit::Usage, "no command given"));
+        }
+        let mut job = prepare
+            .await
+            .map_err(|error| cannot_run(line, &format!("cannot start its supervisor: {error}")))?;
+        if let Some(lease) = &lease {
+            job.send(lease.deadline()).await;
+        }
+        job.send(Order::Start).await;
+        let mut ticks = interval(lease.as_ref().map_or(GRACE, Lease::notice) / 8);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Ok(Self {
+            job,
+            lease,
+            ticks,
+            outcome: None,
+        })
+    }
+
+    /// The supervisor's next report, or `signal` or the lease's loss as one. `None` once the supervisor has exited.
+    async fn next(&mut self, signal: impl Future<Output = Signal>) -> Option<Report> {
+        let mut signal = pin!(signal);
+        loop {
+            tokio::select! {
+                biased;
+                signal = &mut signal => return Some(Report::Signal(signal.as_raw())),
+                report = self.job.next() => return report,
+                () = lost(&mut self.lease) => {
+                    self.lease = None;
+                    return Some(Report::Expired);
+                }
+                _ = self.ticks.tick(), if self.lease.is_some() => {
+                    if let Some(lease) = &self.lease {
+                        self.job.send(lease.deadline()).await;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn order(&mut self, order: Order, ended: Option<Result<Ended, Failure>>) {
+        self.outcome = self.outcome.take().or(ended);
+        self.job.send(order).await;
+    }
+
+    async fn finish(self) -> Result<Ended, Failure> {
+        let code = self.job.finish().await;
+        self.outcome.unwrap_or_else(|| {
+            warn("the command was killed because its supervisor process died");
+            Ok(Ended::Itself(code))
+        })
+    }
+}
+
+fn cannot_run(line: &[String], why: &str) -> Failure {
+    Failure::new(Exit::CannotRun, format!("cannot run {:?}: {why}", line[0]))
 }
 
 /// A failed command's error, as a dead letter or the record of a run keeps it.

@@ -38,6 +38,7 @@ mod consent;
 mod once;
 pub mod output;
 mod overrides;
+mod partitions;
 mod persistent;
 mod policy;
 pub mod progress;
@@ -138,6 +139,19 @@ impl Connection {
             quorate_types::DEFAULT_NAMESPACE => "*",
             chosen => chosen,
         }
+    }
+
+    /// The variables with which a child process connects as this command does.
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        let timeout = format!("{}ms", self.request_timeout.as_millis().max(1));
+        let mut variables = vec![
+            ("QUORATE_ENDPOINTS", self.endpoints.join(",")),
+            ("QUORATE_NAMESPACE", self.namespace.clone()),
+            ("QUORATE_REQUEST_TIMEOUT", timeout),
+        ];
+        variables.extend(self.backup.variables(&self.endpoints));
+        variables.extend(self.security.variables());
+        variables
     }
 
     /// The TLS options and the credentials, from their files or a prompt.
@@ -278,6 +292,9 @@ pub enum ClientCommand {
     /// Put items into a work queue, and take them or run a command for each
     #[command(after_help = queue::EXAMPLES)]
     Queue(Box<With<queue::QueueArguments>>),
+    /// Divide partitions among workers, and run a command for each; show or change a group
+    #[command(after_help = partitions::EXAMPLES)]
+    Partitions(Box<With<partitions::PartitionsArguments>>),
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
@@ -403,6 +420,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Once(with) => Box::pin(with.run(once::run)).await,
         ClientCommand::Schedule(with) => Box::pin(with.run(schedule::run)).await,
         ClientCommand::Queue(with) => Box::pin(with.run(queue::run)).await,
+        ClientCommand::Partitions(with) => Box::pin(with.run(partitions::run)).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,
         ClientCommand::Compact(with) => with.without_backup().run(compact::run).await,

@@ -15,7 +15,8 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 /// Without a subscriber, the SDK would print these warnings itself.
 const NOTICES: &str = "quorate::notice";
 /// The modules whose notices are shown. Commands report outages and evictions in their own way.
-const SHOWN: [&str; 2] = [
+const SHOWN: [&str; 3] = [
+    "quorate::partitions",
     "quorate::registration::address",
     "quorate::schedule::replica",
 ];
@@ -51,7 +52,8 @@ impl<S: Subscriber> Layer<S> for Reporter {
             };
         });
         if event.metadata().target() == NOTICES {
-            if SHOWN.contains(&event.metadata().name()) {
+            let module = event.metadata().name();
+            if SHOWN.iter().any(|shown| module.starts_with(shown)) {
                 warn(format!("warning: {line}"));
             }
             return;

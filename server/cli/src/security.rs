@@ -140,6 +140,31 @@ impl Security {
             || is_set("QUORATE_TOKEN")
     }
 
+    /// The flags as variables, for a child process. A password from stdin or a prompt is not among them.
+    pub(super) fn variables(&self) -> Vec<(&'static str, String)> {
+        let mut variables = Vec::from_iter(file_variable(&self.credentials, "QUORATE_CREDENTIALS"));
+        let has_credentials = !variables.is_empty();
+        for (file, name) in [
+            (&self.tls_ca, "QUORATE_TLS_CA"),
+            (&self.tls_cert, "QUORATE_TLS_CERT"),
+            (&self.tls_key, "QUORATE_TLS_KEY"),
+        ] {
+            // --credentials wins over an inherited variable.
+            let unset = has_credentials.then(|| (name, String::new()));
+            variables.extend(file_variable(file, name).or(unset));
+        }
+        let password_file = self.password_file.clone();
+        let password_file = password_file.filter(|file| file.as_os_str() != "-");
+        variables.extend(file_variable(&password_file, "QUORATE_PASSWORD_FILE"));
+        for (value, name) in [
+            (&self.tls_server_name, "QUORATE_TLS_SERVER_NAME"),
+            (&self.user, "QUORATE_USER"),
+        ] {
+            variables.extend(value.clone().map(|value| (name, value)));
+        }
+        variables
+    }
+
     /// Sets the options of the flags; may prompt for the password.
     pub(super) fn apply(&self, mut builder: Builder) -> Result<Builder, Error> {
         if let Some(file) = flag(&self.credentials, "QUORATE_CREDENTIALS") {
@@ -184,6 +209,16 @@ fn flag<'a, T: AsRef<OsStr>>(value: &'a Option<T>, variable: &str) -> Option<&'a
     let from_variable = std::env::var_os(variable);
     let value = value.as_ref();
     value.filter(|value| Some(value.as_ref()) != from_variable.as_deref())
+}
+
+/// A flag's file as its variable. The path is absolute, because a script may change its directory.
+pub(super) fn file_variable(
+    file: &Option<PathBuf>,
+    variable: &'static str,
+) -> Option<(&'static str, String)> {
+    let file = flag(file, variable)?;
+    let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
+    Some((variable, file.to_string_lossy().into_owned()))
 }
 
 /// Reads no further than the line, so that the rest is left for a value or a wrapped command.

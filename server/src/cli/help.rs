@@ -26,7 +26,7 @@ const ROOT_GROUPS: [Group; 9] = [
     (
         "Coordination",
         "lock elect",
-        "locks queue schedule once barrier",
+        "locks queue schedule partitions once barrier",
     ),
     (
         "Cluster",

@@ -29,6 +29,8 @@ pub enum Order {
     Terminate,
     /// Send SIGTERM unless that was done, and SIGKILL after the grace period. Exit when no process is left.
     Stop,
+    /// Exit when no process is left, and send no signal for that.
+    Await,
     /// Exit, and leave the remaining processes running.
     Detach,
 }

@@ -59,9 +59,18 @@ impl Job {
     /// Starts a supervisor like [`prepare`](Self::prepare), but in its own process group, which does not get the
     /// terminal's signals.
     pub async fn prepare_in_background(line: &[String], input: Bytes) -> io::Result<Self> {
+        Self::prepare_in_background_with(line, &[], input).await
+    }
+
+    /// The same, with these variables in the command's environment.
+    pub(crate) async fn prepare_in_background_with(
+        line: &[String],
+        environment: &[(&str, String)],
+        input: Bytes,
+    ) -> io::Result<Self> {
         let mut command = Command::new(own_executable()?);
         command.process_group(0);
-        Self::spawn(command, line, &[], Some(input)).await
+        Self::spawn(command, line, environment, Some(input)).await
     }
 
     async fn spawn(

@@ -53,6 +53,7 @@ async fn supervise(socket: &str, mut command: Command) -> Result<(), Failure> {
         processes: Descendants::adopt(),
         deadline: None,
         is_terminated: false,
+        is_awaited: false,
         grace_ends: None,
     };
     let mut is_connected = true;
@@ -72,6 +73,7 @@ async fn supervise(socket: &str, mut command: Command) -> Result<(), Failure> {
                     job.processes.signal(&[Signal::INT]);
                 }
                 Some(Order::Terminate) => job.terminate(),
+                Some(Order::Await) => job.is_awaited = true,
                 Some(Order::Detach) if job.grace_ends.is_none() => return Ok(()),
                 Some(Order::Stop | Order::Detach) => job.stop(),
                 None => {
@@ -101,6 +103,8 @@ struct Supervisor {
     deadline: Option<Deadline>,
     /// Many programs take a second SIGTERM as an order to skip their cleanup.
     is_terminated: bool,
+    /// Set by [`Order::Await`].
+    is_awaited: bool,
     /// Set once the job is being stopped.
     grace_ends: Option<Instant>,
 }
@@ -160,11 +164,12 @@ impl Supervisor {
         match self.kill_time() {
             Some(kill) if kill > now => Some(kill.min(now + POLL_INTERVAL)),
             Some(_) => Some(now + POLL_INTERVAL / 10),
+            None if self.is_awaited => Some(now + POLL_INTERVAL),
             None => self.deadline.map(|deadline| deadline.terminate),
         }
     }
 
-    /// Does what is due, and returns whether the job was stopped and has no process left.
+    /// Does what is due, and returns whether the job was stopped or awaited, and has no process left.
     async fn advance(&mut self) -> bool {
         let has_children = self.reap().await;
         let now = Instant::now();
@@ -174,6 +179,7 @@ impl Supervisor {
             self.link.send(&Report::Expired).await;
         }
         let signals: &[Signal] = match self.kill_time() {
+            None if self.is_awaited && !has_children => &[],
             None => return false,
             Some(kill) if kill <= now => &[Signal::KILL],
             Some(_) => &[],

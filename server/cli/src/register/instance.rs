@@ -45,14 +45,14 @@ pub struct InstanceArguments {
     pub metadata: Vec<(String, String)>,
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
-fn address(text: &str) -> Result<String, Infallible> {
+pub(crate) fn address(text: &str) -> Result<String, Infallible> {
     Ok(input::address(text).to_owned())
 }
 
