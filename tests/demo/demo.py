@@ -2,10 +2,11 @@
 
 Starts a server, three HTTP providers of one service in Python with weights 3:1:1, and a consumer in
 Node.js that calls them. A C and a Python program contend for a lock, a Node.js and a Rust program
-campaign in an election. Then it kills a provider, kills and restarts the server, and checks what
-the clients saw. Last, it shifts the consumer's calls to a new version, and lets the server roll
-a faulty version back, and then a bad value of a configuration document. Exits with 1 if a check
-fails. Removes its processes and files.
+campaign in an election, and Python workers divide partitions while one joins and one is killed.
+Then it kills a provider, kills and restarts the server, and checks what the clients saw. Last, it
+shifts the consumer's calls to a new version, and lets the server roll a faulty version back, and
+then a bad value of a configuration document. Exits with 1 if a check fails. Removes its processes
+and files.
 """
 
 import argparse
@@ -20,6 +21,7 @@ import time
 from pathlib import Path
 
 import quorate
+import rebalance
 import showcase
 from programs import PATIENCE, Clock, Event, Failed, Program, Server
 
@@ -83,13 +85,14 @@ class Demo:
     # The story
 
     def run(self) -> None:
-        print("Quorate demo: discovery, a lock, an election and canary rollouts in four languages", flush=True)
+        print("Quorate demo: discovery, a lock, an election, partitions and canary rollouts in four languages", flush=True)
         self.server.start()
         print(f"Watch it in the web console: {self.server.console}", flush=True)
         consumer = self.begin()
         self.shares(consumer)
         self.lock()
         self.election()
+        rebalance.run(self)
         self.kill_provider(consumer)
         self.kill_and_restart_server(consumer)
         self.rollouts(consumer)
