@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page queues) bench page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page partitions queues) bench page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -20,6 +20,7 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) $(RNACOS) $(call 
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 	$(if $(BENCH),,$(if $(GO_RECIPES),$(MAKE) PROFILE=$(PROFILE) bench-load && $(MAKE) PROFILE=$(PROFILE) bench-aged))
 	$(if $(BENCH),,$(MAKE) PROFILE=$(PROFILE) bench-calls && $(MAKE) PROFILE=$(PROFILE) bench-embedding)
+	$(if $(BENCH),,$(MAKE) PROFILE=$(PROFILE) bench-partitions)
 
 # LOAD has more arguments for the load from etcd's Go client, such as -only large.
 bench-load bench-aged bench-huge: $(ETCD_DIR)/go-load $(if $(filter file,$(origin QUORATE)),server)
@@ -76,6 +77,11 @@ bench-queues: $(if $(filter file,$(origin QUORATE)),server) python node $(BULLMQ
 	$(call need,redis-server --version,install Redis)
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness NODE_PATH=$(BULLMQ)/node_modules \
 		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/queues/run.py
+
+# PARTITIONS has more arguments for the runner, such as --only join --rounds 1. PROFILE=dev measures the debug build.
+bench-partitions: $(if $(filter file,$(origin QUORATE)),server) python
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness \
+		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/partitions/run.py $(PARTITIONS)
 
 PAGE_DIR := $(CURDIR)/target/bench-page
 # PAGE has more arguments for the runner, such as --help.
