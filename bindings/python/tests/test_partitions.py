@@ -269,3 +269,14 @@ def test_a_call_with_a_key_reaches_the_owner(workers, client, name, stack):  # n
     running.result(TIMEOUT)
     check(*"b" * 8)
     until("the first worker is deregistered", lambda: [each.id for each in client.discover(name).instances] == ["b"])
+
+
+def test_a_stop_before_the_join_is_no_error(nowhere):
+    async def run_and_stop():
+        async with quorate.AsyncClient(nowhere) as client:
+            for _ in range(50):
+                group = client.partitions("logs", count=1)
+                asyncio.get_running_loop().call_later(0.005, group.stop)
+                await group.run(print)
+
+    asyncio.run(run_and_stop())

@@ -45,7 +45,8 @@ pub(super) fn turns<G: Guard + From<Partition>>(group: &Partitions) -> WorkerLoo
     let turns = WorkerLoop::until(&group.client, MAX_TURNS, &group.stop, move || {
         let receiver = receiver.clone();
         async move {
-            let ended = || Err(closed(Operation::plain(KIND)));
+            // The worker sends any other reason for its end.
+            let ended = || Err(Error::new(ErrorCode::Cancelled, "the run was stopped"));
             let turn = receiver.lock().await.recv().await;
             turn.unwrap_or_else(ended).map(G::from)
         }
