@@ -15,6 +15,7 @@ const now = performance.now.bind(performance);
 const RUNNING = Symbol.for('quorate.sandbox');
 
 const PARTITION_CHECKPOINT = /(__quorate\/partitions\/[^/]+)\/checkpoints\//;
+const PARTITION_WORKER = /(__quorate\/partitions\/[^/]+)\/workers\/(.*)/;
 
 /** The fields of a stub's instance, for selectors and policies. */
 export interface StubOptions {
@@ -241,6 +242,12 @@ export class Sandbox implements AsyncDisposable {
       // A leased key belongs to its holder, who may have released it.
       if (!lease && keys.get(name)?.modRevision !== modRevision) undo.set(key, Op.put(key, value));
     }
+    // A live worker stays in its group. It would join again anyway, with handovers that outlast the reset.
+    const workers = [...keys.values()].map(({ key }) => String(key)).filter((key) => PARTITION_WORKER.test(key));
+    const own = workers.flatMap((key) =>
+      ['$&', '$1/plans/$2', '$1/set'].map((to) => key.replace(PARTITION_WORKER, to)),
+    );
+    for (const key of undo.keys()) if (own.includes(String(key))) undo.delete(key);
     const configs = this.#hook.created<Config>('snapshot');
     const revisions = new Map<Config, number>();
     const undoneAt = new Map<string, number>();

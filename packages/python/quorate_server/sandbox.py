@@ -23,7 +23,8 @@ from ._stubs import Application, stub_server
 
 __all__ = ["Sandbox"]
 
-_PARTITION_CHECKPOINT = re.compile(rb"__quorate/partitions/[^/]+/checkpoints/")
+_PARTITION_CHECKPOINT = re.compile(rb"(__quorate/partitions/[^/]+)/checkpoints/")
+_PARTITION_WORKER = re.compile(rb"(__quorate/partitions/[^/]+)/workers/(.*)")
 
 
 @dataclass
@@ -144,7 +145,10 @@ class Sandbox:
         self._kept_registrations = self._hook.created(Registered)
 
     def reset(self) -> None:
-        """Ends a cut, and returns to the last checkpoint. Guards that were acquired since then are lost."""
+        """Ends a cut, and returns to the last checkpoint.
+
+        Guards that were acquired since then are lost, and so are partitions whose own checkpoint has changed.
+        """
         self.restore()
         for service in list(self._stubs):
             self._remove_stub(service)
@@ -201,9 +205,18 @@ class Sandbox:
             # A leased key belongs to its holder, who may have released it.
             if not kept.lease and keys.get(key) != kept:
                 undo[key] = Op.put(key, kept.value)
+        # A live worker stays in its group. It would join again anyway, with handovers that outlast the reset.
+        for worker in filter(_PARTITION_WORKER.search, keys):
+            for own in (rb"\g<0>", rb"\1/plans/\2", rb"\1/set"):
+                undo.pop(_PARTITION_WORKER.sub(own, worker), None)
         # A partition that starts again during the reset must not read the test's checkpoint.
         order = sorted(undo, key=lambda key: not _PARTITION_CHECKPOINT.search(key))
-        revisions = {key: self._direct.txn(then=[undo[key]]).revision for key in order}
+        revisions: dict[bytes, int] = {}
+        for key in order:
+            # A partition's owner has its checkpoint in memory, so it must start again.
+            owners = {_PARTITION_CHECKPOINT.sub(rb"\1/owners/", key, count=1)} - {key}
+            revision = self._direct.txn(then=[undo[key], *map(Op.delete, owners)]).revision
+            revisions |= dict.fromkeys([key, *owners], revision)
         self._await_loss(revisions)
         for config in self._hook.created(_BaseConfig):
             last = max((at for key, at in revisions.items() if key.startswith(config.prefix.encode())), default=0)

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import threading
+from queue import SimpleQueue
 
 import pytest
 import quorate
@@ -57,9 +58,11 @@ def collectors():
         partition.wait_stopping()
         partition.save((partition.checkpoint or b"") + b"+")
 
-    threading.Thread(target=group.run, args=[job], daemon=True).start()
+    worker = threading.Thread(target=group.run, args=[job], daemon=True)
+    worker.start()
     yield
     group.stop()
+    worker.join()
 
 
 def test_every_client_sees_a_cut_and_its_end(quorate_sandbox):
@@ -145,6 +148,23 @@ def test_a_partition_is_taken_and_given_again_after_a_reset(quorate_sandbox, col
         assert quorate_sandbox.take("collectors", "1") == taken
     if not ends_taken:
         quorate_sandbox.give("collectors", 1)
+
+
+def test_a_reset_restarts_a_partition_whose_checkpoint_it_undoes(quorate_sandbox):
+    group, started = client.partitions("shards", count=1), SimpleQueue()
+
+    def job(partition):
+        started.put(partition)
+        partition.wait_stopping()
+
+    threading.Thread(target=group.run, args=[job], daemon=True).start()
+    first = started.get(timeout=30)
+    quorate_sandbox.checkpoint()
+    first.save("of the test")
+    quorate_sandbox.reset()
+    assert first.stopping
+    assert started.get(timeout=30).checkpoint is None
+    group.stop()
 
 
 def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
