@@ -85,7 +85,7 @@ help:
 	@echo 'docs/internals/testing.md lists the other targets.'
 
 # With -j, npm downloads while cargo compiles.
-demo: ## Run discovery, a lock and an election in four languages, kill processes, and roll out canaries; KEEP=1 then keeps the console up with traffic
+demo: ## Run discovery, a lock and an election in four languages, rebalance partitions, kill processes, and roll out canaries; KEEP=1 then keeps the console up with traffic
 	@$(MAKE) -s -j2 PROFILE=$(PROFILE) server candidate node c python-sdk
 	$(STEP) "Running the demo"
 	@$(DEMO)
