@@ -12,7 +12,7 @@ pub(crate) struct Member<'a> {
     pub(crate) weight: u16,
     /// A worker that is away can lose partitions, but gains none.
     pub(crate) is_away: bool,
-    /// Its partitions, the newest last.
+    /// The worker's partitions, the newest last.
     pub(crate) partitions: Vec<&'a str>,
 }
 

@@ -29,9 +29,9 @@ pub struct Worker {
     pub run: String,
     /// The name of its host.
     pub host: String,
-    /// Its process id.
+    /// The worker's process id.
     pub pid: u32,
-    /// Its weight and grace period.
+    /// The worker's weight and grace period.
     #[serde(flatten)]
     pub terms: Terms,
     /// Whether it is handing all partitions over.

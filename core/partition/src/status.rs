@@ -21,13 +21,13 @@ pub struct Status {
 /// One worker of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WorkerStatus {
-    /// Its stable name, or a generated id.
+    /// The worker's stable name, or a generated id.
     pub id: String,
     /// Empty while it is away.
     pub host: String,
     /// 0 while it is away.
     pub pid: u32,
-    /// Its share, relative to the others.
+    /// The worker's share, relative to the others.
     pub weight: u16,
     /// Whether it takes partitions.
     pub state: WorkerState,
@@ -41,24 +41,24 @@ pub struct WorkerStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkerState {
-    /// It takes partitions.
+    /// The worker takes partitions.
     Live,
-    /// It is handing all its partitions over.
+    /// The worker is handing all its partitions over.
     Leaving,
-    /// It has gone, and its partitions wait for its return.
+    /// The worker has gone, and its partitions wait for its return.
     Away,
 }
 
 /// One partition of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PartitionStatus {
-    /// Its name, or its index in decimal.
+    /// The partition's name, or its index in decimal.
     pub name: String,
     /// Whether it is worked on.
     pub state: PartitionState,
     /// The id of its owner.
     pub owner: Option<String>,
-    /// Its owner's fencing token.
+    /// The owner's fencing token.
     pub token: Option<i64>,
     /// The id of the worker that should own it.
     pub assigned: Option<String>,
@@ -70,13 +70,13 @@ pub struct PartitionStatus {
 pub enum PartitionState {
     /// The worker that should own it does.
     Owned,
-    /// Its owner is asked to stop.
+    /// The owner is asked to stop.
     HandingOver,
-    /// Its owner was asked to stop more than 5 s ago.
+    /// The owner was asked to stop more than 5 s ago.
     SlowHandover,
     /// Nobody works on it.
     Unowned,
-    /// It waits for a worker that is away.
+    /// The partition waits for a worker that is away.
     Reserved,
     /// Nobody may own it.
     Paused,

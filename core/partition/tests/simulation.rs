@@ -23,7 +23,7 @@ struct Process {
     share: Share,
     /// The next of the store's changes that it has not seen.
     seen: usize,
-    /// Its running work, and whether each was asked to stop.
+    /// The partitions that are worked on, and whether each was asked to stop.
     work: BTreeMap<String, bool>,
 }
 

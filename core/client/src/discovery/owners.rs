@@ -24,7 +24,7 @@ pub(super) struct Partitioned {
 
 struct Workers {
     instances: InstanceList,
-    /// Their endpoint ids. The first pick by key builds the table.
+    /// The owners, by endpoint id. The first pick by key builds the table.
     owners: OnceLock<Option<Owners<String>>>,
 }
 

@@ -40,9 +40,9 @@ const MAX_LISTED_SLOW: usize = 1024;
 pub(super) enum End {
     /// The worker was stopped, and all its work has ended.
     Left,
-    /// Its lease or its key is gone.
+    /// The worker's lease or key is gone.
     Lost,
-    /// Its health check has failed.
+    /// The worker's health check has failed.
     Unhealthy,
 }
 

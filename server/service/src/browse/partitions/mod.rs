@@ -75,7 +75,7 @@ pub struct PartitionGroupDetails {
 /// A worker of a partition group.
 #[derive(Serialize, ToSchema)]
 struct PartitionWorker {
-    /// Its stable name, or a generated one.
+    /// The worker's stable name, or a generated one.
     id: String,
     /// `live`; `leaving` while it hands over all partitions; `away` while it is gone, and its partitions wait for it.
     state: &'static str,
