@@ -320,6 +320,13 @@ where
     }
 }
 
+/// Whether a `run` outlasts this error: a retry can cure it, or the password file has yet to follow a new password.
+pub(crate) fn may_pass(inner: &Inner, error: &Error) -> bool {
+    error.is_retryable()
+        || (error.code() == ErrorCode::Unauthenticated
+            && inner.calls.servers().dialer().awaits_password())
+}
+
 pub(crate) async fn pause(inner: &Inner, backoff: &mut Backoff) {
     let wait = backoff.next(&mut inner.fork_rng()).min(MAX_BACKOFF);
     tokio::time::sleep(wait).await;

@@ -18,7 +18,7 @@ use crate::fence::Fence;
 use crate::holding::HoldLimits;
 use crate::kv::Txn;
 use crate::notice::notice;
-use crate::waiting::pause;
+use crate::waiting::{may_pass, pause};
 
 /// The guard of a turn.
 pub trait Guard: Send + 'static {
@@ -101,7 +101,7 @@ impl<G: Guard> WorkerLoop<G> {
             let permit = inner.closing.run_until_cancelled(permit).await;
             let guard = loop {
                 match (self.acquire)().await {
-                    Err(error) if retries && error.is_retryable() => {
+                    Err(error) if retries && may_pass(inner, &error) => {
                         pause(inner, &mut backoff).await
                     }
                     result => break result?,

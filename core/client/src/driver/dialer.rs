@@ -106,6 +106,11 @@ impl Dialer {
         self.tls.is_none() && matches!(self.identity, Identity::Anonymous)
     }
 
+    /// Whether the password that has worked is rejected, and its file may still be updated.
+    pub(crate) fn awaits_password(&self) -> bool {
+        matches!(&self.identity, Identity::Login(login) if login.awaits_password())
+    }
+
     /// Whether connections use TLS.
     #[must_use]
     pub fn uses_tls(&self) -> bool {

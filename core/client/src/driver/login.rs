@@ -48,6 +48,18 @@ pub(super) struct Login {
     file: Option<PathBuf>,
     timeout: Duration,
     state: Mutex<State>,
+    rotation: Mutex<Rotation>,
+}
+
+/// Whether a rejected login may be due to a password that has changed before its file.
+#[derive(Clone, Copy, Debug, Default)]
+enum Rotation {
+    /// No login has succeeded yet, so a rejected password is just wrong.
+    #[default]
+    NoLogin,
+    LoggedIn,
+    /// The file may follow until this time.
+    Until(Instant),
 }
 
 #[derive(Debug)]
@@ -94,6 +106,7 @@ impl Login {
             file,
             timeout,
             state: Mutex::new(State::new(password)),
+            rotation: Mutex::default(),
         })
     }
 
@@ -104,7 +117,13 @@ impl Login {
             file: self.file.clone(),
             timeout: self.timeout,
             state: Mutex::new(State::new(self.state.lock().password.clone())),
+            rotation: Mutex::default(),
         }
+    }
+
+    /// Whether a login has worked, and the latest rejection may end with an update of the password file.
+    pub(super) fn awaits_password(&self) -> bool {
+        matches!(*self.rotation.lock(), Rotation::Until(end) if now() < end)
     }
 
     pub(super) fn token(&self) -> Option<Arc<Token>> {
@@ -170,6 +189,10 @@ impl Login {
             header,
             issued: now(),
         });
+        // A caller may have yet to examine a rejection from just before this login.
+        if !self.awaits_password() {
+            *self.rotation.lock() = Rotation::LoggedIn;
+        }
         let mut state = self.state.lock();
         (state.token, state.rejected) = (Some(Arc::clone(&token)), None);
         Ok(token)
@@ -233,6 +256,10 @@ impl Login {
                 pause,
                 retry_at: now() + pause,
             };
+            let mut rotation = self.rotation.lock();
+            if self.file.is_some() && !matches!(*rotation, Rotation::NoLogin) {
+                *rotation = Rotation::Until(rejected.since + FILE_GRACE);
+            }
             return self.status(state.rejected.insert(rejected));
         }
         if failure.reach == Reach::Answered && !is_throttled {

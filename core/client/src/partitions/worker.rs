@@ -19,7 +19,7 @@ use crate::identity::host_name;
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lease::{Lease, grant};
 use crate::notice::notice;
-use crate::waiting::{deletion, pause};
+use crate::waiting::{deletion, may_pass, pause};
 use crate::worker_loop::{Guard, WorkerLoop};
 
 /// The most calls of the function at a time: all partitions, and as many whose work has outlasted their loss.
@@ -119,7 +119,7 @@ impl Worker {
     ) -> Result<(), Error> {
         // A lease can end before a key is attached to it, and a watch's history can be compacted.
         let is_race = matches!(error.code(), ErrorCode::NotFound | ErrorCode::OutOfRange);
-        if !is_race && !error.is_retryable() {
+        if !is_race && !may_pass(&self.group.client.inner, &error) {
             return Err(error);
         }
         if error.code() == ErrorCode::ResourceExhausted && !backoff.has_failed() {
