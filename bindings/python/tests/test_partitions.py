@@ -280,3 +280,15 @@ def test_a_stop_before_the_join_is_no_error(nowhere):
                 await group.run(print)
 
     asyncio.run(run_and_stop())
+
+
+@pytest.mark.parametrize(("headers", "status"), [(["Retry-After: 1"], 200), ([], 503)])
+def test_a_post_that_the_old_owner_declines_goes_to_the_next(client, name, stack, headers, status):  # noqa: F811
+    for label, statement, answer in [("old", "1;7;AQ;", response(503, b"", *headers)), ("new", "1;0;;AQ", response())]:
+        provider = stack.enter_context(Provider(lambda _, answer=answer: answer))
+        stack.enter_context(
+            client.register(name, provider.address, id=label, metadata={"quorate.partitions": statement})
+        )
+    until("both are listed", lambda: len(client.discover(name).instances) == 2)
+    http = stack.enter_context(httpx.Client(transport=quorate.httpx.Transport(client, labels={"quorate.hash": "key"})))
+    assert http.post(f"http://{name}/", content=b"once").status_code == status

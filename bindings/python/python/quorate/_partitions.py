@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import nullcontext
 from functools import partial
 from typing import TypeVar
 
@@ -11,6 +12,7 @@ from quorate._async_handles import AsyncWork, check_in_task
 from quorate._handles import Fenced, registration_request
 from quorate._limits import HoldLimits, start_limits
 from quorate._runner import Tasks, Threads
+from quorate._stopping import stopped_before_uvicorn
 from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration, InstanceStatus
 
@@ -158,7 +160,8 @@ class AsyncPartitions(_BasePartitions):
     async def run(self, job: Callable[[AsyncPartition], object], *, cancel_on_loss: bool = True) -> None:
         """See ``Partitions.run`` and ``AsyncQueue.run``. Each job is a task, which a handover does not cancel."""
         runner = self._group.runner(start_limits(self._limits, check_in_task), self._instance)
-        await Tasks(self._core, runner, partial(AsyncPartition, cancel_on_loss=cancel_on_loss), job).run()
+        with stopped_before_uvicorn(runner) if self._instance else nullcontext():
+            await Tasks(self._core, runner, partial(AsyncPartition, cancel_on_loss=cancel_on_loss), job).run()
 
     async def add(self, *names: str | Iterable[str]) -> None:
         """See ``Partitions.add``."""

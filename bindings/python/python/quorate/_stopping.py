@@ -7,10 +7,13 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import wraps
 from typing import Any
 
 from quorate import _exit, _quorate
 
+#: Seconds for which uvicorn keeps its port after a registered worker's stop. Callers learn the next owners meanwhile.
+_NOTICE = 1.0
 #: The runners of this process, and whether each is on the main thread. Only that thread can set handlers.
 _runners: dict[_quorate.Runner, bool] = {}
 #: The earlier handlers, by signal.
@@ -70,3 +73,27 @@ def stopped_by_signals(runner: _quorate.Runner, afterwards: Callable[[int], obje
             _restore()
             if received and afterwards:
                 afterwards(received[0])
+
+
+@contextmanager
+def stopped_before_uvicorn(runner: _quorate.Runner) -> Iterator[None]:
+    """At SIGTERM, uvicorn closes its port at once, but ends the lifespan only after its last request. A worker that
+    stopped only then would own partitions that no call can reach."""
+    earlier = signal.getsignal(signal.SIGTERM)
+    is_uvicorns = str(getattr(earlier, "__module__", "")).startswith("uvicorn.")
+    if not (is_uvicorns and callable(earlier) and threading.current_thread() is threading.main_thread()):
+        yield
+        return
+
+    # The next group recognizes it by the module's name too.
+    @wraps(earlier)
+    def handle(number: int, _: object) -> None:
+        runner.stop()
+        threading.Timer(_NOTICE, earlier, (number, None)).start()
+
+    signal.signal(signal.SIGTERM, handle)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGTERM) is handle:
+            signal.signal(signal.SIGTERM, earlier)

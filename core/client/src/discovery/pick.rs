@@ -166,9 +166,11 @@ pub(crate) fn pick(
         exclude: options.exclude_ids,
     };
     service.note_use(now);
+    let mut is_of_partition = false;
     let routed = if service.partitioned.is_set()
         && let Some(owner) = owners::pick(service, state, call, &context)
     {
+        is_of_partition = true;
         owner?
     } else {
         let mut random = fastrand::Rng::with_seed(SEED.get());
@@ -190,6 +192,7 @@ pub(crate) fn pick(
         facts,
         series,
         is_retry: !options.exclude_ids.is_empty(),
+        is_of_partition,
         is_awaited: false,
         entrant: None,
         fallback: routed.fallback,
@@ -250,6 +253,8 @@ pub struct Pick {
     facts: Option<Arc<RouteFacts>>,
     series: SeriesId,
     is_retry: bool,
+    /// Whether the instance owns the partition of the call's key, or waits for it.
+    pub(crate) is_of_partition: bool,
     /// Whether an adapter waits for the response, so that a drop ends a wait. A program may just have kept its pick.
     pub(crate) is_awaited: bool,
     /// Set if the request may be hedged.

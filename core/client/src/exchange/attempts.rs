@@ -36,6 +36,8 @@ pub struct Attempts {
     first: Option<(CallRules, Instant)>,
     offer: Option<HedgeOffer>,
     race: Option<Race>,
+    /// Whether the latest pick went by the partition of the request's key.
+    is_of_partition: bool,
 }
 
 /// An attempt that has ended, of a request whose body can be sent again and whose caller still waits.
@@ -64,6 +66,7 @@ impl Attempts {
             first: None,
             offer: None,
             race: None,
+            is_of_partition: false,
         }
     }
 
@@ -123,8 +126,16 @@ impl Attempts {
 
     /// Picks the next attempt's instance like [`retry`](Self::retry). `by_default` decides which outcomes are retried
     /// unless the policy has `retry_on`.
-    pub(crate) fn retry_or(&mut self, last: Retry<'_>, by_default: Option<bool>) -> Option<Pick> {
+    pub(crate) fn retry_or(
+        &mut self,
+        mut last: Retry<'_>,
+        mut by_default: Option<bool>,
+    ) -> Option<Pick> {
         let (rules, began) = self.first?;
+        // A worker declines a request for a partition that it has just handed over, and has done none of its work.
+        if self.is_of_partition && matches!(last.verdict.outcome, Outcome::Overloaded { .. }) {
+            (last.is_idempotent, by_default) = (true, None);
+        }
         let (made, elapsed) = (self.retried() + 1, began.elapsed() + TIMER_RESOLUTION);
         if !last.is_wanted(rules.or_retries(self.retries), made, elapsed, by_default) {
             return None;
@@ -176,6 +187,7 @@ impl Attempts {
         let excluded: Vec<&str> = excluded.iter().map(String::as_str).collect();
         let options = PickOptions::default().excluding(&excluded);
         let mut pick = self.service.pick_call(&options, &self.call.call())?;
+        self.is_of_partition = pick.is_of_partition;
         if let Some(method) = self.call.labels.label(json_rpc::LABEL) {
             pick.count_as_method(method);
         }
