@@ -79,6 +79,8 @@ pub const CONSUL_HOSTS: u32 = 7;
 pub const CONSUL_AGENTS: u32 = 8;
 /// The first version whose members know a policy's `call.hedge` and `balance.hash`.
 pub const HEDGING: u32 = 8;
+/// The evidence of a rollout or a release is stored with its unsuccessful calls.
+pub const SUCCESS_EVIDENCE: u32 = 8;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 8;
 

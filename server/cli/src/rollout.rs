@@ -359,17 +359,22 @@ pub(super) fn print_evidence_and_events(
             line(&format!("Check:    {name}: {state}: {}", check.detail))?;
         }
         line("")?;
-        let rows =
-            [("canary", evidence.canary), ("stable", evidence.stable)].map(|(name, side)| {
-                let side = side.unwrap_or_default();
-                vec![
-                    name.into(),
-                    side.calls.into(),
-                    side.failures.into(),
-                    side.slow.into(),
-                ]
-            });
-        printer.rows(&["side", "calls", "failures", "slow"], rows.into())?;
+        let sides = [
+            ("canary", evidence.canary, evidence.canary_success),
+            ("stable", evidence.stable, evidence.stable_success),
+        ];
+        let rows = sides.map(|(name, side, success)| {
+            let side = side.unwrap_or_default();
+            vec![
+                name.into(),
+                side.calls.into(),
+                side.failures.into(),
+                side.slow.into(),
+                success.map(|success| success.unsuccessful).into(),
+            ]
+        });
+        let columns = ["side", "calls", "failures", "slow", "unsuccessful"];
+        printer.rows(&columns, rows.into())?;
     }
     line("")?;
     let columns = ["at_ms", "state", "percent", "reason"];

@@ -181,6 +181,11 @@ impl Evidence {
             failures: sides.canary.bad,
             slow: 0,
         };
+        let success = |side: Rate| quorate_proto::v1::TrafficSuccess {
+            calls: side.calls,
+            unsuccessful: side.bad,
+            overloaded: 0,
+        };
         let (failures, mut others) = (self.failures.total, self.overload.total);
         if self.unsuccessful.all != self.failures.all && self.unsuccessful.all.differ() {
             others = others.max(self.unsuccessful.total);
@@ -197,6 +202,8 @@ impl Evidence {
             outage_calls: self.outage.canary.plus(self.outage.stable).calls,
             bounds: self.bounds.iter().map(bound).collect(),
             checks: Vec::new(),
+            canary_success: Some(success(self.unsuccessful.all.canary)),
+            stable_success: Some(success(self.unsuccessful.all.stable)),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A rollout as the HTTP API and `quorate rollout --output json` show it. The comments on the types are their
 //! descriptions in OpenAPI.
 
-use quorate_proto::v1::{Rollout, RolloutAction, RolloutCalls, RolloutState};
+use quorate_proto::v1::{Rollout, RolloutAction, RolloutCalls, RolloutState, TrafficSuccess};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -123,6 +123,19 @@ struct Calls {
     calls: u64,
     failures: u64,
     slow: u64,
+    /// Absent if the step has not been judged, or was stored before cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    success: Option<Success>,
+}
+
+/// The calls whose success was compared.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutSuccess)]
+struct Success {
+    calls: u64,
+    /// The calls without a response, or with an error status of any kind, such as 401.
+    unsuccessful: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -188,10 +201,14 @@ impl From<Rollout> for RolloutDocument {
         let plan = rollout.plan.unwrap_or_default();
         let started = rollout.started.unwrap_or_default();
         let evidence = rollout.evidence.unwrap_or_default();
-        let calls = |side: RolloutCalls| Calls {
+        let calls = |side: RolloutCalls, success: Option<TrafficSuccess>| Calls {
             calls: side.calls,
             failures: side.failures,
             slow: side.slow,
+            success: success.map(|success| Success {
+                calls: success.calls,
+                unsuccessful: success.unsuccessful,
+            }),
         };
         let counts = evidence
             .bounds
@@ -237,8 +254,8 @@ impl From<Rollout> for RolloutDocument {
                 })),
             },
             evidence: Evidence {
-                canary: calls(evidence.canary.unwrap_or_default()),
-                stable: calls(evidence.stable.unwrap_or_default()),
+                canary: calls(evidence.canary.unwrap_or_default(), evidence.canary_success),
+                stable: calls(evidence.stable.unwrap_or_default(), evidence.stable_success),
                 failure_score: evidence.failure_score,
                 slow_score: evidence.slow_score,
                 rollback_score: ROLLBACK_SCORE,

@@ -30,11 +30,14 @@ pub(super) fn term(member: &Member) -> Option<u64> {
 
 /// Removes the fields of a rollout that the cluster version does not support.
 pub(super) fn storable(member: &Member, mut rollout: Rollout) -> Rollout {
-    if member.options().cluster_version.get() < version::SECTIONS {
-        rollout
-            .evidence
-            .iter_mut()
-            .for_each(|evidence| evidence.checks.clear());
+    let cluster_version = member.options().cluster_version.get();
+    if let Some(evidence) = &mut rollout.evidence {
+        if cluster_version < version::SECTIONS {
+            evidence.checks.clear();
+        }
+        if cluster_version < version::SUCCESS_EVIDENCE {
+            (evidence.canary_success, evidence.stable_success) = (None, None);
+        }
     }
     rollout
 }
