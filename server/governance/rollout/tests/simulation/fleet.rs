@@ -79,6 +79,13 @@ pub(crate) fn run(scenario: &Scenario) -> Rollout {
     fleet.rollout
 }
 
+fn instance(scenario: &Scenario, index: usize) -> Instance {
+    let mut instance = Instance::new(format!("host:{}", index + 1));
+    instance.id = index.to_string();
+    instance.version = if index < scenario.canaries { "2" } else { "1" }.to_owned();
+    instance
+}
+
 impl<'a> Fleet<'a> {
     fn new(scenario: &'a Scenario) -> Self {
         let mut random = Rng::with_seed(!scenario.seed);
@@ -101,12 +108,6 @@ impl<'a> Fleet<'a> {
                 phase: random.u64(..INTERVAL),
             });
         let processes = processes.collect();
-        let instance = |index: usize| {
-            let mut instance = Instance::new(format!("host:{}", index + 1));
-            instance.id = index.to_string();
-            instance.version = if index < scenario.canaries { "2" } else { "1" }.to_owned();
-            instance
-        };
         let admitters = Vec::from_iter((0..scenario.instances).map(|_| Admitter::default()));
         admitters
             .iter()
@@ -126,7 +127,9 @@ impl<'a> Fleet<'a> {
             users: (0..USERS)
                 .map(|user| format!("{}-{user}", scenario.seed))
                 .collect(),
-            instances: (0..scenario.instances).map(instance).collect(),
+            instances: (0..scenario.instances)
+                .map(|index| instance(scenario, index))
+                .collect(),
             crashed_at: vec![None; scenario.instances],
             cluster: Cluster::new(0),
             second: 0,
@@ -180,6 +183,11 @@ impl<'a> Fleet<'a> {
             match *event {
                 Event::Crash(index) => _ = self.crashed_at[index].get_or_insert(second),
                 Event::Stop(index) => gone.push(index),
+                Event::Start(index) if self.crashed_at[index].is_some() => {}
+                Event::Start(index) => {
+                    self.instances.push(instance(self.scenario, index));
+                    self.push();
+                }
                 Event::LeaderChange => {
                     self.members.swap(0, 1);
                     (self.leading_since, self.history) = (second, History::default());
@@ -249,17 +257,18 @@ impl<'a> Fleet<'a> {
                 return;
             }
             let index: usize = picked.endpoint.id.parse().unwrap();
+            let usual = scenario.hosts[index] * caller.failure_rate;
             let failure_rate = match scenario.truth {
-                Truth::Faulty if subset == 0 => 5.0 * caller.failure_rate,
+                Truth::Faulty if subset == 0 => 5.0 * usual,
                 Truth::Dead if subset == 0 => 1.0,
-                _ => caller.failure_rate,
+                _ => usual,
             };
             let admission = self.crashed_at[index]
                 .is_none()
                 .then(|| self.admitters[index].admit(&call, now));
             let is_admitted = matches!(admission, Some(Ok(_)));
             let reply = match (random.f64(), caller.kind) {
-                (draw, _) if draw < caller.failure_rate || random.f64() < outage => Reply::ERROR,
+                (draw, _) if draw < usual || random.f64() < outage => Reply::ERROR,
                 // gRPC reports every status as an error, and all but the current SDK end a hung call with a timeout.
                 (draw, Kind::Grpc | Kind::GrpcJs) if draw < failure_rate => Reply::ERROR,
                 (draw, kind) if draw < failure_rate => match scenario.fault {
@@ -281,7 +290,7 @@ impl<'a> Fleet<'a> {
                     retry_after: refusal.retry_after(),
                 },
             };
-            let speed = usize::from(random.f64() < SLOW_RATE);
+            let speed = usize::from(random.f64() < scenario.hosts[index] * SLOW_RATE);
             process
                 .balancer
                 .report(picked.handle, outcome, LATENCIES[speed], now);

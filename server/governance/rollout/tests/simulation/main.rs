@@ -47,20 +47,23 @@ fn run_all<T: Send>(run: impl Fn(u64) -> T + Sync) -> Vec<T> {
 }
 
 /// 95% of the good changes that have enough traffic succeed without a person. A few seeds allow one that does not.
-fn assert_most_finish(ends: impl Iterator<Item = RolloutState> + Clone) {
+fn do_most_finish(ends: impl Iterator<Item = RolloutState> + Clone) -> bool {
     let (all, stopped) = (
         ends.clone().count(),
         ends.filter(|end| *end != Succeeded).count(),
     );
     println!("Good, with enough traffic: {stopped} of {all} do not finish");
-    assert!(stopped <= (all / 20).max(1));
+    stopped <= (all / 20).max(1)
 }
 
 #[test]
 fn rollouts_reach_the_right_verdict() {
     let seeds = seeds();
     let run = |seed| {
-        let scenario = Scenario::new(seed);
+        let mut scenario = Scenario::new(seed);
+        if std::env::var_os("GOVERNANCE_LIFE").is_some() {
+            scenario = scenario.with_ordinary_life();
+        }
         let rollout = fleet::run(&scenario);
         if seeds.end - seeds.start == 1 {
             println!("{scenario:#?}\n{:#?}", rollout.events);
@@ -86,7 +89,10 @@ fn rollouts_reach_the_right_verdict() {
     }
     let unexplained = pauses.remove(&None).unwrap_or_default();
     println!("{unexplained:#?}");
-    assert!(unexplained.len() <= 1 + results.len() / 200);
+    let judgeable = results
+        .iter()
+        .filter(|one| one.1 == Truth::Good && one.3.is_none());
+    let do_most_finish = do_most_finish(judgeable.map(|one| one.2));
     let check = |truth: Truth, wrong: RolloutState, max_rate: f64| {
         let all: Vec<_> = results.iter().filter(|one| one.1 == truth).collect();
         let wrong = Vec::from_iter(all.iter().filter(|one| one.2 == wrong).map(|one| &one.0));
@@ -105,10 +111,7 @@ fn rollouts_reach_the_right_verdict() {
         ],
         [true; 3]
     );
-    let judgeable = results
-        .iter()
-        .filter(|one| one.1 == Truth::Good && one.3.is_none());
-    assert_most_finish(judgeable.map(|one| one.2));
+    assert!(do_most_finish && unexplained.len() <= 1 + results.len() / 200);
     // A judge that always waits would pass the above.
     let is_right = |one: &&(_, _, _, _)| {
         one.2

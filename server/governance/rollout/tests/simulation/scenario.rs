@@ -45,6 +45,8 @@ pub(crate) enum Event {
     Crash(usize),
     /// The instance deregisters.
     Stop(usize),
+    /// The instance registers again, as after an autoscaler or a deployment has stopped it.
+    Start(usize),
     LeaderChange,
     /// Every server restarts.
     Restart,
@@ -64,6 +66,8 @@ pub(crate) struct Scenario {
     /// The first instances are the canary's.
     pub(crate) canaries: usize,
     pub(crate) instances: usize,
+    /// The factor of each instance's usual failures and slow calls.
+    pub(crate) hosts: Vec<f64>,
     pub(crate) callers: Vec<Caller>,
     /// The fraction of the calls that one user makes.
     pub(crate) heavy_user: f64,
@@ -117,6 +121,24 @@ impl Scenario {
             .into_iter()
             .find(|(_, is_there)| *is_there)
             .map(|(one, _)| one)
+    }
+
+    /// The same with hosts that differ by up to half, and with instances that stop and return. A canary has no calls before
+    /// its rollout, so no judge could tell a host that is much worse from its version.
+    pub(crate) fn with_ordinary_life(mut self) -> Self {
+        let random = &mut Rng::with_seed(self.seed.rotate_left(32) ^ 0x11fe);
+        let spread: f64 = random.choice([1.0, 1.25, 1.5]).unwrap();
+        self.hosts.fill_with(|| spread.powf(random.f64() - 0.5));
+        // Each side's first instance stays.
+        for index in (1..self.instances).filter(|index| *index != self.canaries) {
+            if random.u8(..4) == 0 {
+                let at = random.u64(..600);
+                let back = at + random.u64(2..300);
+                self.events
+                    .extend([(at, Event::Stop(index)), (back, Event::Start(index))]);
+            }
+        }
+        self
     }
 
     pub(crate) fn new(seed: u64) -> Self {
@@ -204,6 +226,7 @@ impl Scenario {
             calls_per_second,
             canaries,
             instances,
+            hosts: vec![1.0; instances],
             callers,
             outages,
             events,

@@ -1,6 +1,7 @@
 //! Releases of a document. The members' records of their listeners, the census, the traffic statistics, the choice of
 //! listeners and the judge are real; the programs, their callers and their faults are made up.
 
+mod life;
 mod scenario;
 mod world;
 
@@ -15,7 +16,10 @@ use self::scenario::{Scenario, Truth};
 fn releases_reach_the_right_verdict() {
     let is_single = crate::seeds().count() == 1;
     let results = crate::run_all(|seed| {
-        let scenario = Scenario::new(seed);
+        let mut scenario = Scenario::new(seed);
+        if std::env::var_os("GOVERNANCE_LIFE").is_some() {
+            scenario = scenario.with_ordinary_life();
+        }
         let (rollout, has_spread) = world::run(&scenario);
         if is_single {
             println!("{scenario:#?}\n{:#?}", rollout.events);
@@ -50,20 +54,21 @@ fn releases_reach_the_right_verdict() {
         );
         found.len() as f64 <= (max_rate * all.len() as f64).max(max_rate.ceil())
     };
+    let good = results.iter().filter(|one| one.1 == Truth::Good && one.4);
+    let do_most_finish = crate::do_most_finish(good.map(|one| one.2));
     assert_eq!(
         [
             check(Truth::Down, &[Succeeded], 0.0),
             check(Truth::Crash, &[Succeeded], 0.0),
             check(Truth::Dead, &[Succeeded], 0.0),
             check(Truth::Faulty, &[Succeeded], 0.001),
+            check(Truth::Slow, &[Succeeded], 0.001),
             check(Truth::Good, &[RolledBack], 0.02),
             check(Truth::Good, &[RolledBack, Paused], 0.1),
         ],
-        [true; 6]
+        [true; 7]
     );
-    assert!(spread.is_empty());
-    let good = results.iter().filter(|one| one.1 == Truth::Good && one.4);
-    crate::assert_most_finish(good.map(|one| one.2));
+    assert!(spread.is_empty() && do_most_finish);
     // A judge that pauses at any trouble would pass the above.
     let bad = Vec::from_iter(results.iter().filter(|one| one.1 != Truth::Good));
     assert!(is_single || bad.iter().filter(|one| one.2 == RolledBack).count() * 4 >= bad.len() * 3);

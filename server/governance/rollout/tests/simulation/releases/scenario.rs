@@ -4,12 +4,13 @@ use std::ops::Range;
 
 use fastrand::Rng;
 
+use super::life::Life;
 use crate::reply::Reply;
 
 /// The programs have run for so long when the release begins.
 pub(crate) const RELEASE_AT: u64 = 660;
 /// About how long a good release takes.
-const DURATION: u64 = 450;
+pub(crate) const DURATION: u64 = 450;
 
 /// The version's real effect on the programs that it harms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +24,8 @@ pub(crate) enum Truth {
     Dead,
     /// The calls that they serve fail five times as often.
     Faulty,
+    /// The calls that they serve take five times as long.
+    Slow,
 }
 
 #[derive(Debug)]
@@ -40,6 +43,7 @@ pub(crate) struct Program {
     /// Whether the program's SDK neither says when it leaves, nor reports its calls.
     pub(crate) has_older_sdk: bool,
     pub(crate) is_victim: bool,
+    pub(crate) life: Life,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +93,7 @@ pub(crate) struct Scenario {
     pub(crate) events: Vec<(u64, Event)>,
 }
 
-fn pick<T: Copy>(random: &mut Rng, items: &[T]) -> T {
+pub(crate) fn pick<T: Copy>(random: &mut Rng, items: &[T]) -> T {
     items[random.usize(..items.len())]
 }
 
@@ -163,6 +167,7 @@ impl Scenario {
                 served_per_second,
                 made_per_second,
                 is_victim,
+                life: Life::uneventful(),
             }
         }));
         let time = |random: &mut Rng| RELEASE_AT - 120 + random.u64(..120 + DURATION);

@@ -46,6 +46,8 @@ struct Process {
     got_at: u64,
     /// When the version takes it down or ends it.
     doom: Option<u64>,
+    /// When its parent replaces it.
+    recycled_at: Option<u64>,
     down_until: u64,
     status: InstanceStatus,
     made: TrafficCounts,
@@ -57,6 +59,8 @@ struct Process {
 struct World<'a> {
     scenario: &'a Scenario,
     random: Rng,
+    /// For ordinary life, so that a seed's other events are the same without it.
+    life: Rng,
     second: u64,
     services: Vec<ServiceKey>,
     processes: Vec<Process>,
@@ -93,6 +97,7 @@ pub(crate) fn run(scenario: &Scenario) -> (Rollout, bool) {
     let mut world = World {
         scenario,
         random: Rng::with_seed(!scenario.seed),
+        life: Rng::with_seed(scenario.seed ^ 0x11fe),
         second: 0,
         cluster: Cluster::with(&services, 0),
         services,
@@ -345,7 +350,9 @@ impl World<'_> {
         };
         self.unreachable
             .retain(|(_, other)| other.host != slot.host);
+        let recycling = self.scenario.programs[slot.program].life.recycling;
         self.processes.push(Process {
+            recycled_at: recycling.map(|life| self.second + self.life.u64(life / 2..life * 3 / 2)),
             slot,
             id: self.ids,
             bucket: (hash((0, slot.host as u64)) & !WITHIN_ADDRESS)
@@ -408,6 +415,11 @@ impl World<'_> {
                 );
                 continue;
             }
+            if one.recycled_at == Some(second) {
+                let slot = self.end(index, true);
+                self.starts.push((second + 1, slot));
+                continue;
+            }
             if random.f64() * 3_600.0 < scenario.downtimes_per_hour {
                 one.down_until = second + random.u64(2..60);
             }
@@ -459,10 +471,7 @@ impl World<'_> {
             let report = |host: usize, counts: TrafficCounts| {
                 (counts.calls() > 0).then(|| InstanceTraffic {
                     id: format!("h{host}:80"),
-                    counts: Some(TrafficCounts {
-                        latency_sum_us: (counts.ok + counts.fail) * 2_000,
-                        ..counts
-                    }),
+                    counts: Some(counts),
                     untrusted: false,
                 })
             };
@@ -472,13 +481,29 @@ impl World<'_> {
             for one in self.processes.iter_mut().filter(is_own) {
                 let is_victim = one.doom.is_some();
                 let is_sick = program.has_sick_host && one.slot.host == first_host;
-                let usual = program
-                    .failure_rate
-                    .max(outage)
-                    .max(if is_sick { 0.33 } else { 0.0 });
+                let life = &program.life;
+                let (factor, mut latency_ms) =
+                    life.of_host((scenario.seed << 16) + one.slot.host as u64);
+                let trouble = life.old_trouble.as_ref();
+                let (troubled, slowed) = trouble
+                    .filter(|(time, ..)| one.slot.host == first_host && time.contains(&second))
+                    .map_or((0.0, 1.0), |(_, failures, factor)| (*failures, *factor));
+                latency_ms *= slowed
+                    * if life.slowdown.contains(&second) {
+                        4.0
+                    } else {
+                        1.0
+                    };
+                let failure_rate = factor * program.failure_rate;
+                let usual =
+                    failure_rate
+                        .max(outage)
+                        .max(troubled)
+                        .max(if is_sick { 0.33 } else { 0.0 });
                 let (mut served, mut made) = (usual, usual);
                 match scenario.truth {
-                    Truth::Faulty if is_victim => served = usual.max(5.0 * program.failure_rate),
+                    Truth::Faulty if is_victim => served = usual.max(5.0 * failure_rate),
+                    Truth::Slow if is_victim => latency_ms *= 5.0,
                     Truth::Dead if is_victim && program.served_per_second > 0.0 => served = 1.0,
                     Truth::Dead if is_victim => made = 1.0,
                     _ => {}
@@ -503,6 +528,7 @@ impl World<'_> {
                 };
                 if is_up(one) && program.served_per_second > 0.0 {
                     let share = program.served_per_second / up as f64;
+                    let earlier = one.served.ok + one.served.fail;
                     draw(
                         if has_breakers && served == 1.0 && outage < 1.0 {
                             share.min(PROBES_PER_SECOND)
@@ -512,6 +538,10 @@ impl World<'_> {
                         served,
                         &mut one.served,
                     );
+                    let timed = one.served.ok + one.served.fail - earlier;
+                    let slow = failures(&mut self.life, timed, life.slow_calls);
+                    one.served.latency_sum_us +=
+                        timed * (latency_ms * 1e3) as u64 + slow * 1_000_000;
                 }
                 if is_due {
                     instances.extend(report(one.slot.host, std::mem::take(&mut one.served)));
@@ -549,6 +579,7 @@ impl World<'_> {
                         slot.host,
                         TrafficCounts {
                             fail: lost,
+                            latency_sum_us: lost * 2_000,
                             ..TrafficCounts::default()
                         },
                     ));
