@@ -77,6 +77,7 @@ fn start_closer() -> io::Result<(u32, UnixStream)> {
         let mut is_main = [0];
         if closer.read_exact(&mut is_main).is_ok() {
             let blocked = MAIN.get().filter(|_| is_main == [1]);
+            RUNTIMES.note_exit_code(128 + libc::SIGTERM);
             RUNTIMES.close_all(&Closing::By(blocked.map(|(_, worker)| worker.clone())));
         }
     })?;

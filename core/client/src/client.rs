@@ -80,6 +80,8 @@ pub(crate) struct Inner {
     pub(crate) closing: CancellationToken,
     /// Whether the program ends abnormally.
     pub(crate) has_failed: AtomicBool,
+    /// Whether the program has received a signal to stop.
+    pub(crate) was_signalled: AtomicBool,
     /// Background tasks; they hold no reference to this, and end by `closing`.
     pub(crate) tasks: TaskTracker,
     /// The task that revokes leases, which outlives the others: they hand it the last ones.
@@ -159,6 +161,7 @@ impl Client {
                 rng: Mutex::new(rng),
                 closing,
                 has_failed: AtomicBool::new(false),
+                was_signalled: AtomicBool::new(false),
                 tasks,
                 revocation,
                 finish,
@@ -239,11 +242,13 @@ impl Client {
     }
 
     /// For the bindings, before they close: the program ends with this exit code, which is 1 for an uncaught exception.
-    /// After an abnormal one, the listeners of documents report a crash.
+    /// After an abnormal one, the listeners of documents report a crash, and after that of a signal to stop, the signal.
     #[doc(hidden)]
     pub fn note_exit_code(&self, code: i32) {
         if is_abnormal(code) {
             self.inner.has_failed.store(true, Ordering::Relaxed);
+        } else if code != 0 {
+            self.inner.was_signalled.store(true, Ordering::Relaxed);
         }
     }
 

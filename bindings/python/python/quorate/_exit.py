@@ -44,6 +44,7 @@ def close_on_sigterm() -> None:
     before = signal.getsignal(signal.SIGTERM)
 
     def handle(number: int, frame: FrameType | None) -> None:
+        _quorate.note_exit_code(128 + number)
         if callable(before) or before is signal.SIG_IGN:
             if _quorate.close_all():
                 hook_os_exit()
@@ -63,6 +64,7 @@ def before_signal(number: int, *, ends_init: bool = False) -> None:
     ``ends_init``: also a container's first process, whose unhandled signals the kernel drops."""
     ends = number in _TERMINATING and _quorate.is_unhandled(number)
     if ends and number not in signal.pthread_sigmask(signal.SIG_BLOCK, ()):
+        _quorate.note_exit_code(128 + number)
         if os.getpid() != 1:
             _end_with(os.kill, os.getpid(), number)
         elif ends_init:

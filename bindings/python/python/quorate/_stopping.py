@@ -34,6 +34,7 @@ def _handle(number: int, _: object) -> None:
         signal.signal(number, signal.SIG_DFL)
         _exit.before_signal(number, ends_init=True)
     _received.append(number)
+    _quorate.note_exit_code(128 + number)
     for runner in _runners.copy():
         runner.stop()
 

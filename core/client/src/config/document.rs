@@ -172,16 +172,13 @@ impl<'a> Listener<'a> {
             return;
         }
         let is_rejected = matches!(self.subscriber.shared.state.lock().verdict(), Some(Err(_)));
-        let has_failed = self
-            .subscriber
-            .client
-            .inner
-            .has_failed
-            .load(Ordering::Relaxed)
+        let client = &self.subscriber.client.inner;
+        let has_failed = client.has_failed.load(Ordering::Relaxed)
             || self.subscriber.shared.has_failed.load(Ordering::Relaxed);
         let request = ReadConfigRequest {
             is_leaving: !has_failed,
             has_failed,
+            was_signalled: client.was_signalled.load(Ordering::Relaxed),
             ..self.request(None)
         };
         self.stream.send(request);

@@ -214,6 +214,9 @@ impl Subscription {
             if request.is_leaving {
                 record.expect_end();
             }
+            if request.was_signalled {
+                record.note_signal();
+            }
             if request.has_failed {
                 record.expect_crash();
             }

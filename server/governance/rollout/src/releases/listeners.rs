@@ -6,11 +6,12 @@ use std::collections::{HashMap, HashSet};
 
 use quorate_proto::v1::{
     ConfigCensus, ConfigEnd, ConfigHealth, ConfigHistory, ConfigListenerState, ConfigRelease,
-    Rollout, RolloutPlan, ServiceKey,
+    Instance, Rollout, RolloutPlan, ServiceKey,
 };
 use quorate_types::worker;
 
 use super::Observation;
+use super::ends::{self, End};
 use super::selection::is_chosen;
 
 /// Listeners need this long to find another member, however short the report interval is.
@@ -71,7 +72,10 @@ pub(super) enum Group {
 pub(super) struct Listener<'a> {
     pub(super) state: &'a ConfigListenerState,
     pub(super) history: Cow<'a, ConfigHistory>,
+    /// See [`program`].
+    pub(super) program: String,
     pub(super) group: Group,
+    pub(super) end: Option<End>,
     pub(super) has_version: bool,
     /// Whether it rejected the version that the release started from.
     pub(super) has_rejected_before: bool,
@@ -93,6 +97,8 @@ pub(super) struct Step<'a> {
     /// When the step began, and the release.
     pub(super) step_ms: u64,
     pub(super) release_ms: u64,
+    /// When the hold began. It begins again with each event, such as a resumption.
+    pub(super) held_ms: u64,
     /// An absence or a downtime that is shorter may be nothing.
     pub(super) grace_ms: u64,
     pub(super) lasting_ms: u64,
@@ -100,10 +106,8 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(super) fn new(release: &'a ConfigRelease, observation: &'a Observation) -> Self {
-        let rollout = release
-            .rollout
-            .as_ref()
-            .map_or(Cow::default(), Cow::Borrowed);
+        let rollout = release.rollout.as_ref();
+        let rollout = rollout.map_or(Cow::default(), Cow::Borrowed);
         let (census, step_ms) = (&observation.census, observation.elapsed.judged);
         let history = |state: &'a ConfigListenerState| match &state.history {
             Some(history) => Cow::Borrowed(history),
@@ -119,18 +123,11 @@ impl<'a> Step<'a> {
             }),
         };
         // One that is listed although it has gone is among the departures too, unless its member keeps none.
-        let listed = census
-            .listeners
-            .iter()
-            .filter(|one| !one.is_gone || one.history.is_none());
-        let all = Vec::from_iter(
-            listed
-                .chain(&census.departures)
-                .map(|state| (state, history(state))),
-        );
-        let with_version = all
-            .iter()
-            .filter(|(state, _)| state.version == rollout.number);
+        let listed = census.listeners.iter();
+        let listed = listed.filter(|state| !state.is_gone || state.history.is_none());
+        let all = listed.chain(&census.departures);
+        let all = Vec::from_iter(all.map(|state| (state, history(state))));
+        let with_version = all.iter().filter(|own| own.0.version == rollout.number);
         let release_ms =
             with_version.fold(step_ms, |ago, (_, history)| history.sent_ago_ms.max(ago));
         let plan = rollout.plan.clone().unwrap_or_default();
@@ -157,6 +154,8 @@ impl<'a> Step<'a> {
                     .is_some_and(|base| base > 0 && base == history.rejected_version),
                 is_as_before: is_older && history.health_ago_ms > history.sent_ago_ms + settling_ms,
                 is_idle: is_idle(state),
+                program: program(state),
+                end: None,
                 is_older,
                 has_version,
                 history,
@@ -168,8 +167,9 @@ impl<'a> Step<'a> {
         let factor = if census.unreachable.is_empty() { 1 } else { 3 };
         let grace_ms = factor * (2 * observation.interval_ms).max(MIN_GRACE_MS);
 
-        Self {
+        let mut step = Self {
             lasting_ms: (2 * plan.hold_ms).min(MAX_LASTING_MS).max(2 * grace_ms),
+            held_ms: observation.elapsed.held,
             release,
             rollout,
             plan,
@@ -178,7 +178,27 @@ impl<'a> Step<'a> {
             step_ms,
             release_ms,
             grace_ms,
+        };
+        for (end, listener) in ends::classify(&step).into_iter().zip(&mut step.listeners) {
+            listener.end = end;
         }
+        step
+    }
+
+    /// The chosen listeners that are present.
+    pub(super) fn chosen(&self) -> impl Iterator<Item = &Listener<'a>> {
+        let all = self.listeners.iter();
+        all.filter(|listener| listener.is_canary() && listener.is_present())
+    }
+
+    /// Whether a listener has run for less than a hold.
+    pub(super) fn is_short(&self, listener: &Listener<'_>) -> bool {
+        listener.life_ms() < self.plan.hold_ms.max(self.grace_ms)
+    }
+
+    /// Whether a listener has run on its version for a whole hold.
+    pub(super) fn has_lasted(&self, listener: &Listener<'_>) -> bool {
+        listener.on_version_ms() >= self.plan.hold_ms.max(self.grace_ms)
     }
 
     /// The times of incidents on hosts. The processes of a host fail together, which counts once.
@@ -243,27 +263,21 @@ impl<'a> Listener<'a> {
 
     /// Equal for a process and the one that replaces it after a restart.
     pub(super) fn slot(&self) -> (&'a str, Cow<'a, str>) {
-        let first = self
-            .state
-            .instances
-            .first()
-            .and_then(|one| one.instance.as_ref());
-        (
-            &self.state.host,
-            first.map_or(Cow::default(), |one| worker::endpoint_id(&one.id)),
-        )
+        let id = first_instance(self.state).map_or("", |instance| &instance.id);
+        (&self.state.host, worker::endpoint_id(id))
     }
+}
+
+pub(super) fn first_instance(listener: &ConfigListenerState) -> Option<&Instance> {
+    listener.instances.first()?.instance.as_ref()
 }
 
 /// The listeners of one program read one document, and have one service. They can be compared with each other.
 pub(super) fn program(listener: &ConfigListenerState) -> String {
     let name = |key: &ServiceKey| format!("{}/{}", key.namespace, key.name);
     let document = listener.document.as_ref().map(name).unwrap_or_default();
-    match listener
-        .instances
-        .first()
-        .and_then(|one| one.service.as_ref())
-    {
+    let first = listener.instances.first();
+    match first.and_then(|instance| instance.service.as_ref()) {
         Some(service) => format!("{} ({document})", name(service)),
         None => document,
     }

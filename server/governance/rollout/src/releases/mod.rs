@@ -2,13 +2,13 @@
 //! version, and the instances that their programs have registered.
 //!
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
-//! - `programs`: the verdict by health and exits, and by `starts`; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
+//! - `programs`: the verdict by health and by the listeners' `ends`; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
 //! - `silence`: the verdict on instances that stop responding;
-//! - `selection`: the listeners that a step chooses; `casualties`: those that it does not replace.
+//! - `selection`: the listeners that a step chooses.
 
 mod before;
 mod calls;
-mod casualties;
+mod ends;
 mod listeners;
 mod programs;
 mod record;
@@ -16,21 +16,22 @@ mod selection;
 mod siblings;
 mod silence;
 mod sources;
-mod starts;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_proto::v1::RolloutState::{Paused, Running};
 use quorate_proto::v1::{
     ConfigCensus, ConfigPlan, ConfigRelease, Rollout, RolloutCheckState as State, RolloutPlan,
-    RolloutState, ServiceStatistics, Signature,
+    ServiceStatistics, Signature,
 };
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use self::listeners::Step;
 pub use self::listeners::merge_censuses;
+use self::programs::Shortage;
 pub use self::record::Record;
 pub use self::selection::{WITHIN_ADDRESS, WITHIN_HOST, begin_release, transition};
 use crate::actions::{DEFAULT_MAX_WAIT, begin};
@@ -154,7 +155,7 @@ impl Judge {
         let rollout = &release.rollout.clone().unwrap_or_default();
         let (step, mut checks) = (Step::new(release, observation), Checks::default());
         let reach = acceptance(&step, &mut checks);
-        let is_lacking = programs::judge(&step, &mut checks);
+        let shortage = programs::judge(&step, &mut checks);
         let (evidence, calls) = calls::judge(&step, &mut checks);
         // As when the leader's clock steps past all statistics.
         if evidence.canary.as_ref().is_some_and(|side| side.calls > 0) {
@@ -175,33 +176,31 @@ impl Judge {
             evidence,
             checks,
         };
-        let outcome = decide(
-            rollout,
-            findings,
-            &observation.elapsed,
-            self.looking_ms,
-            observation.now_ms,
-        );
-        self.lacking_since = is_lacking.then(|| self.lacking_since.unwrap_or(self.looking_ms));
-        let is_overdue = self
-            .lacking_since
-            .is_some_and(|since| self.looking_ms - since >= step.grace_ms);
-        let (mut next, reason) = match outcome {
-            Outcome::Waiting(next) if selection::should_narrow(&step) => {
-                (next, selection::NARROWED)
-            }
-            Outcome::Waiting(next) if is_overdue && selection::can_replace(&step) => (
-                next,
-                "chose more listeners, because too few of the chosen ones are left to judge by",
-            ),
+        let (elapsed, now_ms) = (&observation.elapsed, observation.now_ms);
+        let outcome = decide(rollout, findings, elapsed, self.looking_ms, now_ms);
+        let since = self.lacking_since.unwrap_or(self.looking_ms);
+        self.lacking_since = shortage.is_some().then_some(since);
+        let lacking_ms = (self.looking_ms - since).min(step.held_ms);
+        let mut next = match outcome {
+            Outcome::Waiting(next) if next.state() == Running => next,
             outcome => return outcome,
         };
-        enter(
-            &mut next,
-            RolloutState::Running,
-            reason.to_owned(),
-            observation.now_ms,
-        );
+        let (state, reason) = match shortage {
+            _ if selection::should_narrow(&step) => (Running, selection::NARROWED.to_owned()),
+            Some(Shortage::Replaceable) if lacking_ms >= step.grace_ms => {
+                (Running, selection::WIDENED.to_owned())
+            }
+            Some(Shortage::Final(why)) => {
+                let reason = format!("nothing is left to judge by: {why}");
+                if !ends::are_final(&step, lacking_ms) {
+                    next.reason = format!("waiting: {reason}");
+                    return Outcome::Waiting(next);
+                }
+                (Paused, reason)
+            }
+            _ => return Outcome::Waiting(next),
+        };
+        enter(&mut next, state, reason, now_ms);
         self.lacking_since = None;
         Outcome::Changed(next)
     }
@@ -210,30 +209,22 @@ impl Judge {
 /// The verdicts of the listeners' validators. Returns how far the version has got.
 fn acceptance(step: &Step<'_>, checks: &mut Checks) -> String {
     let own = step.rollout.service.as_ref();
-    for one in step
-        .listeners
-        .iter()
-        .filter(|one| one.has_version && !one.has_rejected_before)
-    {
+    let with_version = step.listeners.iter().filter(|one| one.has_version);
+    for one in with_version.filter(|one| !one.has_rejected_before) {
         if let Some(why) = &one.state.rejection {
             // The message of an heir's listener may quote values that this document's readers may not see.
             let what = match one.state.document.as_ref() == own {
                 true => format!("it: {why}"),
                 false => "a document that inherits it".to_owned(),
             };
-            checks.note(
-                ACCEPTANCE,
-                State::Failed,
-                format!("a listener on {} has rejected {what}", one.state.host),
-            );
+            let why = format!("a listener on {} has rejected {what}", one.state.host);
+            checks.note(ACCEPTANCE, State::Failed, why);
         }
     }
     let present = || step.listeners.iter().filter(|one| one.is_present());
-    let chosen = || present().filter(|one| one.is_canary() && !one.is_excused());
-    let (all, in_force) = (
-        chosen().count(),
-        chosen().filter(|one| one.is_in_force()).count(),
-    );
+    let chosen = || step.chosen().filter(|one| !one.is_excused());
+    let all = chosen().count();
+    let in_force = chosen().filter(|one| one.is_in_force()).count();
     if chosen().all(|one| one.is_idle) {
         let why = match present().any(|one| one.is_canary()) {
             true if all > 0 => "only idle parent processes are left of the chosen listeners",

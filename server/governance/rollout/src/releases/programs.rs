@@ -4,12 +4,13 @@
 //! ending never passes, however it ends. A rollback needs more: incidents that chance does not explain, by the rates of the
 //! program's other listeners and of the time before the release.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use quorate_proto::v1::{ConfigEnd, ConfigHealth, RolloutCheckState as State};
 
-use super::listeners::{Group, Listener, START_MS, Step, program};
-use super::{BASELINE_MS, casualties, starts};
+use super::ends::{self, End};
+use super::listeners::{Group, Listener, START_MS, Step};
+use super::{BASELINE_MS, selection};
 use crate::checks::{Checks, EXITS, HEALTH};
 use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
 use crate::steps::time;
@@ -22,189 +23,186 @@ const MIN_STOPS: u64 = 3;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Down,
-    /// Also an orderly end that repeats, as after an exception.
     Crash,
-    /// An orderly end without a successor.
     Stop,
+}
+
+/// Too few of the chosen listeners are left to judge by.
+pub(super) enum Shortage {
+    /// The version is not to blame, and other listeners can be chosen.
+    Replaceable,
+    /// No others are chosen, for this reason.
+    Final(String),
 }
 
 struct Program<'a> {
     step: &'a Step<'a>,
     name: &'a str,
     listeners: Vec<&'a Listener<'a>>,
-    by_slot: HashMap<(&'a str, std::borrow::Cow<'a, str>), Vec<&'a Listener<'a>>>,
-    /// The instance versions that have first appeared during the release.
-    new_builds: HashSet<&'a str>,
 }
 
-/// Returns whether too few of the chosen listeners are left to judge by, through no fault of the version.
-pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> bool {
-    let mut all = BTreeMap::<String, Vec<_>>::new();
-    for one in &step.listeners {
-        all.entry(program(one.state)).or_default().push(one);
-    }
-    let chosen = || {
-        step.listeners
-            .iter()
-            .filter(|one| one.is_canary() && one.is_present())
-    };
-    let registered = || chosen().filter(|one| one.history.health() != ConfigHealth::Unregistered);
-    let up = registered()
-        .filter(|one| one.history.health() == ConfigHealth::Up)
+pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> Option<Shortage> {
+    let health = Vec::from_iter(
+        step.chosen()
+            .map(|own| (own.history.health(), own.is_as_before)),
+    );
+    let mut registered = health
+        .iter()
+        .filter(|own| own.0 != ConfigHealth::Unregistered);
+    let all = registered.clone().count();
+    let up = health
+        .iter()
+        .filter(|own| own.0 == ConfigHealth::Up)
         .count();
-    match (up, registered().count()) {
-        (_, 0) => checks.note(
-            HEALTH,
-            State::NotChecked,
-            "no chosen listener has registered an instance",
-        ),
-        (0, _) if registered().all(|one| one.is_as_before) => {
-            checks.note(
-                HEALTH,
-                State::NotChecked,
-                "the chosen listeners' instances were not up before either",
-            );
-        }
-        (up, all) => checks.note(
-            HEALTH,
-            State::Passed,
-            format!("the instances of {up} of {all} chosen listeners are up"),
-        ),
+    if all == 0 {
+        let why = "no chosen listener has registered an instance";
+        checks.note(HEALTH, State::NotChecked, why);
+    } else if up == 0 && registered.all(|own| own.1) {
+        let why = "the chosen listeners' instances were not up before either";
+        checks.note(HEALTH, State::NotChecked, why);
+    } else {
+        let detail = format!("the instances of {up} of {all} chosen listeners are up");
+        checks.note(HEALTH, State::Passed, detail);
     }
-    let ended = || {
-        step.listeners
-            .iter()
-            .filter(|one| one.is_canary() && !one.is_present())
-    };
     // The step's timer starts after the push, so a listener can end on the version before it.
-    let since_ms = step.step_ms + START_MS;
-    let [crashes, stops] = [ConfigEnd::Crash, ConfigEnd::Stop].map(|end| {
-        ended()
-            .filter(|one| one.history.end() == end && one.history.end_ago_ms <= since_ms)
-            .count()
-    });
-    checks.note(
-        EXITS,
-        State::Passed,
-        format!("of the chosen listeners, {crashes} have crashed and {stops} have stopped"),
-    );
+    let canary = || step.listeners.iter().filter(|own| own.is_canary());
+    let recent = || canary().filter(|own| own.history.end_ago_ms <= step.step_ms + START_MS);
+    let [crashes, stops] = [ConfigEnd::Crash, ConfigEnd::Stop]
+        .map(|end| recent().filter(|own| own.history.end() == end).count());
+    let detail =
+        format!("of the chosen listeners, {crashes} have crashed and {stops} have stopped");
+    checks.note(EXITS, State::Passed, detail);
 
-    let judged = Vec::from_iter(
-        all.iter()
-            .filter(|(_, own)| own.iter().any(|one| one.is_canary())),
-    );
-    let mut lost = 0;
-    for (name, listeners) in &judged {
-        starts::judge(step, name, listeners, checks);
-        let casualties = casualties::count(step, listeners);
-        Program::new(step, name, listeners).judge(judged.len(), casualties, checks);
-        lost += casualties;
+    let names = BTreeSet::from_iter(canary().map(|own| &own.program));
+    let programs = Vec::from_iter(names.into_iter().map(|name| Program::new(step, name)));
+    for program in &programs {
+        program.judge_starts(checks);
+        program.judge_incidents(programs.len(), checks);
+        program.judge_witnesses(checks);
     }
-    let has_left = |name: &&String| {
-        all.get(*name)
-            .is_none_or(|own| !own.iter().any(|one| one.is_present()))
-    };
-    if let Some(name) = step.release.programs.iter().find(has_left) {
-        checks.note(
-            EXITS,
-            State::Pending,
-            format!("no listener of {name} is left"),
-        );
-    }
+
     // A member that restarts forgets how its listeners have ended.
-    let (expected, held) = (
-        step.release.expected_canary as usize,
-        step.observation.elapsed.held,
-    );
-    let was_there = |one: &&Listener<'_>| {
-        one.state.age_ms + step.observation.interval_ms >= held
-            && one.history.end_ago_ms <= step.step_ms + step.grace_ms
-    };
-    let known = chosen().chain(ended()).filter(was_there).count();
+    let min_age_ms = step.held_ms.saturating_sub(step.observation.interval_ms);
+    let known = canary().filter(|own| {
+        own.state.age_ms >= min_age_ms && own.history.end_ago_ms <= step.step_ms + step.grace_ms
+    });
+    let (known, expected) = (known.count(), step.release.expected_canary as usize);
     if known * 2 < expected {
-        let why = format!(
-            "{} of the {expected} chosen listeners have disappeared",
-            expected - known
-        );
+        let lost = expected - known;
+        let why = format!("{lost} of the {expected} chosen listeners have disappeared");
         checks.note(EXITS, State::Pending, why);
     }
-    let fit = chosen()
-        .filter(|one| !one.is_excused() && !one.is_down() && !one.is_idle)
-        .count();
-    let idle = chosen().filter(|one| one.is_idle).count();
-    let is_explained =
-        known * 2 >= expected || casualties::is_redeployed(step, step.listeners.iter());
-    lost == 0 && is_explained && known.min(fit) * 2 < expected.saturating_sub(idle).max(1)
-}
-
-fn build<'a>(listener: &Listener<'a>) -> Option<&'a str> {
-    Some(&listener.state.instances.first()?.instance.as_ref()?.version)
+    let idle = step.chosen().filter(|own| own.is_idle).count();
+    let fit = step
+        .chosen()
+        .filter(|own| !own.is_excused() && !own.is_down() && !own.is_idle);
+    let is_replaceable = known.min(fit.count()) * 2 < expected.saturating_sub(idle).max(1)
+        && (known * 2 >= expected || ends::is_redeployed(step, &Vec::from_iter(&step.listeners)))
+        && !programs.iter().any(Program::has_casualty)
+        && selection::can_replace(step);
+    let mut expected = step.release.programs.iter();
+    let loss = expected.find_map(|name| Program::new(step, name).loss());
+    if let Some(why) = &loss {
+        checks.note(EXITS, State::Pending, why);
+    }
+    if is_replaceable {
+        return Some(Shortage::Replaceable);
+    }
+    let none_left = (step.chosen().count() == 0).then(|| "no chosen listener is connected".into());
+    loss.or(none_left).map(Shortage::Final)
 }
 
 impl<'a> Program<'a> {
-    fn new(step: &'a Step<'a>, name: &'a str, listeners: &[&'a Listener<'a>]) -> Self {
-        let mut by_slot = HashMap::<_, Vec<_>>::new();
-        for one in listeners {
-            by_slot.entry(one.slot()).or_default().push(*one);
-        }
-        let builds = |is_old: bool| {
-            let own = listeners
-                .iter()
-                .filter(|one| (one.state.age_ms > step.release_ms + BASELINE_MS / 2) == is_old);
-            HashSet::from_iter(own.filter_map(|one| build(one)))
-        };
+    fn new(step: &'a Step<'a>, name: &'a str) -> Self {
+        let listeners = Vec::from_iter(step.listeners.iter().filter(|own| own.program == name));
         Self {
-            new_builds: &builds(false) - &builds(true),
-            listeners: listeners.to_vec(),
             step,
             name,
-            by_slot,
+            listeners,
         }
     }
 
-    /// When it had incidents of a kind. Only a `suspect`'s must be certain.
-    fn incidents(&self, one: &Listener<'a>, kind: Kind, is_suspect: bool) -> Vec<u64> {
-        let (step, history) = (self.step, &one.history);
-        let grace_ms = if is_suspect { step.grace_ms } else { 0 };
-        if kind == Kind::Down {
-            let own = history
-                .downtimes
-                .iter()
-                .filter(|it| !is_suspect || it.ago_ms <= history.sent_ago_ms);
-            let is_flapping = own.clone().count() >= MIN_SHORT_DOWNTIMES;
-            return own
-                .filter(|it| is_flapping || it.length_ms >= grace_ms)
-                .map(|it| it.ago_ms)
-                .collect();
+    fn has_casualty(&self) -> bool {
+        ends::has_casualty(self.step, &self.listeners)
+    }
+
+    /// Why the program cannot show that the version works, if it cannot.
+    fn loss(&self) -> Option<String> {
+        let (name, mut living) = (self.name, self.living());
+        if self.living().count() == 0 {
+            return Some(format!("no listener of {name} is left"));
         }
-        if one.is_present() || history.end_ago_ms < grace_ms {
-            return Vec::new();
-        }
-        let mut slot = self.by_slot[&one.slot()].iter();
-        let is_short = |one: &Listener<'_>| one.life_ms() < step.plan.hold_ms.max(step.grace_ms);
-        // A deployment ends the old build's processes, and not always in good order.
-        let is_replaced = self.new_builds.iter().any(|new| Some(*new) != build(one))
-            && build(one).is_some_and(|own| !self.new_builds.contains(own));
-        let is_counted = match (kind, history.end()) {
-            (Kind::Crash, ConfigEnd::Crash) => !is_replaced,
-            (Kind::Crash, _) if !is_suspect => is_short(one),
-            // A script that reads the document has no predecessor that ran for long.
-            (Kind::Crash, _) => {
-                is_short(one)
-                    && slot.any(|old| {
-                        old.history.end_ago_ms >= one.state.age_ms
-                            && (!is_short(old) || old.state.age_ms > step.release_ms)
-                    })
-            }
-            _ if !is_suspect => true,
-            (_, end) => {
-                end == ConfigEnd::Stop
-                    && !is_replaced
-                    && (!is_short(one) || one.state.age_ms > step.release_ms)
-                    && !slot.any(|new| new.state.age_ms <= history.end_ago_ms)
-            }
+        let is_lost = living.all(|own| !own.is_canary() || own.is_excused()) && self.has_casualty();
+        let why = "so no others are chosen";
+        is_lost.then(|| format!("the version may have ended the chosen listeners of {name}, {why}"))
+    }
+
+    fn living(&self) -> impl Iterator<Item = &&'a Listener<'a>> {
+        self.listeners.iter().filter(|own| own.is_present())
+    }
+
+    /// The listeners of this step in some groups, without the chosen ones that say nothing about the version.
+    fn of(&self, groups: &[Group]) -> Vec<&'a Listener<'a>> {
+        let mut all = self.listeners.clone();
+        all.retain(|own| {
+            groups.contains(&own.group) && own.history.end_ago_ms <= self.step.step_ms
+        });
+        all.retain(|own| !own.is_canary() || !own.is_excused());
+        all
+    }
+
+    /// A value that is read only at the start harms no running program. So witnesses say nothing about it, and one restart
+    /// that fails says much.
+    fn judge_starts(&self, checks: &mut Checks) {
+        let (step, name, first) = (self.step, self.name, self.listeners[0].state);
+        let is_start = |own: &&Listener<'_>| own.has_version && !own.is_older;
+        let mut failed = self.of(&[Group::Fresh, Group::Veteran, Group::Other]);
+        failed.retain(|own| own.end == Some(End::FailedStart));
+        let count = |min_ago_ms| {
+            let starts = failed.iter().copied().filter(is_start);
+            let ends = starts.map(|own| (&own.state.host, own.history.end_ago_ms));
+            step.separate(ends.filter(|end| end.1 >= min_ago_ms)).len() as u64
         };
-        Vec::from_iter(is_counted.then_some(history.end_ago_ms))
+        // A process that ends before it registers may be any program's.
+        let mut starts = Vec::from_iter(step.listeners.iter().filter(is_start));
+        starts.retain(|own| own.program == name || first.instances.is_empty());
+        if count(0) == 0 || !starts.iter().all(|own| step.is_short(own)) {
+            return;
+        }
+        starts.retain(|own| own.is_present() && own.life_ms() >= step.grace_ms);
+        let is_one_sided = starts.is_empty() && failed.iter().all(|own| own.has_version);
+        let state = match count(step.grace_ms) {
+            2.. if is_one_sided => State::Failed,
+            _ => State::Pending,
+        };
+        let why = format!("ended soon, {}; no such start has lasted", times(count(0)));
+        let why = format!("{name} was restarted with the version and {why}");
+        checks.note(EXITS, state, why);
+    }
+
+    /// When a listener had incidents of a kind. Only a suspect's must be certain.
+    fn incidents(&self, listener: &Listener<'a>, kind: Kind, is_suspect: bool) -> Vec<u64> {
+        let history = &listener.history;
+        let grace_ms = if is_suspect { self.step.grace_ms } else { 0 };
+        let is_counted = match (kind, listener.end) {
+            (Kind::Down, _) => {
+                let own = history.downtimes.iter();
+                let own = own.filter(|down| !is_suspect || down.ago_ms <= history.sent_ago_ms);
+                let is_flapping = own.clone().count() >= MIN_SHORT_DOWNTIMES;
+                let counted = own.filter(|down| is_flapping || down.length_ms >= grace_ms);
+                return counted.map(|down| down.ago_ms).collect();
+            }
+            (_, None) => false,
+            // A script may have run where another program has ended.
+            (Kind::Crash, Some(End::FailedStart)) if history.end() == ConfigEnd::Stop => {
+                self.listeners.iter().any(|own| own.is_older)
+            }
+            (Kind::Crash, Some(end)) => {
+                end.is_crash() || (!is_suspect && self.step.is_short(listener))
+            }
+            (Kind::Stop, Some(end)) => end == End::Quit || !is_suspect,
+        };
+        Vec::from_iter(Some(history.end_ago_ms).filter(|ago| is_counted && *ago >= grace_ms))
     }
 
     /// The incidents of some listeners between two times, and the time of the first.
@@ -218,24 +216,17 @@ impl<'a> Program<'a> {
         let (mut sum, mut slots, mut times) = (Incidents::default(), HashSet::new(), Vec::new());
         for one in listeners {
             let history = &one.history;
-            let start = from.min(if is_suspect {
-                history.sent_ago_ms
-            } else {
-                one.state.age_ms
-            });
-            let fallen = if kind == Kind::Down && one.is_down() {
-                history.health_ago_ms
-            } else {
-                0
+            let start = match is_suspect {
+                true => from.min(history.sent_ago_ms),
+                false => from.min(one.state.age_ms),
             };
+            let fallen = history.health_ago_ms * u64::from(kind == Kind::Down && one.is_down());
             let end = to.max(history.end_ago_ms);
             if start >= end {
                 sum.at_risk_ms += start.saturating_sub(end.max(fallen));
                 slots.insert(one.slot());
-                let own = self
-                    .incidents(one, kind, is_suspect)
-                    .into_iter()
-                    .filter(|ago| (to..=start).contains(ago));
+                let own = self.incidents(one, kind, is_suspect).into_iter();
+                let own = own.filter(|ago| (to..=start).contains(ago));
                 times.extend(own.map(|ago| (&one.state.host, ago)));
             }
         }
@@ -247,25 +238,20 @@ impl<'a> Program<'a> {
     /// How long a witness must have run: the hold, unless the program's processes never ran that long.
     fn required_ms(&self) -> u64 {
         let (hold_ms, release_ms) = (self.step.plan.hold_ms, self.step.release_ms);
-        let until_release = |one: &&Listener<'_>| {
-            one.state
-                .age_ms
-                .saturating_sub(one.history.end_ago_ms.max(release_ms))
-        };
+        let stops = self
+            .listeners
+            .iter()
+            .filter(|own| own.history.end() == ConfigEnd::Stop);
         let median_life = |is_counted: &dyn Fn(&Listener<'_>) -> bool| {
-            let stopped = self
-                .listeners
-                .iter()
-                .filter(|one| one.history.end() == ConfigEnd::Stop && is_counted(one));
-            let mut lives = Vec::from_iter(stopped.map(|one| one.life_ms()));
+            let counted = stops.clone().filter(|own| is_counted(own));
+            let mut lives = Vec::from_iter(counted.map(|own| own.life_ms()));
             lives.sort_unstable();
             (lives.len() as u64 >= MIN_STOPS).then(|| lives[lives.len() / 2])
         };
-        let recent = self
-            .listeners
-            .iter()
-            .filter(|one| one.history.end_ago_ms < release_ms + BASELINE_MS / 2);
-        let is_recycled = recent.map(until_release).all(|life| life < 2 * hold_ms);
+        let is_recycled = self.listeners.iter().all(|own| {
+            let end_ms = own.history.end_ago_ms.max(release_ms);
+            end_ms >= release_ms + BASELINE_MS / 2 || own.state.age_ms < end_ms + 2 * hold_ms
+        });
         // A version that ends them much sooner than that is not excused.
         let with_version = median_life(&|one| one.has_version);
         median_life(&|one| one.history.end_ago_ms > release_ms)
@@ -274,28 +260,17 @@ impl<'a> Program<'a> {
     }
 
     /// `programs` are judged in all.
-    fn judge(&self, programs: usize, casualties: usize, checks: &mut Checks) {
+    fn judge_incidents(&self, programs: usize, checks: &mut Checks) {
         let (step, name) = (self.step, self.name);
-        let of = |groups: &[Group]| {
-            let own = self.listeners.iter().filter(|one| {
-                groups.contains(&one.group) && one.history.end_ago_ms <= step.step_ms
-            });
-            Vec::from_iter(
-                own.filter(|one| !one.is_canary() || !one.is_excused())
-                    .copied(),
-            )
-        };
-        let (canary, others) = (of(&[Group::Fresh, Group::Veteran]), of(&[Group::Other]));
+        let canary = self.of(&[Group::Fresh, Group::Veteran]);
+        let others = self.of(&[Group::Other]);
         // In the last step, those that have passed the earlier ones stand in for the others.
         let (suspects, siblings) = match others.is_empty() {
-            true => (of(&[Group::Fresh]), of(&[Group::Veteran])),
+            true => (self.of(&[Group::Fresh]), self.of(&[Group::Veteran])),
             false => (canary.clone(), others.clone()),
         };
-        let present = Vec::from_iter(canary.iter().filter(|one| one.is_present()));
-        let (now, before) = (
-            (step.step_ms, 0),
-            (step.release_ms + BASELINE_MS, step.release_ms + 1),
-        );
+        let now = (step.step_ms, 0);
+        let before = (step.release_ms + BASELINE_MS, step.release_ms + 1);
         // Deployments stop processes at any rate, and in the order of a target's zone or label.
         let has_target = step.listeners.iter().any(|one| one.state.is_targeted);
 
@@ -306,10 +281,8 @@ impl<'a> Program<'a> {
         ] {
             let (usual, _) = self.tally(&self.listeners, kind, before, false);
             let compare = |window| {
-                let ((own, _), (theirs, _)) = (
-                    self.tally(&suspects, kind, window, true),
-                    self.tally(&siblings, kind, window, false),
-                );
+                let (own, _) = self.tally(&suspects, kind, window, true);
+                let (theirs, _) = self.tally(&siblings, kind, window, false);
                 let chance = match kind {
                     _ if !own.is_one_sided(theirs) => 1.0,
                     Kind::Stop if own.count < MIN_STOPS || siblings.is_empty() || has_target => 1.0,
@@ -329,10 +302,7 @@ impl<'a> Program<'a> {
                     one.is_present()
                         && !(one.is_down() && one.history.health_ago_ms >= step.lasting_ms)
                 }
-                _ => {
-                    one.history.end_ago_ms < step.lasting_ms
-                        && one.on_version_ms() >= step.plan.hold_ms.max(step.grace_ms)
-                }
+                _ => one.history.end_ago_ms < step.lasting_ms && step.has_lasted(one),
             };
             let is_lasting = kind != Kind::Stop
                 && first_ms >= step.lasting_ms
@@ -340,80 +310,54 @@ impl<'a> Program<'a> {
                 && all.is_one_sided(self.tally(&others, kind, now, false).0)
                 && all.chance(usual, USUAL_GAP_MS) < SUSPICIOUS_CHANCE;
             // One crash soon after the version came may be chance, but then a longer time without one has to show that.
-            let early = suspects
-                .iter()
-                .filter(|one| one.on_version_ms() < step.plan.hold_ms);
-            let (early, _) = self.tally(
-                &Vec::from_iter(early.copied()),
-                kind,
-                (step.observation.elapsed.held.min(step.lasting_ms), 0),
-                true,
-            );
+            let mut early = suspects.clone();
+            early.retain(|own| !step.has_lasted(own));
+            let (early, _) = self.tally(&early, kind, (step.held_ms.min(step.lasting_ms), 0), true);
             let is_unproven = kind == Kind::Crash
                 && early.count * 2 > own.processes
                 && own.is_one_sided(theirs)
                 && usual.count < MIN_STOPS;
-            let mut counts = format!(
-                "chosen listeners of {name} have {verb} {}",
-                times(own.count)
-            );
+            let subject = format!("chosen listeners of {name} have {verb}");
+            let mut counts = format!("{subject} {}", times(own.count));
             if !siblings.is_empty() {
                 counts += &format!(", and the others {}", times(theirs.count));
             }
             if chance < ROLLBACK_CHANCE / programs as f64 {
                 checks.note(check, State::Failed, counts);
             } else if is_lasting {
-                let why = format!(
-                    "chosen listeners of {name} have {verb}, and none has recovered in {}",
-                    time(first_ms / 1_000 * 1_000)
-                );
+                let since = time(first_ms / 1_000 * 1_000);
+                let why = format!("{subject}, and none has recovered in {since}");
                 checks.note(check, State::Failed, why);
             } else if is_unproven || is_suspicious {
                 checks.note(check, State::Pending, counts);
             }
         }
+    }
 
-        let (required_ms, count) = (self.required_ms(), present.len());
-        let witnesses = present
-            .iter()
-            .filter(|one| one.is_in_force() && one.steady_ms() >= Some(required_ms))
-            .count();
+    fn judge_witnesses(&self, checks: &mut Checks) {
+        let (step, name, required_ms) = (self.step, self.name, self.required_ms());
+        let canary = self.of(&[Group::Fresh, Group::Veteran]);
+        let count = |is_counted: &dyn Fn(&Listener<'_>) -> bool| {
+            canary.iter().filter(|own| is_counted(own)).count()
+        };
+        let present = count(&|own| own.is_present());
+        let unready = count(&|own| own.is_present() && own.steady_ms().is_none());
+        let witnesses = count(&|own| own.is_in_force() && own.steady_ms() >= Some(required_ms));
         // Under autoscaling some are always young. In a long step, those that have stopped after a whole hold make up for them.
-        let retired = canary
-            .iter()
-            .filter(|one| {
-                witnesses > 0
-                    && step.step_ms > 2 * step.lasting_ms
-                    && casualties::is_retired(step, one)
-            })
-            .count();
-        let unready = present
-            .iter()
-            .filter(|one| one.steady_ms().is_none())
-            .count();
-        let living = || self.listeners.iter().filter(|one| one.is_present());
-        if unready * 4 > count {
-            checks.note(HEALTH, State::Pending, format!("the instances of {unready} of the {count} chosen listeners of {name} are not up"));
-        } else if (witnesses + retired) * 4 < (count + retired) * 3 {
-            let why = format!(
-                "only {witnesses} of the {count} chosen listeners of {name} have kept running for {}",
-                time(required_ms)
-            );
+        let retired =
+            count(&|own| own.end.is_some_and(|end| !end.is_crash()) && step.has_lasted(own));
+        let retired = retired * usize::from(witnesses > 0 && step.step_ms > 2 * step.lasting_ms);
+        let chosen = format!("of the {present} chosen listeners of {name}");
+        if unready * 4 > present {
+            let why = format!("the instances of {unready} {chosen} are not up");
+            checks.note(HEALTH, State::Pending, why);
+        } else if (witnesses + retired) * 4 < (present + retired) * 3 {
+            let required = time(required_ms);
+            let why = format!("only {witnesses} {chosen} have kept running for {required}");
             checks.note(EXITS, State::Pending, why);
-        } else if witnesses == 0
-            && casualties > 0
-            && step.release.programs.iter().any(|one| one == name)
-        {
-            let why = format!(
-                "the version may have ended the chosen listeners of {name}, so no others are chosen"
-            );
-            checks.note(EXITS, State::Pending, why);
-        } else if living().count() > 0 && living().all(|one| one.is_down()) {
-            checks.note(
-                HEALTH,
-                State::Pending,
-                format!("every instance of {name} is down"),
-            );
+        } else if self.living().count() > 0 && self.living().all(|own| own.is_down()) {
+            let why = format!("every instance of {name} is down");
+            checks.note(HEALTH, State::Pending, why);
         }
     }
 }

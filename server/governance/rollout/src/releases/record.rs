@@ -16,12 +16,14 @@ const POLL_GAP_MS: u64 = 15_000;
 const REJECTION_RETENTION_MS: u64 = 60_000;
 /// Longer than a step waits for its verdict by default.
 const RETENTION_MS: u64 = 65 * 60_000;
+/// A drain takes at least so long. A program that exits on its own gives up its instances and its listeners together.
+const MIN_DRAIN_MS: u64 = 200;
 const MAX_DOWNTIMES: usize = 8;
 /// There is one for each report interval with calls.
 const MAX_SAMPLES: usize = 96;
 
 /// One listener at one member.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Record {
     listener: Arc<ConfigListener>,
     /// The ids and versions of the last instances that it had.
@@ -32,12 +34,14 @@ pub struct Record {
     will_return: bool,
     /// How it has said that it ends.
     announced: Option<ConfigEnd>,
+    was_signalled: bool,
     /// The index that it was sent, and when it first was.
     sent: Option<(u64, u64)>,
     /// The listener's verdict on that index; `None` until it reports one.
     verdict: Option<Result<(), String>>,
     /// The current health, and the time at which it began.
     health: (ConfigHealth, u64),
+    previous_health: ConfigHealth,
     /// The start and the end of each downtime.
     downtimes: VecDeque<(u64, Option<u64>)>,
     /// The program's latest call totals, and their growth by time: calls and failures, and then the two counts of
@@ -51,18 +55,9 @@ impl Record {
     pub fn new(listener: ConfigListener, earlier: Option<Self>, now: u64) -> Self {
         let earlier = earlier.filter(|one| one.listener.process == listener.process);
         let mut record = earlier.unwrap_or_else(|| Self {
-            listener: Arc::default(),
-            instances: Vec::new(),
             started: now.saturating_sub(listener.age_ms),
-            ended: None,
-            will_return: false,
-            announced: None,
-            sent: None,
-            verdict: None,
             health: (ConfigHealth::Unregistered, now),
-            downtimes: VecDeque::new(),
-            totals: None,
-            samples: VecDeque::new(),
+            ..Self::default()
         });
         (record.ended, record.will_return, record.announced) = (None, false, None);
         record.describe(listener, false, now);
@@ -109,7 +104,7 @@ impl Record {
                     .drain(..(self.downtimes.len() + 1).saturating_sub(MAX_DOWNTIMES));
                 self.downtimes.push_back((at, None));
             }
-            self.health = (health, at);
+            (self.previous_health, self.health) = (self.health.0, (health, at));
         }
         if !listener.instances.is_empty() {
             let brief = |one: &ConfigInstance| ConfigInstance {
@@ -185,6 +180,11 @@ impl Record {
         self.announced = Some(ConfigEnd::Stop);
     }
 
+    /// Records that the listener's process has received a signal to stop.
+    pub fn note_signal(&mut self) {
+        self.was_signalled = true;
+    }
+
     /// Records that the listener's program ends abnormally, even if it drains its instances.
     pub fn expect_crash(&mut self) {
         self.announced = Some(ConfigEnd::Crash);
@@ -243,17 +243,21 @@ impl Record {
             },
         );
         // A program that has drained or deregistered its instances was told to stop.
+        let mut instances = listener.instances.iter().flat_map(|own| &own.instance);
         let has_drained = self.health.0 == ConfigHealth::NotReady
-            && listener
-                .instances
-                .iter()
-                .flat_map(|one| &one.instance)
-                .all(|one| one.status() == InstanceStatus::Draining);
+            && instances.all(|instance| instance.status() == InstanceStatus::Draining);
         let end = match (absence, self.announced) {
             (None, _) => ConfigEnd::None,
             (_, Some(end)) => end,
             _ if has_drained || listener.process.is_empty() => ConfigEnd::Stop,
             _ => ConfigEnd::Crash,
+        };
+        let was_dismissed = match self.health {
+            (ConfigHealth::Up | ConfigHealth::Unregistered, _) => self.was_signalled,
+            (_, since) => {
+                (has_drained && self.previous_health == ConfigHealth::Up)
+                    && (self.was_signalled || last >= since + MIN_DRAIN_MS)
+            }
         };
         ConfigListenerState {
             id: listener.id.clone(),
@@ -274,6 +278,7 @@ impl Record {
                 calls: calls.collect(),
                 end: end.into(),
                 end_ago_ms: absence.unwrap_or(0),
+                was_dismissed: end == ConfigEnd::Stop && was_dismissed,
             }),
             ..ConfigListenerState::default()
         }

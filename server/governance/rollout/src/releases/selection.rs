@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use quorate_proto::v1::{ConfigHealth, ConfigListenerState, ConfigRelease, Rollout, RolloutState};
 
-use super::casualties;
-use super::listeners::{Step, idle_parents, program};
+use super::ends;
+use super::listeners::{START_MS, Step, idle_parents, program};
 use crate::steps::is_active;
 
 /// The bits of a bucket that order the listeners of one host.
@@ -24,6 +24,8 @@ const MIN_PROGRAM_AGE_MS: u64 = 60_000;
 /// The reason of the event with which a step's cut moves back.
 pub(super) const NARROWED: &str =
     "chose fewer listeners, because some were not connected when the step began";
+pub(super) const WIDENED: &str =
+    "chose more listeners, because too few of the chosen ones are left to judge by";
 
 pub(super) fn is_chosen(release: &ConfigRelease, listener: &ConfigListenerState) -> bool {
     listener.is_targeted || listener.bucket < release.cut
@@ -117,15 +119,13 @@ fn is_adjustable(step: &Step<'_>) -> bool {
 /// Whether listeners that were disconnected at the step's choice have taken it over its share, by half or more.
 pub(super) fn should_narrow(step: &Step<'_>) -> bool {
     let (release, percent) = (step.release, step.rollout.percent());
-    let chosen = step.listeners.iter().filter(|one| one.is_canary());
-    let old = chosen
-        .filter(|one| one.is_present() && one.state.age_ms > step.observation.elapsed.held)
-        .count() as u32;
+    let old = step.chosen().filter(|own| own.state.age_ms > step.held_ms);
+    let old = old.count() as u32;
     // A new choice would count the version's casualties among the siblings, or accept their ends.
     if old <= release.expected_canary
         || percent >= 100
         || !is_adjustable(step)
-        || casualties::count(step, &Vec::from_iter(&step.listeners)) > 0
+        || ends::has_casualty(step, &Vec::from_iter(&step.listeners))
     {
         return false;
     }
@@ -139,9 +139,12 @@ pub(super) fn can_replace(step: &Step<'_>) -> bool {
     let release = step.release;
     let fit = fit(&step.observation.census.listeners);
     let (chosen, others): (Vec<_>, Vec<_>) = fit.partition(|one| is_chosen(release, one));
-    // The last one is spared, unless it has itself replaced a chosen one.
-    let is_successor = chosen.is_empty() && others.iter().any(|one| one.age_ms < step.release_ms);
-    is_adjustable(step) && (others.len() >= 2 || is_successor)
+    // The last listener is spared after an early end, unless it has itself replaced a chosen one or an operator has resumed.
+    let mut early = step.listeners.iter().filter(|own| !step.has_lasted(own));
+    let has_early_end =
+        early.any(|own| own.has_version && own.history.end_ago_ms <= step.held_ms + START_MS);
+    let is_free = |last: &&ConfigListenerState| !has_early_end || last.age_ms < step.release_ms;
+    is_adjustable(step) && (others.len() >= 2 || (chosen.is_empty() && others.iter().any(is_free)))
 }
 
 /// The number of listeners that make up `percent` of the fit ones; at least one.

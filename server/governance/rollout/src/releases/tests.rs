@@ -41,6 +41,7 @@ struct Fleet {
     judge: Judge,
     now: u64,
     step_began: u64,
+    hold_began: u64,
     calls: fn(usize, u64) -> (u64, u64, u64),
     /// Whether middleware reports the calls, and no caller.
     is_self_reported: bool,
@@ -59,6 +60,7 @@ impl Fleet {
             judge: Judge::default(),
             now: START,
             step_began: START,
+            hold_began: START,
             calls: |_, _| (0, 0, 0),
             is_self_reported: false,
         };
@@ -144,13 +146,12 @@ impl Fleet {
             if self.is_self_reported {
                 statistics.served = std::mem::take(&mut statistics.rows);
             }
-            let judged = self.now - self.step_began;
             let observation = Observation {
                 census: self.census(),
                 calls: [(service(), statistics)].into(),
                 elapsed: Elapsed {
-                    judged,
-                    held: judged,
+                    judged: self.now - self.step_began,
+                    held: self.now - self.hold_began,
                     slow_start_left: 0,
                 },
                 interval_ms: INTERVAL,
@@ -159,12 +160,26 @@ impl Fleet {
             self.judge.looking_ms += INTERVAL;
             if let Outcome::Changed(next) = self.judge.look(&self.release, &observation) {
                 let event = format!("{}: {}", crate::state_name(next.state()), next.reason);
+                if next.step != self.release.rollout.as_ref().unwrap().step {
+                    self.step_began = self.now;
+                }
+                self.hold_began = self.now;
                 transition(&mut self.release, next, &observation.census.listeners);
-                self.step_began = self.now;
                 self.push();
                 return event;
             }
         }
+    }
+
+    fn resume(&mut self) {
+        let paused = self.release.rollout.as_ref().unwrap();
+        let resumed = crate::act(
+            paused,
+            quorate_proto::v1::RolloutAction::Resume,
+            &Signature::default(),
+        );
+        let listeners = self.census().listeners;
+        transition(&mut self.release, resumed.unwrap(), &listeners);
     }
 
     #[track_caller]
@@ -219,19 +234,62 @@ fn a_crash_rolls_back_and_no_listener_replaces_one_that_the_version_may_have_end
     let mut fleet = Fleet::new(4, |_| {});
     fleet.records[0].0.expect_end();
     fleet.records[0].0.end(START + 100);
-    fleet.expect("paused");
+    fleet.expect("paused: nothing is left to judge by: the version may have ended");
+    assert!(fleet.now < START + 150_000);
     assert_eq!(fleet.records[1].1, 1);
 
-    let paused = fleet.release.rollout.as_ref().unwrap();
-    let resumed = crate::act(
-        paused,
-        quorate_proto::v1::RolloutAction::Resume,
-        &Signature::default(),
-    );
-    let listeners = fleet.census().listeners;
-    transition(&mut fleet.release, resumed.unwrap(), &listeners);
+    fleet.resume();
     fleet.expect("running: chose more listeners");
     fleet.expect("running: passed at 10%; in force at 1 of 3");
+}
+
+#[test]
+fn a_healthy_listener_that_is_told_to_stop_is_replaced_once() {
+    use InstanceStatus::{Down, Draining, Up};
+    // The process has each status for `pause_ms`.
+    let stop =
+        |fleet: &mut Fleet, id: usize, (statuses, pause_ms, has_signal): (&[_], u64, bool)| {
+            let (record, mut now) = (&mut fleet.records[id].0, fleet.now + 100);
+            for status in statuses {
+                record.describe(description(id, *status), false, now);
+                now += pause_ms;
+            }
+            if has_signal {
+                record.note_signal();
+            }
+            record.expect_end();
+            record.end(now);
+        };
+    let signal = (&[Up][..], 0, true);
+    for end in [signal, (&[Draining], 250, false)] {
+        let mut fleet = Fleet::new(4, |_| {});
+        stop(&mut fleet, 0, end);
+        fleet.expect("running: chose more listeners");
+        fleet.expect("running: passed at 10%; in force at 1 of 3");
+    }
+    for end in [
+        (&[Draining][..], 5, false),
+        (&[Down], 5, true),
+        (&[Down, Draining], 250, true),
+    ] {
+        let mut fleet = Fleet::new(4, |_| {});
+        stop(&mut fleet, 0, end);
+        fleet.expect("paused: nothing is left");
+    }
+
+    let mut fleet = Fleet::new(8, |_| {});
+    stop(&mut fleet, 0, signal);
+    fleet.expect("running: chose more listeners");
+    stop(&mut fleet, 1, signal);
+    fleet.expect("paused: nothing is left");
+    assert_eq!(fleet.records[2].1, 1);
+
+    // The last listener gets the version only from an operator.
+    let mut fleet = Fleet::new(2, |_| {});
+    stop(&mut fleet, 0, signal);
+    fleet.expect("paused: nothing is left");
+    fleet.resume();
+    fleet.expect("running: chose more listeners");
 }
 
 #[test]

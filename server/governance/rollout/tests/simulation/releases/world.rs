@@ -325,7 +325,13 @@ impl World<'_> {
         });
         Vec::from_iter(own)
             .into_iter()
-            .map(|index| self.end(index, is_orderly))
+            .map(|index| {
+                let process = &mut self.processes[index];
+                if is_orderly && !self.scenario.programs[process.slot.program].has_older_sdk {
+                    process.record.note_signal();
+                }
+                self.end(index, is_orderly)
+            })
             .collect()
     }
 
