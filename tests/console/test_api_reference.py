@@ -142,6 +142,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call("readConfig", listener="web-1")
     call("publishConfig", {"content": "limit: 20", "plan": {"hold": "1h"}})
     call.each("changeConfig", "getConfig", "listConfigs", "listConfigVersions", "diffConfig", "getConfigStatus")
+    assert call("searchConfigs")["documents"]
 
     with connect(server, "root").lock("jobs/nightly"):
         call.each("putKey", "listKeys", "getKey", "deleteKey", "getKeyHistory", "deleteKeys", "listLocks", "getLock")

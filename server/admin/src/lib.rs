@@ -162,6 +162,7 @@ unary! {
         list_configs(v1::ListConfigsRequest) -> v1::ListConfigsResponse;
         list_config_versions(v1::ListConfigVersionsRequest) -> v1::ListConfigVersionsResponse;
         diff_config(v1::DiffConfigRequest) -> v1::DiffConfigResponse;
+        search_configs(v1::SearchConfigsRequest) -> v1::SearchConfigsResponse;
         config_status(v1::ConfigStatusRequest) -> v1::ConfigStatusResponse;
         read_config(v1::ReadConfigRequest) -> v1::ConfigEvent;
     }

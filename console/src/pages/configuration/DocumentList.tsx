@@ -8,6 +8,7 @@ import {
   Badge,
   Button,
   Card,
+  Checkbox,
   type Column,
   Confirm,
   Empty,
@@ -16,6 +17,7 @@ import {
   Page,
   Pager,
   SearchField,
+  Segmented,
   Select,
   ServiceName,
   Table,
@@ -26,6 +28,7 @@ import {
 import { authorOf } from '../policies/signature';
 import { DocumentBadges } from './badges';
 import { type Document, nameOf, newestOf, useDenied } from './document';
+import { Matches } from './Matches';
 
 const lastChange = (document: Document) => newestOf(document)?.author ?? document.deleted;
 
@@ -58,13 +61,22 @@ const COLUMNS: Column<Document>[] = [
   { header: 'Reason', wide: true, cell: (one) => <Text>{lastChange(one)?.why}</Text> },
 ];
 
+const SUBJECTS = [
+  { value: 'names', label: 'Names' },
+  { value: 'contents', label: 'Contents' },
+];
+
 export function DocumentList() {
   const [namespace, setNamespace] = useParam('namespace', '*');
   const [search, setSearch] = useParam('search');
+  const [subject, setSubject] = useParam('in', 'names');
+  const [matchCase, setMatchCase] = useParam('match_case');
+  const isInside = subject === 'contents';
   const cursor = useCursor();
   const [isCreating, setCreating] = useState(false);
   const denied = !useCan().anyService('write_config') && 'Needs the write_config right on a document';
-  const page = useLive('/v1/configs', { query: { namespace, search, limit: 50, after: cursor.after } });
+  const query = { namespace, search, limit: 50, after: cursor.after };
+  const page = useLive('/v1/configs', { query }, { enabled: !isInside });
   // No route lists the namespaces. A search finds those beyond the first page.
   const first = useLive('/v1/configs', { query: { namespace: '*', limit: 200 } }, { interval: false });
   const namespaces = new Set([first, page].flatMap(({ data }) => data?.documents ?? []).map((one) => one.namespace));
@@ -73,7 +85,7 @@ export function DocumentList() {
     ...[...namespaces].sort().map((value) => ({ value, label: value })),
   ];
   const empty = search ? (
-    <Empty title="No document matches">The search looks at namespaces and names.</Empty>
+    <Empty title="No document matches">The search looks at namespaces and names. Choose Contents to look inside.</Empty>
   ) : (
     <Empty title="No documents yet" command="quorate config publish orders.yaml">
       Choose New document to write one here, or publish a file.
@@ -91,19 +103,27 @@ export function DocumentList() {
     >
       <Toolbar>
         <SearchField label="Search documents" value={search} onChange={setSearch} />
+        <Segmented label="Search in" value={subject} options={SUBJECTS} onChange={setSubject} />
         <Select label="Namespace" value={namespace} options={options} onChange={setNamespace} />
-      </Toolbar>
-      <Loaded query={page}>
-        {({ documents, next, total, filtered }) => (
-          <>
-            <Card flush>
-              <Table label="Documents" rows={documents} rowKey={nameOf} columns={COLUMNS} empty={empty} />
-              <Pager cursor={cursor} next={next} shown={documents.length} total={total} />
-            </Card>
-            {filtered && <p className="muted small">Only the documents that your roles may read are listed.</p>}
-          </>
+        {isInside && (
+          <Checkbox label="Match case" checked={!!matchCase} onChange={(on) => setMatchCase(on ? 'true' : '')} />
         )}
-      </Loaded>
+      </Toolbar>
+      {isInside ? (
+        <Matches namespace={namespace} text={search} matchCase={!!matchCase} />
+      ) : (
+        <Loaded query={page}>
+          {({ documents, next, total, filtered }) => (
+            <>
+              <Card flush>
+                <Table label="Documents" rows={documents} rowKey={nameOf} columns={COLUMNS} empty={empty} />
+                <Pager cursor={cursor} next={next} shown={documents.length} total={total} />
+              </Card>
+              {filtered && <p className="muted small">Only the documents that your roles may read are listed.</p>}
+            </>
+          )}
+        </Loaded>
+      )}
       {isCreating && (
         <NewDocument within={namespace === '*' ? 'default' : namespace} onClose={() => setCreating(false)} />
       )}

@@ -6,7 +6,7 @@ import type { Document, Version } from './document';
 
 const VERSION_TONES: Record<string, Tone> = { current: 'ok', releasing: 'info', draft: 'info', withdrawn: 'bad' };
 
-export function VersionBadge({ version: { state } }: { version: Version }) {
+export function VersionBadge({ version: { state } }: { version: Pick<Version, 'state'> }) {
   return <Badge tone={VERSION_TONES[state]}>{state}</Badge>;
 }
 

@@ -4,7 +4,8 @@
 //! - `publish`: new versions; `change`: all other actions; `release`: the steps of a release;
 //! - `push`: what a directory's publication replaces and deletes; `group`: its releases, which move together;
 //! - `foreign`: unchecked contents from Nacos; `gray`: its betas and tags; `namespaces`: its descriptions of those;
-//! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings.
+//! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings;
+//! - `search`: a text in their contents.
 
 mod change;
 mod check;
@@ -18,6 +19,7 @@ mod push;
 mod release;
 mod resolve;
 mod review;
+mod search;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -38,6 +40,7 @@ pub use self::push::inherited_plan;
 pub use self::release::unsettled;
 pub use self::resolve::{Resolved, resolve, secrets_key};
 pub use self::review::{diff, drift};
+pub use self::search::search;
 pub use self::store::{all, changed, document, existing, version, versions};
 
 /// The author of a change, and the inputs that the change needs from outside the catalog.

@@ -31,6 +31,8 @@ Examples:
       Show who has which version, and who rejects it
   quorate config revert shop/orders.yaml
       Go back to the version before, or undo a deletion
+  quorate config search db1.internal -n '*'
+      Find the documents that mention a host
   quorate config watch shop/nginx.conf /etc/nginx/nginx.conf -- nginx -s reload
       Keep a file current
   quorate config export shop/config > shop.json

@@ -1,7 +1,8 @@
 //! The commands of `quorate config` for configuration documents.
 //!
 //! `publish`: new versions; `directory`: `push` and `pull`; `drift`: what differs from a directory; `actions`: all other changes; `read`: versions and diffs;
-//! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `reload`: its command; `files`: reading and replacing files.
+//! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `reload`: its command; `files`: reading and replacing files;
+//! `search`: a text in all documents.
 
 mod actions;
 mod directory;
@@ -10,6 +11,7 @@ mod files;
 mod publish;
 mod read;
 mod reload;
+mod search;
 mod status;
 mod watch;
 
@@ -39,6 +41,8 @@ pub(super) enum Command {
     Pull(directory::Pull),
     /// List the documents of --namespace, which may be '*'
     List,
+    /// Find the documents of --namespace, which may be '*', that mention a text; exits with 6 if none does
+    Search(search::Search),
     /// Print a document as its author wrote it
     Get(read::Get),
     /// List the versions of a document, with their authors
@@ -171,6 +175,7 @@ pub(super) async fn run(context: &Context, command: Command) -> Ending {
         Command::Push(given) => Box::pin(directory::push(context, given)).await,
         Command::Pull(given) => Box::pin(directory::pull(context, given)).await,
         Command::List => Box::pin(read::list(context)).await,
+        Command::Search(given) => Box::pin(search::search(context, given)).await,
         Command::Get(given) => Box::pin(read::get(context, given)).await,
         Command::Versions(name) => Box::pin(read::versions(context, name)).await,
         Command::Diff(given) => Box::pin(read::diff(context, given)).await,

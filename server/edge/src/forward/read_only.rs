@@ -37,7 +37,7 @@ const RPCS: &[(&str, &str)] = &[
     ("quorate.v1.Rollouts", "GetRollout ListRollouts"),
     (
         "quorate.v1.Configs",
-        "GetConfig ListConfigs ListConfigVersions DiffConfig ConfigStatus ReadConfig ListenConfig",
+        "GetConfig ListConfigs ListConfigVersions DiffConfig SearchConfigs ConfigStatus ReadConfig ListenConfig",
     ),
     (
         "quorate.v1.Alerts",

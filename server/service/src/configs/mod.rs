@@ -1,12 +1,13 @@
 //! `quorate.v1.Configs`: changes of configuration documents. `read` returns their versions and status. `listen` and
 //! `local` deliver them to programs, as `cut_off` does on a disconnected edge node. `namespaces` has the descriptions
-//! of namespaces.
+//! of namespaces, and `search` finds a text in documents.
 
 mod cut_off;
 mod listen;
 mod local;
 mod namespaces;
 mod read;
+mod search;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ static REVIEWS: Semaphore = Semaphore::const_new(2);
 /// Maximum number of a publication's documents whose listeners are collected concurrently.
 const CONCURRENT_CENSUSES: usize = 16;
 
-/// Runs a check or a diff on a blocking thread. [`REVIEWS`] limits how many run at once.
+/// Runs a check, a diff or a search on a blocking thread. [`REVIEWS`] limits how many run at once.
 async fn review<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {

@@ -148,6 +148,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Configs", "PublishConfig", v1::PublishConfigRequest { documents: [message!(v1::ConfigPublication { document: service("web") })] });
     rule!(Right, "quorate.v1.Configs", "ChangeConfig GetConfig ListConfigVersions DiffConfig ConfigStatus ReadConfig ListenConfig", v1::GetConfigRequest { document: service("web") });
     rule!(User, "quorate.v1.Configs", "ListConfigs");
+    rule!(User, "quorate.v1.Configs", "SearchConfigs", v1::SearchConfigsRequest { text: "limit" });
     rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");
     rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
     rule!(User, "quorate.v1.Holders", "AnnounceHolders");
@@ -241,6 +242,7 @@ const RULES: &[(&str, Rule)] = &[
     ("getSlots", Rule::User),
     ("getLease", Rule::User),
     ("listConfigs", Rule::User),
+    ("searchConfigs", Rule::User),
     ("listLinks", Rule::User),
     ("listQuotas", Rule::User),
     ("setQuota", Rule::Root),

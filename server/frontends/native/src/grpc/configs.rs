@@ -23,6 +23,7 @@ handlers! {
         list_configs(v1::ListConfigsRequest) -> v1::ListConfigsResponse, read if always;
         list_config_versions(v1::ListConfigVersionsRequest) -> v1::ListConfigVersionsResponse, read if always;
         diff_config(v1::DiffConfigRequest) -> v1::DiffConfigResponse, read if always;
+        search_configs(v1::SearchConfigsRequest) -> v1::SearchConfigsResponse, read if always;
         config_status(v1::ConfigStatusRequest) -> v1::ConfigStatusResponse, read if always;
         read_config(v1::ReadConfigRequest) -> v1::ConfigEvent;
     }

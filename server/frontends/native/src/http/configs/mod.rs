@@ -3,6 +3,7 @@
 mod change;
 mod content;
 mod read;
+mod search;
 
 use axum::extract::DefaultBodyLimit;
 use quorate_documents::MAX_REQUEST_BYTES;
@@ -20,6 +21,7 @@ pub(super) fn routes() -> Routes<Service> {
         routes!(read::get_config_status),
         routes!(content::read_config),
         routes!(change::change_config),
+        routes!(search::search_configs),
     ];
     let limit = DefaultBodyLimit::max(MAX_REQUEST_BYTES);
     routes.into_iter().map(|one| one.layer(limit)).collect()
