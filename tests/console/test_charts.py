@@ -24,7 +24,7 @@ def test_charts_have_their_figures_as_text_and_show_a_pause_as_zero(server, visi
     refresh(page)
     rate = page.get_by_role("figure", name="Rate").get_by_role("img")
     expect(rate).to_have_accessible_name(re.compile(r"^Calls: between 0/s and [1-9].*, last 0/s\. Refused"))
-    expect(page.get_by_role("figure", name="Errors")).to_contain_text(re.compile(r"Failed [1-9][\d.]*%"))
+    expect(page.get_by_role("figure", name="Unsuccessful calls")).to_contain_text(re.compile(r"errors [1-9][\d.]*%"))
     expect(page.get_by_role("figure").locator("canvas")).to_have_count(3)
     screenshot(page, "charts")
     page.get_by_text("Show as a table").click()

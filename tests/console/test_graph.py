@@ -25,7 +25,7 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
     page = visit(server, f"/graph?namespace={name}")
     diagram = page.get_by_role("region", name="Diagram")
     expect(edge(page, "payments", "bank")).to_be_visible()
-    expect(diagram).to_contain_text(re.compile(r"\d% errors"))
+    expect(diagram).to_contain_text(re.compile(r"\d% unsuccessful"))
     screenshot(page, "graph-all")
 
     diagram.get_by_role("link", name="orders").press("Enter")

@@ -82,8 +82,8 @@ def test_a_failing_canary_is_shown_as_rolled_back_with_its_evidence(server, visi
     screenshot(page, "rollouts")
     page.get_by_role("link", name=f"{name}/orders").click()
     expect(page.get_by_role("alert")).to_contain_text("Subset canary gets 0% of route main")
-    failed = page.get_by_role("table", name="Canary against baseline").get_by_role("row", name="Failed")
-    expect(failed.get_by_role("cell")).to_have_text(["Failed", re.compile("^100% "), "0% (0)"])
+    failed = page.get_by_role("table", name="Canary against baseline").get_by_role("row", name="Unsuccessful")
+    expect(failed.get_by_role("cell")).to_have_text(["Unsuccessful", re.compile("^100% "), "0% (0)"])
     screenshot(page, "rollout-rolled-back")
 
 

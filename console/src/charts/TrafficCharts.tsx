@@ -1,4 +1,4 @@
-// The rate, errors and latency of one service, as charts and as a table.
+// The rate, unsuccessful calls and latency of one service, as charts and as a table.
 
 import { lazy, Suspense, useMemo, useState } from 'react';
 import { type Schema, useLive } from '../api';

@@ -1,11 +1,12 @@
 // The three charts of a service's traffic, and their samples.
 
 import type { Schema } from '../api';
+import { unsuccessfulRatio } from '../lib/calls';
 import { duration, percent, rate } from '../lib/format';
 
 export type Figures = Pick<
   Schema<'TrafficPoint'>,
-  'calls' | 'rate' | 'errors' | 'refusal_rate' | 'p50_ms' | 'p90_ms' | 'p99_ms'
+  'calls' | 'rate' | 'errors' | 'success_ratio' | 'refusal_rate' | 'p50_ms' | 'p90_ms' | 'p99_ms'
 >;
 
 export interface Sample {
@@ -41,10 +42,18 @@ export const CHARTS: Chart[] = [
     ],
   },
   {
-    title: 'Errors',
+    title: 'Unsuccessful calls',
     format: percent,
     leastMax: 0.01,
-    lines: [{ label: 'Failed', color: '--bad', value: (one) => (one.calls > 0 ? one.errors / one.calls : null) }],
+    lines: [
+      { label: 'Unsuccessful', color: '--warn', value: unsuccessfulRatio },
+      {
+        label: 'Of which errors',
+        color: '--bad',
+        dash: [6, 4],
+        value: (one) => (one.calls > 0 ? one.errors / one.calls : null),
+      },
+    ],
   },
   {
     title: 'Latency',

@@ -93,7 +93,8 @@ pub use self::configs::{ChosenConfig, ConfigWatch, NamespaceAction};
 pub use self::connection_session::ConnectionSession;
 pub use self::edges::{EdgeNodeFilter, EdgeNodePage, list_edges};
 pub use self::inventory::{
-    InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
+    DocumentEvent, InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth,
+    ServiceTotals,
 };
 pub use self::overrides::RegistryChange;
 pub use self::permitted::{Permitted, Replacement, Trusted};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_proto::v1;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_node::member::Member;
-use quorate_traffic::view;
+use quorate_traffic::view::{self, CallProblem};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
@@ -35,6 +35,9 @@ pub struct Top {
     /// Absent without any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     declining: Vec<DecliningService>,
+    /// The services with the problem `unsuccessful`, highest rate first. Absent without any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unsuccessful: Vec<TopService>,
     /// The number of services that had calls.
     total: usize,
     /// The calls per second of all of them.
@@ -57,6 +60,13 @@ struct TopService {
     /// The calls that caller lists and limits refused, from 0 to 1. They are not errors.
     refusal_ratio: f64,
     shares: view::Shares,
+    /// As in a service's traffic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    success_ratio: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    problem: Option<CallProblem>,
     /// Null if no call reported a latency.
     #[schema(required)]
     p99_ms: Option<f64>,
@@ -95,7 +105,7 @@ impl Service {
             };
             !filtered || user.may_discover(Some(&key()))
         };
-        let visible = Vec::from_iter(
+        let mut visible = Vec::from_iter(
             ranking
                 .services
                 .iter()
@@ -105,6 +115,10 @@ impl Service {
             .declining
             .iter()
             .filter(|one| is_visible(&one.namespace, &one.name));
+        let mut unsuccessful = visible.clone();
+        unsuccessful.retain(|one| one.problem == Some(CallProblem::Unsuccessful));
+        // The other lists and the sums are of the calls that callers report.
+        visible.retain(|one| one.rate > 0.0);
         let mut failing = visible.clone();
         failing.retain(|one| one.error_ratio >= view::FAILING_RATIO);
         failing.sort_by(|one, other| other.error_ratio.total_cmp(&one.error_ratio));
@@ -122,6 +136,7 @@ impl Service {
             failing_total: failing.len(),
             refusing: first(&refusing),
             declining: declining.take(limit).cloned().collect(),
+            unsuccessful: first(&unsuccessful),
             total: visible.len(),
             rate: visible.iter().fold(0.0, |sum, one| sum + one.rate),
             partial: ranking.partial.clone(),
@@ -172,10 +187,12 @@ async fn rank(member: Member) -> Ranking {
 
 fn decline(service: &view::Service) -> Option<DecliningService> {
     let figures = &service.rows.first()?.figures;
+    let is_listed = matches!(
+        figures.problem,
+        Some(CallProblem::Failing | CallProblem::Refused)
+    );
     Some(DecliningService {
-        success_dropped_from: figures
-            .success_dropped_from
-            .filter(|_| !figures.is_unhealthy())?,
+        success_dropped_from: figures.success_dropped_from.filter(|_| !is_listed)?,
         success_ratio: figures.success_ratio?,
         namespace: service.namespace.clone(),
         name: service.name.clone(),
@@ -185,13 +202,15 @@ fn decline(service: &view::Service) -> Option<DecliningService> {
 /// An ungrouped query has one row for each service.
 fn summarize(service: view::Service) -> Option<TopService> {
     let figures = &service.rows.first()?.figures;
-    (figures.calls > 0).then(|| TopService {
+    figures.has_calls().then(|| TopService {
         namespace: service.namespace,
         name: service.name,
         rate: figures.rate,
         error_ratio: figures.error_ratio.unwrap_or(0.0),
         refusal_ratio: figures.refusal_ratio.unwrap_or(0.0),
         shares: figures.shares,
+        success_ratio: figures.success_ratio,
+        problem: figures.problem,
         p99_ms: figures.p99_ms,
     })
 }

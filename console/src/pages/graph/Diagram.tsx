@@ -1,13 +1,13 @@
 // Draws the graph. Nodes are HTML over the SVG edges, so that they are ordinary links and buttons.
 
 import { type CSSProperties, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
-import { overload, refusals } from '../../lib/calls';
-import { compact, percent, plural, rate } from '../../lib/format';
-import { isRefused } from '../../lib/health';
+import { overload, refusals, unsuccessful, unsuccessfulRatio } from '../../lib/calls';
+import { compact, plural, rate } from '../../lib/format';
+import { isFailing, isRefused } from '../../lib/health';
 import { splitName } from '../../lib/names';
 import { remoteShare } from '../../lib/regions';
 import { Link } from '../../ui';
-import { type Edge, type Graph, isFailing, isService, labelOf, MAX_EXPANDED, type View } from './edges';
+import { type Edge, type Graph, isService, labelOf, MAX_EXPANDED, type View } from './edges';
 import { arrange, LABEL, NODE, type Point } from './layout';
 
 interface Props {
@@ -34,9 +34,9 @@ const box = ({ x, y }: Point, { width, height }: typeof NODE): CSSProperties => 
   height,
 });
 
-/** The service with the most failed and refused calls, or else with the most calls. */
+/** The service with the most unsuccessful and refused calls, or else with the most calls. */
 function mostNotable(edges: Edge[]): string {
-  const bad = ({ errors, refused }: Edge) => errors + refused;
+  const bad = (edge: Edge) => (unsuccessfulRatio(edge) ?? 0) * edge.calls + edge.refused;
   return edges.toSorted((a, b) => bad(b) - bad(a) || b.calls - a.calls)[0]?.service ?? '';
 }
 
@@ -134,8 +134,8 @@ function EdgeLabel({ edge, at }: { edge: Edge; at: Point | undefined }) {
       <div className="graph-label" style={box(at, LABEL)} aria-hidden="true">
         {edge.calls + edge.refused === 0 && <span className="muted">no calls</span>}
         {edge.calls > 0 && <span>{rate(edge.rate)}</span>}
-        {edge.errors > 0 && (
-          <span className={isFailing(edge) ? 'tone-bad' : 'muted'}>{percent(edge.shares.errors ?? 0)} errors</span>
+        {!!unsuccessfulRatio(edge) && (
+          <span className={isFailing(edge) ? 'tone-bad' : 'muted'}>{unsuccessful(edge)} unsuccessful</span>
         )}
         {overloaded && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{overloaded} overloaded</span>}
         {refused && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{refused} refused</span>}

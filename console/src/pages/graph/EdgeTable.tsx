@@ -1,12 +1,12 @@
 // The diagram's edges as a table, the unhealthy ones first.
 
-import { overload, refusals } from '../../lib/calls';
-import { count, duration, percent, rate } from '../../lib/format';
-import { isRefused } from '../../lib/health';
+import { overload, refusals, unsuccessful, unsuccessfulRatio } from '../../lib/calls';
+import { count, duration, rate } from '../../lib/format';
+import { isFailing, isRefused } from '../../lib/health';
 import { remoteText } from '../../lib/regions';
 import { Badge, Link, Table, Text } from '../../ui';
 import { Traces } from '../services/Traces';
-import { type Edge, type Graph, isFailing, isService, labelOf } from './edges';
+import { type Edge, type Graph, isService, labelOf } from './edges';
 
 function Refusals({ edge }: { edge: Edge }) {
   const amount = refusals(edge);
@@ -16,14 +16,14 @@ function Refusals({ edge }: { edge: Edge }) {
   return isRefused(edge) ? <Badge tone="warn">{text}</Badge> : text;
 }
 
-function Errors({ edge }: { edge: Edge }) {
-  if (edge.shares.errors === undefined) return '–';
-  return isFailing(edge) ? <Badge tone="bad">{percent(edge.shares.errors)}</Badge> : percent(edge.shares.errors);
+function Unsuccessful({ edge }: { edge: Edge }) {
+  const share = unsuccessful(edge) ?? '–';
+  return isFailing(edge) ? <Badge tone="bad">{share}</Badge> : share;
 }
 
 /** Coarse, so that rows do not change places at every refresh. */
 const rank = (edge: Edge): number =>
-  isFailing(edge) || isRefused(edge) ? 3 : Math.sign(edge.calls) + Math.sign(edge.errors);
+  isFailing(edge) || isRefused(edge) ? 3 : Math.sign(edge.calls) + Math.sign(unsuccessfulRatio(edge) ?? 0);
 
 export function EdgeTable({
   graph: { edges, alerts, remote },
@@ -60,7 +60,7 @@ export function EdgeTable({
           ),
         },
         { header: 'Rate', align: 'right', cell: (edge) => rate(edge.rate) },
-        { header: 'Errors', align: 'right', cell: (edge) => <Errors edge={edge} /> },
+        { header: 'Unsuccessful', align: 'right', cell: (edge) => <Unsuccessful edge={edge} /> },
         edges.some(overload) && { header: 'Overloaded', align: 'right', cell: (edge) => overload(edge) ?? '–' },
         edges.some(refusals) && {
           header: 'Refused',

@@ -2,7 +2,6 @@
 
 import { ApiError, api, call, type Schema, useLiveQuery } from '../../api';
 import { namelessLabel } from '../../lib/calls';
-import { FAILING_RATIO } from '../../lib/health';
 import { qualifiedName, splitName } from '../../lib/names';
 
 /** Edges into and out of one service; and in the view of all services. */
@@ -41,8 +40,6 @@ export interface Graph {
 /** Whether a node is a service. No name begins with a parenthesis. */
 export const isService = (node: string): boolean => !node.startsWith('(');
 export const labelOf = (node: string): string => (isService(node) ? node : node.slice(0, node.indexOf(')') + 1));
-
-export const isFailing = (edge: Edge): boolean => (edge.error_ratio ?? 0) >= FAILING_RATIO;
 
 function edgeOf(row: Schema<'TrafficRow'>): Edge {
   const from = row.caller ?? `${namelessLabel(row)} ${row.service}`;

@@ -3,7 +3,7 @@
 import { Graph, layout } from '@dagrejs/dagre';
 
 export const NODE = { width: 164, height: 48 };
-export const LABEL = { width: 88, height: 34 };
+export const LABEL = { width: 120, height: 34 };
 
 export interface Point {
   x: number;

@@ -2,9 +2,9 @@
 
 import type { ReactNode } from 'react';
 import type { Schema } from '../../api';
-import { overload } from '../../lib/calls';
+import { unsuccessful } from '../../lib/calls';
 import { count, duration, percent, rate } from '../../lib/format';
-import { FAILING_RATIO } from '../../lib/health';
+import { FAILING_RATIO, isFailing } from '../../lib/health';
 import { href, links } from '../../lib/url';
 import { Badge, Card, Link, Loaded, ServiceName, Table, Time } from '../../ui';
 import { AlertSummary } from '../alerts/AlertSummary';
@@ -118,9 +118,9 @@ export function Rollouts({ query }: { query: Sources['rollouts'] }) {
   );
 }
 
-function Errors({ service }: { service: Schema<'TopService'> }) {
-  const text = percent(service.shares.errors ?? 0);
-  return service.error_ratio >= FAILING_RATIO ? <Badge tone="bad">{text}</Badge> : text;
+function Unsuccessful({ service }: { service: Schema<'TopService'> }) {
+  const text = unsuccessful(service) ?? '–';
+  return isFailing(service) ? <Badge tone="bad">{text}</Badge> : text;
 }
 
 function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] }) {
@@ -132,9 +132,8 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
       empty={<None>No calls were reported recently. The SDKs report the calls that they balance.</None>}
       columns={[
         { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
-        { header: 'Rate', cell: (one) => rate(one.rate), align: 'right' },
-        { header: 'Errors', cell: (one) => <Errors service={one} />, align: 'right' },
-        rows.some(overload) && { header: 'Overloaded', cell: (one) => overload(one) ?? percent(0), align: 'right' },
+        { header: 'Rate', cell: (one) => (one.rate > 0 ? rate(one.rate) : '–'), align: 'right' },
+        { header: 'Unsuccessful', cell: (one) => <Unsuccessful service={one} />, align: 'right' },
         rows.some((one) => one.shares.refused) && {
           header: 'Refused',
           cell: (one) => percent(one.shares.refused ?? 0),
@@ -158,6 +157,15 @@ export function FailingServices({ query }: { query: Sources['traffic'] }) {
   return (
     <Card title="Failing services" description={description} flush>
       <Loaded query={query}>{({ failing }) => <Calls label="Failing services" rows={failing} />}</Loaded>
+    </Card>
+  );
+}
+
+export function UnsuccessfulServices({ query }: { query: Sources['traffic'] }) {
+  if (!query.data?.unsuccessful) return null;
+  return (
+    <Card title="Unsuccessful services" description="Hardly any of their calls succeeds." flush>
+      <Loaded query={query}>{(top) => <Calls label="Unsuccessful services" rows={top.unsuccessful ?? []} />}</Loaded>
     </Card>
   );
 }

@@ -2,7 +2,15 @@
 
 import { Page } from '../../ui';
 import { Findings } from '../cluster/Findings';
-import { Alerts, BusiestServices, FailingServices, RefusingServices, Rollouts, UnhealthyServices } from './cards';
+import {
+  Alerts,
+  BusiestServices,
+  FailingServices,
+  RefusingServices,
+  Rollouts,
+  UnhealthyServices,
+  UnsuccessfulServices,
+} from './cards';
 import { NoRights, NoServices } from './NextSteps';
 import { type Sources, useSources } from './sources';
 import { Figures, VerdictBanner } from './VerdictBanner';
@@ -30,6 +38,7 @@ function Services({ sources: { alerts, services, rollouts, traffic, slots } }: {
   return (
     <div className="overview-cards">
       <FailingServices query={traffic} />
+      <UnsuccessfulServices query={traffic} />
       <Alerts query={alerts} />
       <UnhealthyServices query={services} />
       <RefusingServices query={traffic} />

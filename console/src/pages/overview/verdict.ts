@@ -43,14 +43,15 @@ function problems(sources: Sources): Problem[] {
   const refuses = refusing
     ? `${refusing.namespace}/${refusing.name} refuses ${percent(refusing.refusal_ratio)} of its calls`
     : '';
-  const declining = traffic?.data?.declining?.[0];
-  const declines = declining
-    ? `Only ${percent(declining.success_ratio)} of the calls to ${declining.namespace}/${declining.name} succeed`
-    : '';
+  const unsuccessful = traffic?.data?.unsuccessful?.[0];
+  const lowest = unsuccessful ?? traffic?.data?.declining?.[0];
+  const few = lowest?.success_ratio ? `Only ${percent(lowest.success_ratio)}` : 'None';
+  const fewSucceed = lowest ? `${few} of the calls to ${lowest.namespace}/${lowest.name} succeed` : '';
   const counted: [Problem[0], number | undefined, (number: number) => string][] = [
     ['bad', lost, () => 'The cluster has no quorum'],
     ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
     ['bad', Number(isOutage), () => failing],
+    ['bad', Number(!!unsuccessful), () => fewSucceed],
     ['bad', totals?.unreachable, (n) => `${have(n, 'service')} calls that find no instance`],
     ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
     ['bad', totals?.empty, (n) => `${have(n, 'service')} no instances`],
@@ -58,7 +59,7 @@ function problems(sources: Sources): Problem[] {
     ['bad', firing.length - silenced, (n) => `${are(n, 'alert')} firing`],
     ['warn', worst && Number(!isOutage), () => failing],
     ['warn', worst && (traffic?.data?.failing_total ?? 1) - 1, (n) => `${are(n, 'other service')} failing calls`],
-    ['warn', Number(!!declines), () => declines],
+    ['warn', lowest && Number(!unsuccessful), () => fewSucceed],
     ['warn', Number(!!refuses), () => refuses],
     [
       'warn',

@@ -10,7 +10,13 @@ export function Evidence({ rollout, isRelease }: { rollout: Rollout; isRelease?:
   const share = (part: number, calls: number) => (calls > 0 ? `${percent(part / calls)} (${count(part)})` : '–');
   const measures = [
     { name: 'Calls', of: (side: typeof canary) => count(side.calls) },
-    { name: 'Failed', of: (side: typeof canary) => share(side.failures, side.calls) },
+    // Evidence from before cluster version 8 has only the errors.
+    canary.success
+      ? {
+          name: 'Unsuccessful',
+          of: ({ success }: typeof canary) => share(success?.unsuccessful ?? 0, success?.calls ?? 0),
+        }
+      : { name: 'Failed', of: (side: typeof canary) => share(side.failures, side.calls) },
   ];
   const scores = [{ name: 'Failure score', score: evidence.failure_score }];
   // A release always judges latency, and counts slow periods instead of slow calls.

@@ -2,7 +2,7 @@
 
 import { type Schema, useLive } from '../../api';
 import { usePeriod } from '../../charts/period';
-import { namelessLabel } from '../../lib/calls';
+import { namelessLabel, statusCounts } from '../../lib/calls';
 import { count } from '../../lib/format';
 import { splitName } from '../../lib/names';
 import { links, useCursor } from '../../lib/url';
@@ -59,11 +59,7 @@ export function Callers({ service: { namespace, name } }: { service: ServiceKey 
 
 const countOrNone = (value: number) => (value > 0 ? count(value) : NONE);
 
-function statuses({ statuses }: Row) {
-  if (!statuses) return NONE;
-  const all = Object.entries(statuses).sort(([, a], [, b]) => b - a);
-  return all.map(([status, number]) => `${count(number)} × ${status}`).join(', ');
-}
+const statuses = (row: Row) => statusCounts(row) || NONE;
 
 function caller(row: Row) {
   const { caller } = row;

@@ -1,8 +1,8 @@
 // Everything that is known of one instance, in a dialog.
 
 import { useCan, useLive } from '../../api';
-import { overload, refusals } from '../../lib/calls';
-import { duration, percent, plural, rate } from '../../lib/format';
+import { overload, refusals, unsuccessful } from '../../lib/calls';
+import { duration, plural, rate } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
 import { Button, Code, Dialog, Empty, Facts, Link, Loaded, Text, Time } from '../../ui';
 import { StateBadge } from './badges';
@@ -82,7 +82,7 @@ function InstanceFacts({ instance }: { instance: Instance }) {
   };
   const state = (
     <>
-      <StateBadge state={instance.state} /> <Text>{whyNotUp(instance)}</Text>
+      <StateBadge instance={instance} /> <Text>{whyNotUp(instance)}</Text>
     </>
   );
   const text = (value: string) => (value ? <Text>{value}</Text> : null);
@@ -113,7 +113,8 @@ function InstanceFacts({ instance }: { instance: Instance }) {
         instance.state === 'out_of_service' && ['Own status', instance.status],
         instance.copy && ['Region', region],
         ['Address', text(instance.address)],
-        traffic && ['Calls', `${rate(traffic.rate)}, ${percent(traffic.shares.errors ?? 0)} errors`],
+        traffic && traffic.calls > 0 && ['Calls', rate(traffic.rate)],
+        traffic && !!unsuccessful(traffic) && ['Unsuccessful', unsuccessful(traffic)],
         traffic && !!overload(traffic) && ['Overloaded', overload(traffic)],
         traffic && !!refusals(traffic) && ['Refused', refusals(traffic)],
         ['Weight', weight],

@@ -158,7 +158,7 @@ function state(instance: Instance) {
   const why = whyNotUp(instance);
   return (
     <>
-      <StateBadge state={instance.state} />
+      <StateBadge instance={instance} />
       {why && (
         <div className="muted small services-why">
           <Text>{why}</Text>

@@ -3,9 +3,9 @@
 import { useState } from 'react';
 import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
-import { overload, refusals } from '../../lib/calls';
-import { duration, percent, rate } from '../../lib/format';
-import { isRefused } from '../../lib/health';
+import { overload, refusals, statusCounts, unsuccessful } from '../../lib/calls';
+import { duration, rate } from '../../lib/format';
+import { isFailing, isRefused } from '../../lib/health';
 import { remoteShare, remoteText } from '../../lib/regions';
 import { href, links, useParam } from '../../lib/url';
 import { Card, ErrorNotice, Page, ServiceLinks, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
@@ -14,7 +14,6 @@ import { HealthBadge } from './badges';
 import { Callers } from './Callers';
 import { CapacityStat } from './capacity';
 import { ChangeDialogs } from './changes';
-import { isFailing } from './figures';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
@@ -76,7 +75,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
       {tab === 'instances' && <Instances service={service} query={instances} open={setChange} />}
       {tab === 'traffic' && (
         <>
-          <Card title="Rate, errors and latency">
+          <Card title="Rate, unsuccessful calls and latency">
             <TrafficCharts namespace={namespace} service={name} />
           </Card>
           <Callers service={service} />
@@ -113,7 +112,6 @@ interface FiguresProps {
 }
 
 function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
-  const errors = row?.shares.errors;
   const [overloaded, refused] = row ? [overload(row), refusals(row)] : [];
   const tone = row && isRefused(row) ? 'warn' : 'neutral';
   const charts = links.service(namespace, name, { tab: 'traffic' });
@@ -122,9 +120,10 @@ function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
       <CapacityStat counts={page.counts} suspects={page.states.suspect} />
       <Stat label="Rate" value={row?.calls ? rate(row.rate) : '–'} href={charts} />
       <Stat
-        label="Errors"
-        value={errors == null ? '–' : percent(errors)}
-        tone={isFailing(row?.error_ratio) ? 'bad' : 'neutral'}
+        label="Unsuccessful"
+        value={(row && unsuccessful(row)) ?? '–'}
+        hint={row && statusCounts(row, 2)}
+        tone={isFailing(row) ? 'bad' : 'neutral'}
         href={charts}
       />
       {page.remote && <Stat label="To other regions" value={remoteShare(page.remote)} hint={remoteText(page.remote)} />}

@@ -1,9 +1,8 @@
 // The words and tones of a service's health and an instance's state.
 
 import type { Schema } from '../../api';
-import { isRefused } from '../../lib/health';
+import { isFailing } from '../../lib/health';
 import { Badge, capitalized, Text, type Tone } from '../../ui';
-import { isFailing } from './figures';
 
 export const HEALTH: Record<Schema<'ServiceHealth'>, [string, Tone]> = {
   healthy: ['Healthy', 'ok'],
@@ -25,6 +24,13 @@ export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
   pending: ['Pending', 'info'],
 };
 
+const UP_BUT: Record<Schema<'CallProblem'>, [string, Tone]> = {
+  failing: ['Up, but failing', 'bad'],
+  unsuccessful: ['Up, but calls do not succeed', 'bad'],
+  refused: ['Up, but refusing', 'warn'],
+  declining: ['Up, but fewer calls succeed', 'bad'],
+};
+
 interface HealthProps {
   health: Schema<'ServiceHealth'>;
   problems: Schema<'ServiceProblem'>[];
@@ -36,12 +42,13 @@ interface HealthProps {
 export function HealthBadge({ health, problems, traffic, alerts = [] }: HealthProps) {
   const isUp = health === 'healthy' || health === 'degraded';
   if (isUp && problems.some(({ outage }) => outage)) return <Badge tone="bad">Up, but unreachable</Badge>;
-  if (isUp && isFailing(traffic?.error_ratio)) return <Badge tone="bad">Up, but failing</Badge>;
-  if (health === 'remote' && isFailing(traffic?.error_ratio)) return <Badge tone="bad">Remote, and failing</Badge>;
-  if (health === 'healthy' && alerts.length > 0) return <Badge tone="bad">Up, but alerting</Badge>;
-  if (isUp && traffic && isRefused(traffic)) return <Badge tone="warn">Up, but refusing</Badge>;
-  if (isUp && traffic?.success_dropped_from) return <Badge tone="bad">Up, but fewer calls succeed</Badge>;
-  const [label, tone] = HEALTH[health === 'healthy' && problems.length > 0 ? 'degraded' : health];
+  if (health === 'remote' && isFailing(traffic)) return <Badge tone="bad">Remote, and failing</Badge>;
+  if (health === 'healthy' && alerts.length > 0 && !isFailing(traffic))
+    return <Badge tone="bad">Up, but alerting</Badge>;
+  const [label, tone] =
+    isUp && traffic?.problem
+      ? UP_BUT[traffic.problem]
+      : HEALTH[health === 'healthy' && problems.length > 0 ? 'degraded' : health];
   return <Badge tone={tone}>{label}</Badge>;
 }
 
@@ -53,7 +60,7 @@ export function ProblemTexts({ problems }: Pick<HealthProps, 'problems'>) {
   ));
 }
 
-export function StateBadge({ state }: { state: Schema<'InstanceState'> }) {
-  const [label, tone] = STATES[state];
+export function StateBadge({ instance: { state, traffic } }: { instance: Schema<'InventoryInstance'> }) {
+  const [label, tone] = state === 'up' && traffic?.problem ? UP_BUT[traffic.problem] : STATES[state];
   return <Badge tone={tone}>{label}</Badge>;
 }

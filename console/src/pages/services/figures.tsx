@@ -1,25 +1,23 @@
-// The table columns for rate, errors, overload, refusals and latency.
+// The table columns for rate, unsuccessful calls, overload, refusals and latency.
 
 import type { Schema } from '../../api';
-import { overload, refusals } from '../../lib/calls';
-import { duration, percent, rate } from '../../lib/format';
-import { FAILING_RATIO } from '../../lib/health';
+import { overload, refusals, unsuccessful } from '../../lib/calls';
+import { duration, rate } from '../../lib/format';
+import { isFailing } from '../../lib/health';
 import { type Column, Icon } from '../../ui';
 
 type Figures = Schema<'TrafficFigures'>;
 
-export const isFailing = (errorRatio = 0): boolean => errorRatio >= FAILING_RATIO;
-
 export const NONE = <span className="muted">–</span>;
 
-function Errors({ figures }: { figures: Figures }) {
-  const value = figures.shares.errors;
-  if (value == null) return NONE;
-  if (!isFailing(figures.error_ratio)) return percent(value);
+function Unsuccessful({ figures }: { figures: Figures }) {
+  const share = unsuccessful(figures);
+  if (!share) return NONE;
+  if (!isFailing(figures)) return share;
   return (
     <span className="tone-bad nowrap services-ratio">
       <Icon name="warn" />
-      {percent(value)}
+      {share}
     </span>
   );
 }
@@ -39,7 +37,7 @@ export function figureColumns<Row>(rows: Row[], of: (row: Row) => Figures | unde
     rows.map(of).some((figures) => figures && cell(figures)) ? [column(header, cell, true)] : [];
   return [
     column('Rate', (figures) => (figures.calls ? rate(figures.rate) : NONE), wide),
-    column('Errors', (figures) => <Errors figures={figures} />, wide),
+    column('Unsuccessful', (figures) => <Unsuccessful figures={figures} />, wide),
     ...ifAny('Overloaded', overload),
     ...ifAny('Refused', refusals),
     column('p99', ({ p99_ms }) => (p99_ms == null ? NONE : duration(p99_ms)), true),

@@ -10,7 +10,7 @@ use clap::Args;
 use quorate_proto::v1::{ServiceKey, TrafficQuery, TrafficResponse};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_traffic::view::Traffic;
+use quorate_traffic::view::{CallProblem, Traffic};
 use serde::Serialize;
 
 use super::admin::{query, service_key};
@@ -94,7 +94,7 @@ pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<Strin
     ejections.map(|one| one.id).collect()
 }
 
-/// The services whose calls fail, succeed less than before, or `with_refusals` are refused, each with its figures in words.
+/// The services whose calls have a problem, each with that in words. Refusals count only `with_refusals`.
 pub(super) async fn failing(
     connection: &Connection,
     namespace: &str,
@@ -103,14 +103,8 @@ pub(super) async fn failing(
     let services = Traffic::from(for_listing(connection, namespace, "").await).services;
     let failing = services.into_iter().filter_map(|one| {
         let figures = &one.rows.first()?.figures;
-        let text = match (figures.is_failing(), figures.is_unhealthy()) {
-            (true, _) => format!("calls are failing ({})", figures.summary()),
-            (false, true) if with_refusals => {
-                format!("calls are being refused ({})", figures.summary())
-            }
-            (false, true) => return None,
-            (false, false) => figures.decline()?,
-        };
+        let is_wanted = with_refusals || figures.problem != Some(CallProblem::Refused);
+        let text = figures.problem_text().filter(|_| is_wanted)?;
         let (namespace, name) = (one.namespace, one.name);
         Some((ServiceKey { namespace, name }, text))
     });

@@ -212,7 +212,7 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
     let has_refusals = !(query.by_route || query.by_subset || query.by_instance)
         || rows.iter().any(|row| row.figures.refused > 0);
     let has_overload = rows.iter().any(|row| row.outcomes.overloaded > 0);
-    let columns: [(bool, &str, Cell); 10] = [
+    let columns: [(bool, &str, Cell); 11] = [
         (true, "rate", |row| {
             format!("{}/s", significant(row.figures.rate)).into()
         }),
@@ -229,6 +229,10 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
         (true, "calls", |row| row.figures.calls.into()),
         (has_histogram, "retries", |row| row.retries.into()),
         (has_histogram, "fallbacks", |row| row.fallbacks.into()),
+        // The last, so that the others keep their places.
+        (true, "unsuccessful", |row| {
+            row.figures.unsuccessful_ratio().map(percent).into()
+        }),
     ];
     let groups = GROUPS.map(|(is_grouped, name, cell)| (is_grouped(query), name, cell));
     let shown = || {

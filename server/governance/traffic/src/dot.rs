@@ -12,7 +12,7 @@ pub fn render(graph: &Graph) -> String {
     for edge in &graph.edges {
         let figures = &edge.figures;
         let style = match figures.calls {
-            _ if figures.is_unhealthy() => ", color=red",
+            _ if figures.problem.is_some() => ", color=red",
             0 => ", style=dashed",
             _ => "",
         };

@@ -51,7 +51,7 @@ impl NotableEdges {
         self.edges.sort_by_key(|edge| {
             let figures = &edge.figures;
             let bad = figures.errors.saturating_add(figures.refused);
-            let rank = (figures.is_unhealthy().then_some(bad), figures.calls);
+            let rank = (figures.problem.map(|_| bad), figures.calls);
             (!is_center(&edge.service), Reverse(rank))
         });
         let (all, mut counts) = (self.edges.len(), [0, 0]);

@@ -51,7 +51,7 @@ pub fn group_by(query: &mut TrafficQuery, list: &str) -> Result<(), Error> {
             () if is("caller") => query.by_caller = true,
             () if is("route") => query.by_route = true,
             () if is("subset") => query.by_subset = true,
-            () if is("instance") => query.by_instance = true,
+            () if is("instance") => (query.by_instance, query.served) = (true, true),
             () => {
                 return Err(Error::new(
                     ErrorCode::InvalidArgument,
@@ -485,9 +485,9 @@ impl Selection {
             statistics.rows.push(TrafficRow::default());
         }
         if let Some(total) = statistics.rows.first_mut().filter(|_| has_success) {
-            let now = success::of_both(total.counts.get_or_insert_default(), &all_served);
+            success::join(total, &all_served);
+            let now = success::of_row(total);
             let is_low = success::share(now).is_some_and(|share| share <= success::DROP);
-            total.success = Some(now);
             total.usual_success = is_low.then(|| success_in(&self.earlier, query));
         }
         statistics

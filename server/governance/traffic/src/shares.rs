@@ -33,6 +33,8 @@ pub(crate) struct Reconciled {
     pub(crate) refused: u64,
     /// The calls that they are a part of; 0 if that number is unknown.
     pub(crate) offered: u64,
+    /// The caller lists' refusals that callers report as ordinary responses.
+    pub(crate) denied_as_ok: u64,
     pub(crate) shares: Shares,
 }
 
@@ -70,6 +72,7 @@ pub(crate) fn reconcile(row: &TrafficRow) -> Reconciled {
     Reconciled {
         refused,
         offered,
+        denied_as_ok: as_ok,
         shares: Shares {
             errors: has_outcomes.then(|| estimate(errors)),
             overloaded: has_outcomes.then(|| estimate(overloaded) + share(as_overloaded)),

@@ -2,13 +2,15 @@
 //!
 //! A call succeeds if it gets a response whose status is no error. Calls that a caller list or a per-key limit refuses,
 //! and those that their caller cancels early, say nothing about the service and are left out. Many sound services respond
-//! to some calls with 404, so the share is compared with that of another side or an earlier time.
+//! to some calls with 404, so the share is compared with that of another side or an earlier time. Only a share near 0 is a
+//! problem by itself.
 
 use quorate_balance::Outcome;
 use quorate_proto::v1::{TrafficCounts, TrafficPoint, TrafficRow, TrafficSuccess};
 use quorate_types::status::GRPC_NAMES;
 
 use crate::counts::Counts as _;
+use crate::shares::reconcile;
 
 /// Two shares that differ by no more than this part of the calls are as good as each other.
 pub const TOLERANCE: f64 = 0.002;
@@ -16,6 +18,10 @@ pub const TOLERANCE: f64 = 0.002;
 pub const DROP: f64 = 0.8;
 /// The standard errors by which a drop must exceed chance.
 const DEVIATIONS: f64 = 4.0;
+/// A share below this is near 0. It leaves room for a few probes, and is seldom reached by one broken caller's retries.
+const HARDLY_ANY: f64 = 0.01;
+/// Fewer calls than this prove nothing, as for alerts.
+const MIN_CALLS: u64 = 20;
 
 /// The calls that count, and those that have not succeeded.
 #[must_use]
@@ -66,6 +72,18 @@ pub fn of_row(row: &TrafficRow) -> TrafficSuccess {
         .unwrap_or_default()
 }
 
+/// Gives a row the success by its callers' counts and by the `served` ones together.
+pub(crate) fn join(row: &mut TrafficRow, served: &TrafficCounts) {
+    let called = row.counts.get_or_insert_default();
+    row.success = Some(of_both(called, served));
+    row.not_found = not_found(called).max(not_found(served));
+}
+
+fn not_found(counts: &TrafficCounts) -> u64 {
+    let with = |status: u32| counts.statuses.get(&status).copied().unwrap_or(0);
+    with(404).saturating_add(with(5))
+}
+
 /// Joins the callers' and the instances' counts of one time. A call that both may have counted is counted once.
 pub(crate) fn of_both(called: &TrafficCounts, served: &TrafficCounts) -> TrafficSuccess {
     let (called, served) = (of(called), of(served));
@@ -79,8 +97,33 @@ pub(crate) fn of_both(called: &TrafficCounts, served: &TrafficCounts) -> Traffic
 /// From 0 to 1; `None` without calls.
 #[must_use]
 pub fn share(success: TrafficSuccess) -> Option<f64> {
-    let succeeded = success.calls.saturating_sub(success.unsuccessful);
-    (success.calls > 0).then(|| succeeded as f64 / success.calls as f64)
+    (success.calls > 0).then(|| succeeded(success) as f64 / success.calls as f64)
+}
+
+fn succeeded(success: TrafficSuccess) -> u64 {
+    success.calls.saturating_sub(success.unsuccessful)
+}
+
+/// Whether hardly any of a row's calls succeed, whatever is usual.
+///
+/// Two kinds of unsuccessful calls are intended, and so are left out: the rejections of the service's own policy, and the
+/// 404s of a lookup that seldom finds anything, such as a block list. A service with no success now or earlier is no such lookup.
+pub(crate) fn is_near_zero(row: &TrafficRow) -> bool {
+    let now = of_row(row);
+    let has_never_succeeded =
+        succeeded(now) == 0 && row.usual_success.is_some_and(|usual| succeeded(usual) == 0);
+    let misses = match has_never_succeeded {
+        true => 0,
+        false => row.counts.as_ref().map_or(0, not_found).max(row.not_found),
+    };
+    let calls = [
+        misses,
+        row.limited.min(now.overloaded),
+        reconcile(row).denied_as_ok,
+    ]
+    .into_iter()
+    .fold(now.calls, u64::saturating_sub);
+    calls >= MIN_CALLS && (succeeded(now) as f64) < HARDLY_ANY * calls as f64
 }
 
 /// The usual share, if that of a service's total has fallen to [`DROP`] of it, on more calls than chance explains.

@@ -134,6 +134,17 @@ pub struct Trace {
     pub url: Option<String>,
 }
 
+/// The first of these that applies. `failing`: at least 5% of the calls are errors. `unsuccessful`: fewer than 1% of at
+/// least 20 calls succeed. `refused`: the policy refuses at least 5%. `declining`: the share that succeeds has dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CallProblem {
+    Failing,
+    Unsuccessful,
+    Refused,
+    Declining,
+}
+
 /// Rate, errors, refusals and latency.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = TrafficFigures)]
@@ -150,7 +161,8 @@ pub struct Figures {
     #[schema(nullable = false)]
     pub error_ratio: Option<f64>,
     /// The calls that got a response without an error status, as a part of those that were neither refused nor cancelled
-    /// early. A service's total includes the calls that only its middleware reports. Absent without calls.
+    /// early. A service's total and an instance's row include the calls that only the middleware reports. Absent without
+    /// calls.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub success_ratio: Option<f64>,
@@ -158,6 +170,13 @@ pub struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub success_dropped_from: Option<f64>,
+    /// Absent if the calls show none, and in a series.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub problem: Option<CallProblem>,
+    /// Whether some unsuccessful calls are neither errors nor overloaded.
+    #[serde(skip)]
+    has_other_losses: bool,
     /// Calls that the providers refused by caller lists and limits. They are not among the errors. Rows by route, subset
     /// or instance have only those that callers report: by a caller list or a per-key limit.
     pub refused: u64,
@@ -318,30 +337,34 @@ impl Row {
 }
 
 impl Figures {
-    /// Whether at least 5% of the calls fail.
+    /// The calls that did not succeed, from 0 to 1.
     #[must_use]
-    pub fn is_failing(&self) -> bool {
-        self.error_ratio.is_some_and(|ratio| ratio >= FAILING_RATIO)
+    pub fn unsuccessful_ratio(&self) -> Option<f64> {
+        self.success_ratio.map(|ratio| 1.0 - ratio)
     }
 
-    /// Whether at least 5% of the calls fail or are refused. Refusals among an unknown number of calls count as that.
+    /// Whether callers or the middleware have reported any call.
     #[must_use]
-    pub fn is_unhealthy(&self) -> bool {
-        let is_high = |ratio: f64| ratio >= FAILING_RATIO;
-        self.is_failing() || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
+    pub fn has_calls(&self) -> bool {
+        self.calls > 0 || self.success_ratio.is_some()
     }
 
-    /// Such as `2% of the calls succeed, down from 97%`, if that share has dropped.
+    /// The problem in words.
     #[must_use]
-    pub fn decline(&self) -> Option<String> {
-        let (now, usual) = (
-            percent(self.success_ratio?),
-            percent(self.success_dropped_from?),
-        );
-        Some(format!("{now} of the calls succeed, down from {usual}"))
+    pub fn problem_text(&self) -> Option<String> {
+        let share = percent(self.success_ratio.unwrap_or(0.0));
+        Some(match (self.problem?, self.success_dropped_from) {
+            (CallProblem::Failing, _) => format!("calls are failing ({})", self.summary()),
+            (CallProblem::Refused, _) => format!("calls are being refused ({})", self.summary()),
+            (_, Some(usual)) => {
+                format!("{share} of the calls succeed, down from {}", percent(usual))
+            }
+            (_, None) => format!("{share} of the calls succeed"),
+        })
     }
 
-    /// Such as `12.5/s, 0.4% errors, 5% overloaded, 20% refused, p99 31ms`.
+    /// Such as `12.5/s, 0.4% errors, 5% overloaded, 20% refused, 9% unsuccessful, p99 31ms`. The unsuccessful calls
+    /// include the errors and the overloaded ones, and are named only if there are more.
     #[must_use]
     pub fn summary(&self) -> String {
         let has_refusals = self
@@ -354,10 +377,12 @@ impl Figures {
         }
         let (rate, errors) = (significant(self.rate), self.shares.errors.unwrap_or(0.0));
         let overloaded = self.shares.overloaded.filter(|share| *share > 0.0);
+        let unsuccessful = self.unsuccessful_ratio().filter(|_| self.has_other_losses);
         let parts = [
             Some(format!("{rate}/s, {} errors", percent(errors))),
             overloaded.map(|share| format!("{} overloaded", percent(share))),
             refused,
+            unsuccessful.map(|share| format!("{} unsuccessful", percent(share))),
             self.p99_ms.map(|ms| format!("p99 {}ms", significant(ms))),
         ];
         Vec::from_iter(parts.into_iter().flatten()).join(", ")
@@ -397,7 +422,7 @@ fn rate(calls: u64, from_ms: u64, to_ms: u64) -> f64 {
 fn service(wire: v1::ServiceStatistics, trace_url: &str) -> Service {
     let service = qualified(wire.service.as_ref()).unwrap_or_default();
     let name = wire.service.unwrap_or_default();
-    let rows = wire.rows.into_iter();
+    let rows = with_served(wire.rows, wire.served).into_iter();
     let rows = rows.map(|one| row(&service, one, wire.from_ms, wire.to_ms, trace_url));
     let refusals = wire.admissions.into_iter().map(|one| Refusal {
         caller: one.caller,
@@ -418,6 +443,24 @@ fn service(wire: v1::ServiceStatistics, trace_url: &str) -> Service {
         untrusted_calls: wire.untrusted_calls,
         qualified_name: service,
     }
+}
+
+/// Joins the rows by instance with the instances' own reports.
+fn with_served(mut rows: Vec<v1::TrafficRow>, served: Vec<v1::TrafficRow>) -> Vec<v1::TrafficRow> {
+    for own in served.into_iter().filter(|own| !own.overflow) {
+        let place = (false, &own.instance);
+        let found = rows.binary_search_by(|row| (row.overflow, &row.instance).cmp(&place));
+        let index = found.unwrap_or_else(|index| {
+            let row = v1::TrafficRow {
+                instance: own.instance,
+                ..v1::TrafficRow::default()
+            };
+            rows.insert(index, row);
+            index
+        });
+        success::join(&mut rows[index], &own.counts.unwrap_or_default());
+    }
+    rows
 }
 
 /// A row's refused calls, and the calls that they are a part of; 0 if that number is unknown.
@@ -447,10 +490,21 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
         refused,
         offered,
         shares,
+        ..
     } = reconcile(&wire);
     let now = success::of_row(&wire);
     let dropped_from = success::dropped_from(&wire);
+    let is_unsuccessful = success::is_near_zero(&wire);
     let counts = wire.counts.unwrap_or_default();
+    let refusal_ratio = (refused > 0 && offered > 0).then(|| refused as f64 / offered as f64);
+    let is_high = |ratio: f64| ratio >= FAILING_RATIO;
+    let problem = match () {
+        () if counts.error_ratio().is_some_and(is_high) => Some(CallProblem::Failing),
+        () if is_unsuccessful => Some(CallProblem::Unsuccessful),
+        // Refusals among an unknown number of calls count as many.
+        () if refused > 0 && refusal_ratio.is_none_or(is_high) => Some(CallProblem::Refused),
+        () => dropped_from.map(|_| CallProblem::Declining),
+    };
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
     let (statuses, traces) = (counts.statuses.iter(), counts.traces.iter());
     Row {
@@ -468,9 +522,11 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
             error_ratio: counts.error_ratio(),
             success_ratio: success::share(now),
             success_dropped_from: dropped_from.and_then(success::share),
+            problem,
+            has_other_losses: now.unsuccessful > counts.errors().saturating_add(counts.overloaded),
             refused,
             refusal_rate: rate(refused, from_ms, to_ms),
-            refusal_ratio: (refused > 0 && offered > 0).then(|| refused as f64 / offered as f64),
+            refusal_ratio,
             shares,
             mean_ms: millis(counts.mean()),
             p50_ms: millis(counts.quantile(0.5)),
@@ -512,6 +568,8 @@ fn point(wire: v1::TrafficPoint) -> Point {
             error_ratio: None,
             success_ratio: wire.success.and_then(success::share),
             success_dropped_from: None,
+            problem: None,
+            has_other_losses: false,
             refused: wire.refused,
             refusal_rate: rate(wire.refused, wire.from_ms, wire.to_ms),
             refusal_ratio: None,

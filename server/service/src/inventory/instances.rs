@@ -71,6 +71,7 @@ impl Service {
             namespace: key.namespace().to_owned(),
             service: key.name().to_owned(),
             by_instance: true,
+            served: true,
             ..Default::default()
         };
         let traffic = timeout(TRAFFIC_TIMEOUT, admin.member.traffic().query(by_instance));
@@ -114,7 +115,11 @@ impl Service {
         })
     }
 
-    fn admit_inspection(&self, caller: &Caller, key: &ServiceKey) -> Result<&Admin, ServiceError> {
+    pub(super) fn admit_inspection(
+        &self,
+        caller: &Caller,
+        key: &ServiceKey,
+    ) -> Result<&Admin, ServiceError> {
         self.admit_anyone(caller)?;
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         user.require(key, Discover).map_err(from_error)?;

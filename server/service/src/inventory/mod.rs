@@ -1,8 +1,9 @@
 //! The registry as an operator sees it. Nothing here waits for a quorum.
 //!
 //! - `health`: what counts as healthy; `services`: all services; `instances`: one service's instances and events;
-//! - `remote`: the calls to other regions.
+//! - `remote`: the calls to other regions; `documents`: the changes of the documents that a service reads.
 
+mod documents;
 mod health;
 mod instances;
 mod remote;
@@ -10,6 +11,7 @@ mod services;
 
 use std::time::Duration;
 
+pub use self::documents::DocumentEvent;
 pub use self::health::{ServiceCounts, ServiceHealth, ServiceTotals};
 pub use self::instances::InstanceListing;
 pub(super) use self::services::Census;

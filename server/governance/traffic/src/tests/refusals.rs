@@ -99,7 +99,8 @@ fn a_call_is_in_one_share_whichever_side_has_reported_it() {
 
 #[test]
 fn refusals_do_not_hide_that_the_admitted_calls_fail() {
-    assert!(figures(outcomes(0, 10, 0, 990), [0, 990, 10]).is_failing());
+    let problem = figures(outcomes(0, 10, 0, 990), [0, 990, 10]).problem;
+    assert_eq!(problem, Some(view::CallProblem::Failing));
 }
 
 #[test]

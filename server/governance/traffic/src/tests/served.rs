@@ -95,3 +95,37 @@ fn a_steady_share_of_404_is_healthy_and_a_drop_is_not() {
         assert_eq!(figures.success_dropped_from.is_some(), has_dropped);
     }
 }
+
+/// The problems of the total and of the first instance, after an earlier and a later kind of report.
+fn problems(reports: [ServiceTraffic; 2]) -> [Option<view::CallProblem>; 2] {
+    let mut world = World::new();
+    for report in reports {
+        for _ in 0..7 {
+            world.report(1, "orders", vec![report.clone()]);
+            world.intervals(1);
+        }
+    }
+    ["", "instance"].map(|by| {
+        let mut query = query("orders");
+        crate::group_by(&mut query, by).unwrap();
+        view::Traffic::from(world.query(query)).services[0].rows[0]
+            .figures
+            .problem
+    })
+}
+
+#[test]
+fn a_service_whose_calls_never_succeed_has_a_problem_and_a_block_list_has_none() {
+    use view::CallProblem::Unsuccessful;
+    let steady = |counts: TrafficCounts| problems([(); 2].map(|()| served("a", counts.clone())));
+    assert_eq!(steady(responses(401, 100)), [Some(Unsuccessful); 2]);
+    assert_eq!(steady(responses(404, 100))[0], Some(Unsuccessful));
+    assert_eq!(steady(responses(401, 98)), [None; 2]);
+    let rare_hit = [99, 100].map(|misses| served("a", responses(404, misses)));
+    assert_eq!(problems(rare_hit), [None; 2]);
+    let quiet = TrafficCounts {
+        statuses: [(401, 2)].into(),
+        ..counts(2, 0, 1)
+    };
+    assert_eq!(steady(quiet), [None; 2]);
+}

@@ -1,12 +1,13 @@
 //! Collects a document's listeners from all members. Nothing of it is replicated.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
 use quorate_documents::selection::Target;
 use quorate_proto::convert;
-use quorate_proto::v1::{ConfigCensus, ConfigCensusRequest, ConfigTarget};
+use quorate_proto::v1::{ConfigCensus, ConfigCensusRequest, ConfigListenerState, ConfigTarget};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_rollout::releases::merge_censuses;
 use quorate_server_base::blocking::away;
@@ -24,6 +25,18 @@ impl Member {
     pub(crate) async fn own_config_census(&self, request: ConfigCensusRequest) -> ConfigCensus {
         let member = self.clone();
         let counted = away(move || {
+            if let Some(service) = &request.read_by {
+                let documents = member.own_documents_read_by(service);
+                let listeners = documents.iter().map(|document| ConfigListenerState {
+                    document: Some(document.into()),
+                    ..ConfigListenerState::default()
+                });
+                let census = ConfigCensus {
+                    listeners: listeners.collect(),
+                    ..ConfigCensus::default()
+                };
+                return Ok((true, census));
+            }
             let key = convert::service_key(request.document.as_ref())?;
             let target = Target::new(request.target.as_ref())?;
             let mut census =
@@ -73,7 +86,26 @@ impl Member {
             target: target.cloned(),
             with_history,
             is_grouped,
+            read_by: None,
         };
+        merge_censuses(self.censuses(request).await)
+    }
+
+    /// The documents that a service's instances listen to, or did until lately, on the members that respond.
+    pub async fn documents_read_by(&self, service: &ServiceKey) -> BTreeSet<ServiceKey> {
+        let request = ConfigCensusRequest {
+            read_by: Some(service.into()),
+            ..ConfigCensusRequest::default()
+        };
+        let parts = self.censuses(&request).await.into_iter();
+        parts
+            .flat_map(|part| part.listeners)
+            .filter_map(|listener| convert::service_key(listener.document.as_ref()).ok())
+            .collect()
+    }
+
+    /// Each member's part of a census.
+    async fn censuses(&self, request: &ConfigCensusRequest) -> Vec<ConfigCensus> {
         let parts = self
             .node()
             .status()
@@ -94,6 +126,6 @@ impl Member {
                     },
                 }
             });
-        merge_censuses(join_all(parts).await)
+        join_all(parts).await
     }
 }

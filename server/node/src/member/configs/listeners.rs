@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_documents::Profiles;
 use quorate_documents::selection::Target;
-use quorate_proto::v1::{ConfigCensus, ConfigListener, ConfigListenerState};
+use quorate_proto::v1::{self, ConfigCensus, ConfigListener, ConfigListenerState};
 use quorate_rollout::releases::Record;
 use quorate_server_base::clock::steady_ms;
 use quorate_server_catalog::configs::{Choice, Lineage, bucket};
@@ -141,6 +141,23 @@ impl Member {
             });
             audience.view.receiver_count() + audience.entries.len() > 0
         });
+    }
+
+    /// The documents for which this member has the record of a listener with an instance of the service.
+    pub(super) fn own_documents_read_by(&self, service: &v1::ServiceKey) -> Vec<ServiceKey> {
+        let mut audiences = Vec::new();
+        for (document, audience) in &self.configs().listeners.lock().audiences {
+            let entries = audience.entries.values();
+            let entries = Vec::from_iter(entries.map(|(entry, _)| Arc::clone(entry)));
+            audiences.push((document.clone(), entries));
+        }
+        let is_of_service = |entry: &Arc<Entry>| {
+            let state = entry.state.lock();
+            let mut instances = state.record.listener().instances.iter();
+            instances.any(|instance| instance.service.as_ref() == Some(service))
+        };
+        audiences.retain(|(_, entries)| entries.iter().any(is_of_service));
+        Vec::from_iter(audiences.into_iter().map(|(document, _)| document))
     }
 
     /// This member's listeners of a document and of its heirs.

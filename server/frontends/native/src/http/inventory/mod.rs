@@ -36,5 +36,5 @@ fn rows_with_calls(response: Option<TrafficResponse>) -> impl Iterator<Item = Ro
         .into_iter()
         .flat_map(|one| Traffic::from(one).services);
     let rows = services.flat_map(|service| service.rows);
-    rows.filter(|row| row.figures.calls > 0)
+    rows.filter(|row| row.figures.has_calls())
 }

@@ -1,4 +1,4 @@
-//! A service's timeline: why its instances came and went.
+//! A service's timeline: why its instances came and went, and how its documents changed.
 
 use axum::extract::State;
 use axum::response::Response;
@@ -7,7 +7,7 @@ use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::instance_event;
-use quorate_server_service::Service;
+use quorate_server_service::{DocumentEvent, Service};
 use quorate_types::ServiceKey;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -24,6 +24,9 @@ pub(super) fn routes() -> Routes<Service> {
 struct Timeline {
     /// At most 200, the newest first.
     events: Vec<TimelineEvent>,
+    /// The changes of the configuration documents that the service's instances listen to, and of their parents, the
+    /// newest first: the last 5 versions of at most 32 documents. Only those that the user may read are included.
+    documents: Vec<DocumentEvent>,
 }
 
 /// Something that happened to an instance, or to the whole service.
@@ -44,7 +47,7 @@ struct TimelineEvent {
     meaning: &'static str,
 }
 
-/// Lists why a service's instances came and went.
+/// Lists why a service's instances came and went, and how its documents changed.
 ///
 /// The replicas keep the last 32 events of a service in memory, and its removals for ten minutes. Needs the right to
 /// discover the service, and no quorum.
@@ -60,7 +63,8 @@ async fn get_service_timeline(
     page::read(|| async {
         let events = service.service_events(&caller, &key).await?;
         let events = events.into_iter().rev().map(Into::into).collect();
-        Ok(Timeline { events })
+        let documents = service.document_events(&caller, &key).await?;
+        Ok(Timeline { events, documents })
     })
     .await
 }
