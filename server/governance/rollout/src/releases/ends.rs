@@ -3,7 +3,7 @@
 //! | [`End`] | The listener's process | Incident | Casualty |
 //! |---|---|---|---|
 //! | `Unaffected` | rejected the version, like the one before | none | no |
-//! | `FailedStart` | took another's place and ended within a hold, as none did before the release | crash | yes |
+//! | `FailedStart` | took the place of a lasting one, and ended within a hold | crash | yes |
 //! | `Dismissed` | was healthy, and got a signal to stop or drained | none | no |
 //! | `Superseded` | ran an old build while a new one was deployed | none | within its hold |
 //! | `Crashed` | ended abnormally, or without notice | crash | yes |
@@ -42,16 +42,12 @@ impl End {
 /// The end of each of the step's listeners that has one.
 pub(super) fn classify(step: &Step<'_>) -> Vec<Option<End>> {
     let mut by_host = HashMap::<_, Vec<_>>::new();
-    let (mut old_builds, mut recycled) = (HashSet::new(), HashSet::new());
-    let earlier = step.release_ms.max(1)..step.release_ms + BASELINE_MS;
+    let mut old_builds = HashSet::new();
     for listener in &step.listeners {
         let key = (&listener.state.host, &listener.state.document);
         by_host.entry(key).or_default().push(listener);
         if listener.state.age_ms > step.release_ms + BASELINE_MS / 2 {
             old_builds.extend(build(listener));
-        }
-        if step.is_short(listener) && earlier.contains(&listener.history.end_ago_ms) {
-            recycled.insert(&listener.program);
         }
     }
     let builds = step.listeners.iter().filter_map(build);
@@ -68,7 +64,6 @@ pub(super) fn classify(step: &Step<'_>) -> Vec<Option<End>> {
             .filter(|other| state.instances.is_empty() || other.slot() == listener.slot());
         let has_successor = (neighbours.clone()).any(|new| new.state.age_ms <= history.end_ago_ms);
         let is_failed_start = step.is_short(listener)
-            && !recycled.contains(&listener.program)
             && neighbours.any(|old| old.history.end_ago_ms >= state.age_ms && !is_brief(old));
         let is_substitute = listener.has_version
             && listener.is_older
@@ -131,10 +126,13 @@ pub(super) fn are_final(step: &Step<'_>, lacking_ms: u64) -> bool {
     for listener in &step.listeners {
         let change_ms = listener.end.map(|_| listener.history.end_ago_ms);
         quiet_ms = quiet_ms.min(change_ms.unwrap_or(listener.state.age_ms));
-        // A crash may yet roll the version back.
-        if listener.has_version && listener.end.is_some_and(End::is_crash) {
-            wait_ms = step.lasting_ms + step.grace_ms;
-        }
+        wait_ms = wait_ms.max(match (listener.end, listener.has_version) {
+            // A crash may yet roll the version back.
+            (Some(end), true) if end.is_crash() => step.lasting_ms + step.grace_ms,
+            // Recycling will replace the other workers too.
+            (Some(End::Routine), false) if !step.is_short(listener) => BASELINE_MS,
+            _ => 0,
+        });
     }
     quiet_ms >= wait_ms.max(3 * step.grace_ms)
 }

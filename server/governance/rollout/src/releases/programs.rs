@@ -166,7 +166,11 @@ impl<'a> Program<'a> {
         // A process that ends before it registers may be any program's.
         let mut starts = Vec::from_iter(step.listeners.iter().filter(is_start));
         starts.retain(|own| own.program == name || first.instances.is_empty());
-        if count(0) == 0 || !starts.iter().all(|own| step.is_short(own)) {
+        // Scripts and recycled workers end soon whatever their version.
+        let earlier = step.release_ms + 1..step.release_ms + BASELINE_MS;
+        let mut short = self.listeners.iter().filter(|own| step.is_short(own));
+        let is_usual = short.any(|own| earlier.contains(&own.history.end_ago_ms));
+        if is_usual || count(0) == 0 || !starts.iter().all(|own| step.is_short(own)) {
             return;
         }
         starts.retain(|own| own.is_present() && own.life_ms() >= step.grace_ms);
@@ -302,7 +306,7 @@ impl<'a> Program<'a> {
                     one.is_present()
                         && !(one.is_down() && one.history.health_ago_ms >= step.lasting_ms)
                 }
-                _ => one.history.end_ago_ms < step.lasting_ms && step.has_lasted(one),
+                _ => step.has_lasted(one),
             };
             let is_lasting = kind != Kind::Stop
                 && first_ms >= step.lasting_ms
