@@ -100,6 +100,31 @@ def test_a_new_document_is_checked_published_reverted_deleted_and_restored(serve
     screenshot(page, "documents")
 
 
+def test_a_deletion_names_the_listeners_and_each_way_back_keeps_the_settings(server, document, name):
+    def settings():
+        source = api(server, "GET", route(name))
+        return source["version"]["format"], source["version"]["inherits"], source["schema"]
+
+    api(server, "PUT", at("/v1/configs/base.json", namespace=name), {"content": '{"pool": 2}'})
+    publish(server, name, '{"limit": 1}', format="json", inherits=["base.json"], schema=SCHEMA)
+    before, page = settings(), document(server)
+    button(page, "Delete").click()
+    api(server, "GET", route(name, "/content", listener="web-1"))
+    expect(page.get_by_role("dialog").get_by_role("list", name="Programs that listen")).to_have_text("1 on web-1")
+    check_accessibility(page)
+    confirm(page, "Delete")
+    act(page, "Undo")
+    assert settings() == before
+
+    expect(page.get_by_text("Version 2 is current, written")).to_be_visible()
+    act(page, "Delete")
+    expect(page.get_by_role("region", name="New version")).to_be_visible()
+    editor(page).fill('{"limit": 2}')
+    review(page)
+    confirm(page, "Publish")
+    assert (settings(), stored(server, name)) == (before, '{"limit": 2}')
+
+
 def test_two_editors_keep_both_changes_and_every_other_byte(server, document, name):
     original = "\ufeffa: 1\r\nb: 2\r\nc: 3\r\nd: 4"
     publish(server, name, original)

@@ -177,3 +177,32 @@ def test_below_cluster_version_7_each_document_has_its_own_release(servers):
     push(server, *HELD, a=2, unread=2)
     push(server, *HELD, a=3, code=1)
     assert (current(server), releasing(server)) == ({"a": 1, "unread": 2}, {"a.yaml": 50})
+
+
+def test_a_push_follows_the_links_inside_its_directory_and_prunes_nothing_below_the_others(server, tmp_path):
+    # As Kubernetes mounts a ConfigMap.
+    volume, data = tmp_path / "volume", tmp_path / "volume/..2027_01_04"
+    for file in data / "a.yaml", data / "sub/b.yaml", tmp_path / "outside/c.yaml", volume / "x/d.yaml":
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("n: 1")
+    (volume / "y").mkdir()
+    links = {"..data": data.name, "a.yaml": "..data/a.yaml", "sub": "..data/sub", "out": "../outside"}
+    for name, target in (links | {"x/up": "..", "x/y": "../y", "y/x": "../x"}).items():
+        (volume / name).symlink_to(target)
+    publish(server, "default/out/c.yaml", "n: 2")
+    publish(server, "outdated.yaml", "n: 1")
+    warnings = config(server, "push", volume, "--prune").stderr.splitlines()
+    assert {line.split()[2] for line in warnings if "skipped" in line} == {
+        "out,",
+        "x/up,",
+        "x/y/x,",
+        "y/x/up,",
+        "y/x/y,",
+    }
+    assert current(server) == {"a": 1, "sub/b": 1, "x/d": 1, "y/x/d": 1, "out/c": 2}
+
+    for level in range(12):
+        (tmp_path / f"doubling/{level}").mkdir(parents=True)
+        for name in "ab" if level else "":
+            (tmp_path / f"doubling/{level}/{name}").symlink_to(f"../{level - 1}")
+    assert "at most 1000 links" in failure(config(server, "push", tmp_path / "doubling", check=False))[1]

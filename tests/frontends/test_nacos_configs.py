@@ -250,3 +250,41 @@ def test_a_member_without_a_quorum_serves_what_it_has_and_reports_nothing_as_abs
     assert client.listen("kept", md5("2")) == []
     others[0].start()
     assert client.push()["dataId"] == "kept"
+
+
+def test_publishing_a_deleted_configuration_again_restores_all_of_it(member, api, tmp_path):
+    def state():
+        source = shown(member, "config", "get", "back/app")
+        fields = api.json("GET", "v1/cs/configs", dataId="app", group="DEFAULT_GROUP", tenant="back", show="all")
+        settings = [source["version"][name] for name in ("format", "inherits", "secrets")]
+        return source["content"], source["schema"], settings, [fields.get(name) for name in ("type", "desc", "appName")]
+
+    def delete():
+        api.text("DELETE", "v1/cs/configs", dataId="app", group="DEFAULT_GROUP", tenant="back")
+
+    api.publish("base.yaml", "pool: 2\n", tenant="back")
+    api.publish("app", "n: 1\n", tenant="back", type="yaml", desc="the shop", appName="shop")
+    (schema := tmp_path / "schema").write_text('{"required": ["pool"]}')
+    (secret := tmp_path / "secret").write_text("hunter2")
+    source = "password: ${secret:password}\n"
+    settings = "--inherit", "base.yaml", "--schema", schema, "--secret", f"password={secret}"
+    cli(member, "config", "publish", "-", "--name", "back/app", *settings, stdin=source)
+    before, served, exported = state(), api.content("app", tenant="back"), download(api, "back", dataId="app")
+    assert "hunter2" in served and before[-1] == ["yaml", "the shop", "shop"]
+    for restore in (
+        # Nacos's console rolls back by publishing the content of an entry in the history.
+        lambda: api.publish("app", source, tenant="back"),
+        lambda: api.publish("app", served, tenant="back"),
+        lambda: upload(api, exported, "back"),
+        lambda: cli(member, "config", "revert", "back/app"),
+        lambda: cli(member, "config", "publish", "-", "--name", "back/app", stdin=source),
+    ):
+        delete()
+        restore()
+        assert state() == before
+
+    # As in Nacos, another content is read back as it was written, and has none of the former fields.
+    delete()
+    api.publish("app", "pool: 3\n", tenant="back")
+    assert api.content("app", tenant="back") == "pool: 3\n" and state()[2] == ["yaml", [], []]
+    assert not state()[-1][-1]

@@ -105,6 +105,9 @@ class Side:
         # Nacos keeps a deleted configuration's gray versions, but serves them only after it next reloads its cache.
         for gray in GRAYS:
             self.api.http("DELETE", CONFIGS, **name, tag=gray)
+        # Only Quorate restores the fields when a deleted content is imported again.
+        if found := self.detail(name):
+            self.api.http("POST", CONFIGS, **name, content=found["content"], appName="", config_tags="")
         match self.pick(["v2", "ids", "grpc"]):
             case "v2":
                 return self.v2("DELETE", "config", name)

@@ -4,10 +4,14 @@ use std::io::{IsTerminal as _, stderr, stdin};
 
 use rustix::process::{getpgrp, getpid};
 
-pub(crate) async fn is_given() -> bool {
+/// Whether a person has typed the command.
+pub(crate) fn is_typed() -> bool {
     // A script inherits its terminal. Only an interactive shell gives a command a process group of its own.
-    let is_typed = getpgrp() == getpid() && stdin().is_terminal() && stderr().is_terminal();
-    if !is_typed {
+    getpgrp() == getpid() && stdin().is_terminal() && stderr().is_terminal()
+}
+
+pub(crate) async fn is_given() -> bool {
+    if !is_typed() {
         return true;
     }
     eprint!("Continue? [y/N] ");

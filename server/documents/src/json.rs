@@ -157,6 +157,8 @@ pub struct Status {
     rejected: u32,
     /// The listeners. Those that reject a version come first, and then those that have not confirmed theirs.
     listeners: Vec<Listener>,
+    /// For people: the listeners by service and document, such as `3 of shop/cart on web-1, web-2`.
+    programs: Vec<String>,
     /// Members whose listeners are missing.
     unreachable: Vec<String>,
 }
@@ -290,6 +292,7 @@ impl From<v1::ConfigChange> for Change {
 
 impl From<v1::ConfigStatusResponse> for Status {
     fn from(status: v1::ConfigStatusResponse) -> Self {
+        let programs = crate::usage::programs(&status);
         let listeners = status.listeners.into_iter().map(|one| Listener {
             state: match one.rejection {
                 _ if one.is_gone => "gone",
@@ -322,6 +325,7 @@ impl From<v1::ConfigStatusResponse> for Status {
             in_force: status.in_force,
             rejected: status.rejected,
             listeners: listeners.collect(),
+            programs,
             unreachable: status.unreachable,
         }
     }

@@ -5,7 +5,7 @@
 //! - `merge`: one tree of them; `schema`: its JSON Schema;
 //! - `values`: a tree as keys and values; `render`: as text again; `secrets`: its placeholders;
 //! - `diff`: two versions compared; `selection`: the listeners that get a version in release;
-//! - `foreign`: contents that another system has stored unchecked; `search`: the lines that have a text;
+//! - `foreign`: contents that another system has stored unchecked; `usage`: the programs that listen to a document; `search`: the lines that have a text;
 //! - `state`: what a stored document says of its versions; `json`: documents for HTTP and the command line.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -26,6 +26,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod tree;
+pub mod usage;
 mod values;
 
 pub use self::diff::diff;

@@ -26,6 +26,8 @@ interface Props {
   /** The effect. */
   children: ReactNode;
   changes?: ReactNode;
+  /** A reason to think again. It stays current while the dialog is open. */
+  warning?: ReactNode;
 }
 
 export function Action(props: Props) {
@@ -44,6 +46,7 @@ export function Action(props: Props) {
       {chosen && (
         <ActionDialog
           {...chosen}
+          warning={props.warning}
           hasMoved={chosen.version !== props.version || chosen.basis !== props.basis}
           onClose={() => setChosen(undefined)}
         />
@@ -82,6 +85,7 @@ function ActionDialog(props: Props & { hasMoved: boolean; onClose: () => void })
       onClose={props.onClose}
     >
       <p>{props.children}</p>
+      {props.warning}
       {changes && (
         <section className="policies-review stack" aria-label="Changes to confirm">
           {changes}

@@ -1,5 +1,6 @@
 // One document: its header, its draft, its deletion, and its tabs.
 
+import type { ReactNode } from 'react';
 import { useMe } from '../../api';
 import { useParam } from '../../lib/url';
 import { Loaded, Notice, Page, ServiceName, Tabs, Text } from '../../ui';
@@ -10,7 +11,7 @@ import { VersionChanges } from './Changes';
 import { type Document, nameOf, type Scope, useStatus, type Version } from './document';
 import { Editor } from './Editor';
 import { History } from './History';
-import { InForceBadge, Listeners } from './Listeners';
+import { InForceBadge, InUse, Listeners } from './Listeners';
 import { Release } from './Release';
 
 const TABS = [
@@ -25,6 +26,7 @@ export function DocumentPage({ scope }: { scope: Scope }) {
   const document = status.data?.document;
   const [wanted] = useParam('tab', 'document');
   const tab = document && TABS.some(({ id }) => id === wanted) ? wanted : 'document';
+  const inUse = status.data && <InUse status={status.data} />;
   return (
     <Page
       title={<ServiceName {...scope} />}
@@ -39,9 +41,9 @@ export function DocumentPage({ scope }: { scope: Scope }) {
           </>
         )
       }
-      actions={document && !document.deleted && <DocumentActions document={document} />}
+      actions={document && !document.deleted && <DocumentActions document={document} inUse={inUse} />}
     >
-      {document?.deleted && <Deleted document={document} deleted={document.deleted} />}
+      {document?.deleted && <Deleted document={document} deleted={document.deleted} inUse={inUse} />}
       {document?.draft && <Draft document={document} draft={document.draft} />}
       {document && <Tabs label="Document" tabs={TABS} value={tab} reset={['version', 'from']} />}
       <Loaded query={status}>
@@ -79,7 +81,12 @@ function useRootOnly({ requires_approval }: Document) {
   return !useMe().root && requires_approval && 'Needs the role root, because the document requires approval';
 }
 
-function DocumentActions({ document }: { document: Document }) {
+interface DeletionProps {
+  document: Document;
+  inUse: ReactNode;
+}
+
+function DocumentActions({ document, inUse }: DeletionProps) {
   const rootOnly = useRootOnly(document);
   return (
     <>
@@ -112,6 +119,7 @@ function DocumentActions({ document }: { document: Document }) {
         done="Deleted"
         variant="danger"
         version={document.current?.version}
+        warning={inUse}
         denied={rootOnly || (document.releasing && 'Abort or finish the release first')}
       >
         Running programs keep their values, but no other can open the document. Its versions stay, so you can undo this.
@@ -121,7 +129,7 @@ function DocumentActions({ document }: { document: Document }) {
   );
 }
 
-function Deleted({ document, deleted }: { document: Document; deleted: Version['author'] }) {
+function Deleted({ document, deleted, inUse }: DeletionProps & { deleted: Version['author'] }) {
   const rootOnly = useRootOnly(document);
   return (
     <Notice tone="warn" title="This document is deleted">
@@ -134,7 +142,15 @@ function Deleted({ document, deleted }: { document: Document; deleted: Version['
           <Action document={document} action="revert" label="Undo" done="Restored" variant="primary">
             A copy of the version that was last current goes to all listeners at once.
           </Action>
-          <Action document={document} action="purge" label="Purge" done="Purged" variant="danger" denied={rootOnly}>
+          <Action
+            document={document}
+            action="purge"
+            label="Purge"
+            done="Purged"
+            variant="danger"
+            denied={rootOnly}
+            warning={inUse}
+          >
             This removes all versions with their secrets, and cannot be undone.
           </Action>
         </div>

@@ -7,7 +7,17 @@ import { useUnsaved } from '../../lib/unsaved';
 import { Button, Card, Field, Loaded, Notice, Text } from '../../ui';
 import { Verdict } from '../policies/Verdict';
 import { VersionChanges } from './Changes';
-import { type Document, FORMATS, nameOf, newestOf, readSource, type Scope, type Source, useDenied } from './document';
+import {
+  type Document,
+  FORMATS,
+  nameOf,
+  newestOf,
+  readDeleted,
+  readSource,
+  type Scope,
+  type Source,
+  useDenied,
+} from './document';
 import { type Edit, editOf, type Fields, isChanged, publicationOf, rebase, secretNames, useCheck } from './edit';
 import { PublishDialog } from './PublishDialog';
 
@@ -24,10 +34,11 @@ export function Editor(props: Props) {
   const [edit, setEdit] = useState<Edit>();
   useUnsaved(edit !== undefined && isChanged(edit));
   const newest = newestOf(props.document);
+  const deleted = newest ? undefined : props.document?.deleted;
   const source = useLiveQuery(
     // After a purge, the numbers start again.
-    ['config source', props.scope, newest?.version, newest?.author.at_ms],
-    (signal) => readSource(props.scope, newest?.version ?? 0, signal),
+    ['config source', props.scope, newest?.version, newest?.author.at_ms, deleted?.at_ms],
+    (signal) => (deleted ? readDeleted(props.scope, signal) : readSource(props.scope, newest?.version ?? 0, signal)),
     { interval: 30_000, keepPrevious: true },
   );
   return <Loaded query={source}>{(stored) => <Form {...props} stored={stored} edit={edit} onEdit={setEdit} />}</Loaded>;

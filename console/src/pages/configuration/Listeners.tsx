@@ -26,6 +26,35 @@ export function InForceBadge({ status }: { status: Status }) {
   );
 }
 
+/** The programs that a deletion affects. */
+export function InUse({ status: { programs, unreachable } }: { status: Status }) {
+  return (
+    <>
+      {programs.length > 0 && (
+        <Notice tone="warn" title="The document still has listeners">
+          <ul className="policies-list" aria-label="Programs that listen">
+            {programs.map((program) => (
+              <li key={program}>
+                <Text>{program}</Text>
+              </li>
+            ))}
+          </ul>
+        </Notice>
+      )}
+      <Uncounted members={unreachable} />
+    </>
+  );
+}
+
+function Uncounted({ members }: { members: string[] }) {
+  if (members.length === 0) return null;
+  return (
+    <Notice tone="warn" title="Some listeners are not counted">
+      Those of these members are missing: <Text>{members.join(', ')}</Text>
+    </Notice>
+  );
+}
+
 export function Listeners({ status }: { status: Status }) {
   const { document, version, total, in_force, rejected, listeners, unreachable } = status;
   return (
@@ -44,11 +73,7 @@ export function Listeners({ status }: { status: Status }) {
           hint="these keep their former values"
         />
       </Stats>
-      {unreachable.length > 0 && (
-        <Notice tone="warn" title="Some listeners are not counted">
-          Those of these members are missing: <Text>{unreachable.join(', ')}</Text>
-        </Notice>
-      )}
+      <Uncounted members={unreachable} />
       <Card
         flush
         title="Listeners"

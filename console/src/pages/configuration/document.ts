@@ -42,6 +42,13 @@ export async function readSource(scope: Scope, version: number, signal: AbortSig
   return { ...source.version, content: source.content, schema: source.schema };
 }
 
+/** A deleted document's last current version, as the base of one that restores it. */
+export async function readDeleted(scope: Scope, signal: AbortSignal): Promise<Source> {
+  const { versions } = await call(api.GET('/v1/configs/{document}/versions', { params: paramsOf(scope), signal }));
+  const last = versions.find(({ state }) => state === 'replaced');
+  return { ...(await readSource(scope, last?.version ?? 0, signal)), version: 0 };
+}
+
 export function publish(
   scope: Scope,
   body: Schema<'ConfigPublication'>,

@@ -1,6 +1,8 @@
 //! The actions on a document other than a publication.
 
-use quorate_documents::state::{active_release, grays, number};
+use quorate_documents::state::{
+    active_release, grays, number, previous, revert_warning, rolled_back,
+};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ChangeConfigRequest, ConfigAction as Action, ConfigDocument, ConfigVersion, RolloutAction,
@@ -256,16 +258,15 @@ impl Change<'_> {
         release::require_no_release(key, &self.document)?;
         let current = number(self.document.current.as_ref());
         self.compare("the current version", self.given.if_current, current)?;
-        let previous = self
-            .document
-            .history
-            .iter()
-            .rfind(|number| **number != current);
-        let wanted = Some(&self.given.version)
-            .filter(|number| **number > 0)
-            .or(previous);
-        let wanted = *wanted
-            .ok_or_else(|| rejected(format!("{key} has no earlier version that was current")))?;
+        let wanted = Some(self.given.version).filter(|number| *number > 0);
+        let wanted = wanted.or(previous(&self.document)).ok_or_else(|| {
+            let gone = rolled_back(&self.document)
+                .map(|bad| format!("; version {bad} was rolled back and is gone already"));
+            rejected(format!(
+                "{key} has no earlier version that was current{}",
+                gone.unwrap_or_default()
+            ))
+        })?;
         let mut old = store::version(catalog, key, wanted)?;
         // A version from before the first schema must not switch the checks off unnoticed.
         let latest = self.document.history.last().copied().unwrap_or(0);
@@ -305,6 +306,7 @@ impl Change<'_> {
             )),
             _ => error,
         })?;
+        self.warnings.extend(revert_warning(&self.document, wanted));
         self.warnings
             .extend(was_taken_back(catalog, key, &self.document, &copy));
         self.editor.put_version(key, &copy);

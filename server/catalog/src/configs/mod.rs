@@ -1,7 +1,7 @@
 //! Configuration documents in the catalog.
 //!
 //! - `store`: their records, limits and history; `check`: what a version must pass;
-//! - `publish`: new versions; `change`: all other actions; `release`: the steps of a release;
+//! - `publish`: new versions; `restore`: those of a deleted document; `change`: all other actions; `release`: the steps of a release;
 //! - `push`: what a directory's publication replaces and deletes; `group`: its releases, which move together;
 //! - `foreign`: unchecked contents from Nacos; `gray`: its betas and tags; `namespaces`: its descriptions of those;
 //! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings;
@@ -18,6 +18,7 @@ mod publish;
 mod push;
 mod release;
 mod resolve;
+mod restore;
 mod review;
 mod search;
 mod store;

@@ -20,7 +20,7 @@ use super::foreign::Edit;
 use super::resolve::{context, unreadable};
 use super::review::{diff, drift, was_taken_back};
 use super::store::{self, Editor, without_body};
-use super::{Request, gray, group, invalid, push, rejected, release, rules};
+use super::{Request, gray, group, invalid, push, rejected, release, restore, rules};
 use crate::catalog::audited;
 
 /// Maximum number of documents in one publication.
@@ -59,7 +59,10 @@ pub fn publish(
     let id = push::id(catalog, given, request);
     let replaced = push::replace(&mut editor, given, request)?;
     // Those with listeners come first: they decide whether the others have a release to follow.
-    named.sort_by_key(|(_, key, _)| is_unheard(key, given, request));
+    named.sort_by_cached_key(|(_, key, publication)| {
+        let rank = restore::rank(catalog, key, publication);
+        (rank, is_unheard(key, given, request))
+    });
     let (mut added, mut has_release) = (BTreeMap::new(), false);
     for (index, key, publication) in named {
         let is_unjudged = is_unheard(&key, given, request);
@@ -188,13 +191,15 @@ fn add(
     )?;
     let edited = pending.as_ref().or(current.as_ref());
     let none = ConfigVersion::default();
-    let mut version = next_version(
-        key,
-        edited.unwrap_or(&none),
-        publication,
-        given.is_directory,
-        request,
-    )?;
+    let deleted = restore::last_current(&editor.after, key, &document);
+    let (mut version, warnings) = match deleted.filter(|_| edited.is_none()) {
+        Some(last) => restore::next(&editor.after, (key, &last), publication, given, request)?,
+        None => {
+            let old = edited.unwrap_or(&none);
+            let version = next_version(key, old, publication, given.is_directory, request)?;
+            (version, Vec::new())
+        }
+    };
     // Repeating a content succeeds also where the document can take no new version for its attributes.
     if let (Some(new), Some(old)) = (&mut version.body, edited.and_then(|old| old.body.as_ref()))
         && (document.requires_approval || pending.is_some())
@@ -205,6 +210,7 @@ fn add(
     }
     let mut change = ConfigChange {
         document: Some(key.into()),
+        warnings,
         ..ConfigChange::default()
     };
     let unchanged = |change: ConfigChange, version: u64| ConfigChange {

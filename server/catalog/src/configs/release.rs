@@ -1,7 +1,7 @@
 //! Puts a version in force: at once, or in the steps of a release.
 
 use quorate_documents::selection::Target;
-use quorate_documents::state::{active_release, candidate};
+use quorate_documents::state::{active_release, candidate, rolled_back};
 use quorate_proto::v1::{
     ConfigDocument, ConfigGroup, ConfigListenerState, ConfigPlan, ConfigRelease, ConfigVersion,
     Rollout, RolloutAction, RolloutState,
@@ -143,11 +143,8 @@ pub(super) fn transition(
 /// The releases that are running or paused, and those that were rolled back and have no newer version or deletion yet.
 pub fn unsettled(catalog: &Catalog) -> impl Iterator<Item = (ServiceKey, Rollout)> {
     store::all(catalog).filter_map(|(key, document)| {
+        let has_failed = rolled_back(&document).is_some();
         let rollout = document.release?.rollout?;
-        let has_failed = rollout.state() == RolloutState::RolledBack
-            && document
-                .current
-                .is_some_and(|current| current.number < rollout.number);
         (has_failed || quorate_rollout::is_active(&rollout)).then_some((key, rollout))
     })
 }

@@ -10,6 +10,7 @@ use quorate_proto::v1::{ChangeConfigRequest, ConfigAction, ConfigPlan, ConfigTar
 use quorate_types::input;
 use serde_json::json;
 
+use super::caution::{self, Caution};
 use super::status::{self, Waiting};
 use super::{Name, send, version};
 use crate::admin::Signing;
@@ -111,7 +112,7 @@ pub(crate) struct Release {
 pub(crate) struct Revert {
     #[command(flatten)]
     awaited: Awaited,
-    /// Version to restore [default: the one that was current before]
+    /// Version to restore [default: the one that was current before; after a rollback, a terminal asks first]
     #[arg(long, value_name = "VERSION", value_parser = version)]
     to: Option<u64>,
     /// Skip the checks of the documents that inherit this one, and drop the schema if that version had none
@@ -128,12 +129,15 @@ pub(crate) struct Delete {
     purge: bool,
     #[command(flatten)]
     force: Force,
+    #[command(flatten)]
+    caution: Caution,
 }
 
 /// An action as the command line gives it.
 pub(super) struct Request {
     name: Name,
     waiting: Waiting,
+    caution: Caution,
     wire: ChangeConfigRequest,
 }
 
@@ -148,6 +152,7 @@ impl Action {
         Request {
             name: self.name,
             waiting: Waiting::default(),
+            caution: Caution::default(),
             wire,
         }
     }
@@ -197,7 +202,10 @@ impl From<Delete> for Request {
         } else {
             ConfigAction::Delete
         };
-        given.action.to(action).with(given.force)
+        Self {
+            caution: given.caution,
+            ..given.action.to(action).with(given.force)
+        }
     }
 }
 
@@ -206,15 +214,30 @@ pub(super) fn act(
     Request {
         name,
         mut waiting,
+        caution,
         mut wire,
     }: Request,
 ) -> LocalBoxFuture<'_, Ending> {
     Box::pin(async move {
         let (key, action) = (name.key(context)?, wire.action());
         wire.document = Some(key.clone());
+        let warned = match action {
+            ConfigAction::Delete | ConfigAction::Purge => {
+                let mut in_use = caution.survey(context, std::slice::from_ref(&key)).await?;
+                caution.permit(&in_use, false).await?;
+                in_use.pop().map(|(_, warning)| warning)
+            }
+            ConfigAction::Revert if wire.version == 0 => {
+                caution::before_revert(context, &key, &mut wire).await?
+            }
+            _ => None,
+        };
         waiting.count_listeners(context, &key).await;
-        let document = send(context, |server| server.change_config(wire)).await?;
-        super::print_warnings(&key, &document.warnings);
+        let mut document = send(context, |server| server.change_config(wire)).await?;
+        let warnings = &mut document.warnings;
+        warnings.retain(|warning| Some(warning) != warned.as_ref());
+        super::print_warnings(&key, warnings);
+        warnings.extend(warned);
         let state = match action {
             ConfigAction::Purge => "deleted with its versions".to_owned(),
             _ => status::summary(&document),

@@ -11,6 +11,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::json;
 
 use super::actions::Plan;
+use super::caution::Caution;
 use super::drift::Drift;
 use super::publish::{Options, submit};
 use super::read::{listing, source};
@@ -25,7 +26,7 @@ pub(super) type Bases = BTreeMap<String, u64>;
 
 #[derive(Args, Debug)]
 pub(crate) struct Push {
-    /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files are left out, with a warning
+    /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files, and links to directories outside it, are left out with a warning
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Also replace the versions that others have published since the directory was pulled
@@ -36,6 +37,8 @@ pub(crate) struct Push {
     skip_busy: bool,
     #[command(flatten)]
     drift: Drift,
+    #[command(flatten)]
+    caution: Caution,
     #[command(flatten)]
     options: Options,
     #[command(flatten)]
@@ -76,7 +79,7 @@ fn write_bases(directory: &Path, bases: &Bases) -> Result<(), Failure> {
 pub(super) async fn push(context: &Context, given: Push) -> Ending {
     let directory = &given.directory;
     let (found, bases) = (files::below(directory)?, read_bases(directory)?);
-    let publications = found.into_iter().map(|(name, path)| {
+    let publications = found.files.into_iter().map(|(name, path)| {
         let namespace = context.connection.namespace.replace('/', "%2F");
         let document = key(&format!("{namespace}/{name}"), "")?;
         let base = bases
@@ -102,24 +105,27 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         ..PublishConfigRequest::default()
     };
     let pulled = bases.as_ref().map(|bases| (bases, given.overwrite));
-    let verdict = Box::pin(
-        given
-            .drift
-            .survey(context, &mut request, pulled, &given.options),
-    )
+    let verdict = Box::pin(given.drift.survey(
+        context,
+        &mut request,
+        (pulled, &found.unfollowed),
+        &given.options,
+    ))
     .await?;
-    // A dry run still shows its diffs.
+    let deletions = request.deletions.iter();
+    let pruned = Vec::from_iter(deletions.filter_map(|deletion| deletion.document.clone()));
+    let in_use = Box::pin(given.caution.survey(context, &pruned)).await?;
+    let is_dry_run = given.options.dry_run;
     let verdict = match verdict {
-        Some(failure) if !given.options.dry_run => return Err(failure),
+        None => given.caution.permit(&in_use, is_dry_run).await.err(),
         verdict => verdict,
     };
-    let pruned = Vec::from_iter(
-        request
-            .deletions
-            .iter()
-            .flat_map(|one| &one.document)
-            .map(full_name),
-    );
+    // A dry run still shows its diffs.
+    let verdict = match verdict {
+        Some(failure) if !is_dry_run => return Err(failure),
+        verdict => verdict,
+    };
+    let pruned = Vec::from_iter(pruned.iter().map(full_name));
     let mut is_stored = false;
     let stored = |changes: &[ConfigChange]| {
         is_stored = true;
@@ -131,7 +137,7 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         bases.retain(|name, _| !pruned.contains(name));
         write_bases(directory, &bases)
     };
-    match submit(context, request, given.options, stored).await {
+    match submit(context, request, given.options, &in_use, stored).await {
         Err(failure) if !is_stored && failure.exit() == Exit::NotAcquired => Err(Failure::new(
             Exit::NotAcquired,
             format!("{failure}: run 'quorate config pull', or push with --overwrite"),

@@ -37,12 +37,13 @@ fn author(signature: Option<&Signature>) -> String {
 
 impl Drift {
     /// Warns of each drift, and adds the deletions to the request. Returns the failure that `--fail-on-drift` asks for.
-    /// `pulled` has a pulled directory's versions, and whether newer ones may be overwritten.
+    /// `pulled` has a pulled directory's versions, and whether newer ones may be overwritten. Documents below the
+    /// `unfollowed` links may have a file, so they are left alone.
     pub(super) async fn survey(
         &self,
         context: &Context,
         request: &mut PublishConfigRequest,
-        pulled: Option<(&Bases, bool)>,
+        (pulled, unfollowed): (Option<(&Bases, bool)>, &[String]),
         options: &Options,
     ) -> Result<Option<Failure>, Failure> {
         let is_asked = self.prune || self.fail_on_drift;
@@ -74,7 +75,8 @@ impl Drift {
         let mut drifted = 0;
         for document in &listed.documents {
             let key = document.key.clone().unwrap_or_default();
-            if key.namespace != own.namespace || !files::is_plain(&key.name) {
+            let is_unseen = unfollowed.iter().any(|link| key.name.starts_with(link));
+            if key.namespace != own.namespace || !files::is_plain(&key.name) || is_unseen {
                 continue;
             }
             let (name, current) = (full_name(&key), number(document.current.as_ref()));

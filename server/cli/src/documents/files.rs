@@ -13,6 +13,8 @@ use crate::input_file::file_name;
 
 /// Hidden names that nobody expects to be pushed.
 const UNMENTIONED: [&str; 4] = [".git", ".gitattributes", ".gitignore", ".gitkeep"];
+/// Maximum number of times that a push follows a link. Links to directories with further links multiply without any loop.
+const MAX_LINKS: usize = 1_000;
 
 fn unreadable(path: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::new(
@@ -53,27 +55,72 @@ pub(super) fn is_plain(name: &str) -> bool {
         .all(|part| !part.is_empty() && !part.starts_with('.'))
 }
 
-/// The files below a directory, by their relative names. Hidden ones are left out with a warning, and links to directories are not followed.
-pub(super) fn below(directory: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
-    let (mut files, mut pending) = (Vec::new(), vec![(String::new(), directory.to_owned())]);
-    while let Some((prefix, directory)) = pending.pop() {
+#[derive(Default)]
+pub(super) struct Tree {
+    /// Sorted by their relative names.
+    pub(super) files: Vec<(String, PathBuf)>,
+    /// The relative names of the links to directories that were not followed, each with a final `/`.
+    pub(super) unfollowed: Vec<String>,
+}
+
+/// The files below a directory. It warns of hidden ones, and of links that lead out of it or in a circle, and leaves them out.
+pub(super) fn below(directory: &Path) -> Result<Tree, Failure> {
+    let real = |path: &Path| fs::canonicalize(path).map_err(|error| unreadable(path, error));
+    let (root, mut tree, mut links) = (real(directory)?, Tree::default(), 0);
+    // Each directory comes with the real paths of those that lead to it, and its own.
+    let mut pending = vec![(String::new(), directory.to_owned(), vec![root.clone()])];
+    while let Some((prefix, directory, trail)) = pending.pop() {
         let failed = |error| unreadable(&directory, error);
+        // Kubernetes keeps a volume's files in `..data` and `..TIME`, and links to each of them.
+        let is_volume = directory.join("..data").is_symlink();
         for entry in fs::read_dir(&directory).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let name = entry.file_name().to_string_lossy().into_owned();
-            match entry.file_type().map_err(failed)?.is_dir() {
-                _ if UNMENTIONED.contains(&name.as_str()) || name.starts_with(".quorate-") => {}
-                _ if !is_plain(&name) => warn(format!(
-                    "skipped {}, which is hidden; to push it, rename it",
-                    printable(&format!("{prefix}{name}"), 300)
-                )),
-                true => pending.push((format!("{prefix}{name}/"), entry.path())),
-                false => files.push((format!("{prefix}{name}"), entry.path())),
+            let (own, path) = (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.path(),
+            );
+            let name = format!("{prefix}{own}");
+            let skip = |why: &str| warn(format!("skipped {}, {why}", printable(&name, 300)));
+            if UNMENTIONED.contains(&own.as_str())
+                || own.starts_with(".quorate-")
+                || (is_volume && own.starts_with(".."))
+            {
+                continue;
             }
+            if !is_plain(&own) {
+                skip("which is hidden; to push it, rename it");
+                continue;
+            }
+            if !path.is_dir() {
+                tree.files.push((name, path));
+                continue;
+            }
+            let target = real(&path)?;
+            if entry.file_type().map_err(failed)?.is_symlink() {
+                let obstacle = if target.starts_with(&root) {
+                    let is_loop = trail.iter().any(|above| above.starts_with(&target));
+                    is_loop.then_some("a link to a directory that contains it")
+                } else {
+                    Some("a link that leads out of the directory; to push its files, copy them in")
+                };
+                if let Some(obstacle) = obstacle {
+                    skip(obstacle);
+                    tree.unfollowed.push(format!("{name}/"));
+                    continue;
+                }
+                links += 1;
+                if links > MAX_LINKS {
+                    let why = format!(
+                        "a push follows at most {MAX_LINKS} links to directories; remove some"
+                    );
+                    return Err(unreadable(&path, why));
+                }
+            }
+            pending.push((format!("{name}/"), path, [&trail[..], &[target]].concat()));
         }
     }
-    files.sort();
-    Ok(files)
+    tree.files.sort();
+    Ok(tree)
 }
 
 /// Replaces a file in one step. It keeps its mode and, if possible, its owner. A new one with secrets is private.

@@ -3,8 +3,10 @@
 //! `publish`: new versions; `directory`: `push` and `pull`; `drift`: what differs from a directory; `actions`: all other changes; `read`: versions and diffs;
 //! `status`: listeners, and `--wait`; `watch`: a file that is kept current; `reload`: its command; `files`: reading and replacing files;
 //! `search`: a text in all documents.
+//! `caution`: the warnings before a deletion or a revert.
 
 mod actions;
+mod caution;
 mod directory;
 mod drift;
 mod files;
@@ -79,7 +81,7 @@ pub(super) enum Command {
     Abort(Action),
     /// Make a copy of an earlier version current; also undoes a deletion
     Revert(actions::Revert),
-    /// Delete a document. Its versions stay, and running programs keep their values
+    /// Delete a document, and name the programs that still listen. Its versions stay, and running programs keep their values
     Delete(actions::Delete),
     /// Have a second user approve each version of a document
     RequireApproval {

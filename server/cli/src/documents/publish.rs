@@ -17,6 +17,7 @@ use quorate_types::input;
 use serde_json::json;
 
 use super::actions::{Force, Plan};
+use super::caution::InUse;
 use super::status::Waiting;
 use super::{files, key, line, print_diff, print_warnings, send};
 use crate::admin::Signing;
@@ -155,6 +156,7 @@ pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
             ..PublishConfigRequest::default()
         },
         given.options,
+        &InUse::new(),
         |_| Ok(()),
     )
     .await
@@ -194,6 +196,7 @@ pub(super) async fn submit(
     context: &Context,
     request: PublishConfigRequest,
     options: Options,
+    in_use: &InUse,
     stored: impl FnOnce(&[ConfigChange]) -> Result<(), Failure>,
 ) -> Ending {
     let Options {
@@ -247,7 +250,9 @@ pub(super) async fn submit(
     for deletion in deletions {
         let key = deletion.document.unwrap_or_default();
         let text = format!("{}: {verb}{when}", full_name(&key));
+        let warnings = in_use.iter().filter(|(used, _)| *used == key);
         let mut json = json!(Change::from(ConfigChange {
+            warnings: warnings.map(|(_, warning)| warning.clone()).collect(),
             document: Some(key),
             version: deletion.if_version,
             is_new: true,

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use futures::{StreamExt as _, stream};
 use quorate_auth::ServiceRight::{self, ReadConfig, WriteConfig};
 use quorate_documents::state::active_release;
+use quorate_documents::usage;
 
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, ConfigAction};
@@ -25,7 +26,7 @@ use quorate_server_catalog::catalog;
 use quorate_server_catalog::configs::{self, Request};
 use quorate_server_node::member::Member;
 use quorate_store::Catalog;
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::Semaphore;
 
 pub use quorate_server_catalog::configs::namespaces::NamespaceAction;
@@ -151,6 +152,32 @@ impl Service {
             configs::change(catalog, &key, &request, parts)
         };
         Box::pin(change.make(admin, &keys, false, act)).await
+    }
+
+    /// Makes a deletion or a purge, and warns of the programs that still listen.
+    pub async fn delete_config(
+        &self,
+        caller: &Caller,
+        request: v1::ChangeConfigRequest,
+        fail_if_in_use: bool,
+    ) -> Result<v1::ConfigDocument, ServiceError> {
+        let (_, user) = self.admit_configs(caller).await?;
+        let key = require(&user, request.document.as_ref(), WriteConfig)?;
+        let status = Box::pin(self.config_status(caller, usage::request(&(&key).into()))).await;
+        let warning = match status {
+            Err(error) if fail_if_in_use => return Err(error),
+            // The deletion reports its own errors.
+            status => usage::deletion_warning(&status.unwrap_or_default()),
+        };
+        if let Some(warning) = warning.as_ref().filter(|_| fail_if_in_use) {
+            let why = format!(
+                "{key} is not deleted: {warning}; stop its listeners first, or leave out fail_if_in_use"
+            );
+            return Err(from_error(Error::new(ErrorCode::Conflict, why)));
+        }
+        let mut document = Box::pin(self.change_config(caller, request)).await?;
+        document.warnings.extend(warning);
+        Ok(document)
     }
 
     /// Admits any user, and waits briefly for the newest documents and rights. The operation checks each document.

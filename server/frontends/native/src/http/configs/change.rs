@@ -258,6 +258,8 @@ pub(super) struct Details {
     plan: Option<Plan>,
     /// Skip the checks of the documents that inherit this one.
     force: bool,
+    /// For `delete` and `purge`: fail with 409 if a program may still listen to the document, or to one that inherits it.
+    fail_if_in_use: bool,
     /// Author, for the audit log. Not verified.
     by: String,
     /// Reason, for the audit log.
@@ -266,8 +268,8 @@ pub(super) struct Details {
 
 /// Approves, discards or releases a draft; steers a release; reverts or deletes a document.
 ///
-/// `delete` keeps the versions, so that `revert` can undo it; `purge` does not. Needs a quorum and the right
-/// `write_config`. 409 if the document's state does not allow the action.
+/// `delete` keeps the versions, so that `revert` can undo it; `purge` does not. Both name the programs that still listen in
+/// `warnings`. Needs a quorum and the right `write_config`. 409 if the document's state does not allow the action.
 #[utoipa::path(
     post,
     path = "/v1/configs/{document}/actions/{action}",
@@ -285,6 +287,7 @@ pub(super) async fn change_config(
         if_current,
         plan,
         force,
+        fail_if_in_use,
         by,
         why,
     }): Given<Details>,
@@ -317,9 +320,11 @@ pub(super) async fn change_config(
             ..Default::default()
         }),
     };
-    Ok(Json(
-        Box::pin(service.change_config(&caller, request))
-            .await?
-            .into(),
-    ))
+    let document = match action {
+        ConfigAction::Delete | ConfigAction::Purge => {
+            Box::pin(service.delete_config(&caller, request, fail_if_in_use)).await?
+        }
+        _ => Box::pin(service.change_config(&caller, request)).await?,
+    };
+    Ok(Json(document.into()))
 }
