@@ -110,9 +110,7 @@ impl Evidence {
             let points = row.series.iter().filter(|point| {
                 !left_out.contains(&point.from_ms) && !rejections.may_follow(counts, point)
             });
-            let all = points
-                .map(unsuccessful_in)
-                .fold(Rate::default(), Rate::plus);
+            let all: Rate = points.map(unsuccessful_in).sum();
             // A status that has a bound is judged by that, since the plan says how much of it is acceptable.
             let bounded = plan
                 .bounds
@@ -181,11 +179,6 @@ impl Evidence {
             failures: sides.canary.bad,
             slow: 0,
         };
-        let success = |side: Rate| quorate_proto::v1::TrafficSuccess {
-            calls: side.calls,
-            unsuccessful: side.bad,
-            overloaded: 0,
-        };
         let (failures, mut others) = (self.failures.total, self.overload.total);
         if self.unsuccessful.all != self.failures.all && self.unsuccessful.all.differ() {
             others = others.max(self.unsuccessful.total);
@@ -202,8 +195,8 @@ impl Evidence {
             outage_calls: self.outage.canary.plus(self.outage.stable).calls,
             bounds: self.bounds.iter().map(bound).collect(),
             checks: Vec::new(),
-            canary_success: Some(success(self.unsuccessful.all.canary)),
-            stable_success: Some(success(self.unsuccessful.all.stable)),
+            canary_success: Some(self.unsuccessful.all.canary.into()),
+            stable_success: Some(self.unsuccessful.all.stable.into()),
         }
     }
 }
@@ -289,7 +282,7 @@ pub(crate) fn served(
 /// A row's failures in some periods.
 fn failures_during(row: &TrafficRow, is_wanted: impl Fn(&TrafficPoint) -> bool) -> Rate {
     let points = row.series.iter().filter(|point| is_wanted(point));
-    points.map(failures_in).fold(Rate::default(), Rate::plus)
+    points.map(failures_in).sum()
 }
 
 pub(crate) fn is_on_errors(bound: &RolloutBound) -> bool {

@@ -5,6 +5,9 @@
 //! the log-likelihood ratio is `a·ln(q/s) + b·ln((1−q)/(1−s))`. With independent calls and an equal canary, it ever
 //! reaches ln 300 with a probability of at most 1/300, however often it is looked at. No base rate is needed, so a fault
 //! that hits both sides is not held against the canary.
+//!
+//! A rollout's canary has no calls before it, and its hosts may be a little worse than stable's. So its score is that of
+//! `worse` less that of a small factor, and the bound on wrong rollbacks holds up to this factor.
 
 use std::f64::consts::LN_10;
 use std::fmt;
@@ -18,6 +21,8 @@ pub const ROLLBACK_SCORE: f64 = 5.703_782_474_656_201;
 const CALLER_CAP: f64 = ROLLBACK_SCORE / 2.0;
 /// The log-likelihood ratio at which a rate is above a bound: ln 1000, because it is that of the best-fitting rate.
 const BOUND_SCORE: f64 = 3.0 * LN_10;
+/// Healthy hosts differ, so a canary may be worse by this power of `worse`: by a quarter with the default of 3.
+const HOSTS_PART: f64 = 0.2;
 
 /// Calls, and the bad ones among them. Sums saturate.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -35,7 +40,32 @@ impl From<TrafficSuccess> for Rate {
     }
 }
 
+impl From<Rate> for TrafficSuccess {
+    fn from(rate: Rate) -> Self {
+        Self {
+            calls: rate.calls,
+            unsuccessful: rate.bad,
+            overloaded: 0,
+        }
+    }
+}
+
+impl std::iter::Sum for Rate {
+    fn sum<I: Iterator<Item = Self>>(rates: I) -> Self {
+        rates.fold(Self::default(), Self::plus)
+    }
+}
+
 impl Rate {
+    pub(crate) fn with_ratio(calls: u64, ratio: f64) -> Self {
+        let bad = (calls as f64 * ratio.min(1.0)).round() as u64;
+        Self { calls, bad }
+    }
+
+    pub(crate) fn is_mostly_bad(&self) -> bool {
+        self.ratio() >= 0.5
+    }
+
     pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             calls: self.calls.saturating_add(other.calls),
@@ -95,17 +125,26 @@ impl Sides {
         self.canary.ratio() > self.stable.ratio() + TOLERANCE
     }
 
-    /// A share that is high already cannot grow by the factor `worse`. So this also tests for a drop of the good calls.
-    pub(crate) fn success_score(&self, worse: f64) -> f64 {
+    /// The same with the good calls in place of the bad ones.
+    pub(crate) fn inverse(&self) -> Self {
         let [canary, stable] = [self.canary, self.stable].map(|side| Rate {
             bad: side.calls.saturating_sub(side.bad),
             ..side
         });
-        self.log_ratio(worse)
-            .max(Self { canary, stable }.log_ratio(DROP))
+        Self { canary, stable }
     }
 
-    fn log_ratio(&self, worse: f64) -> f64 {
+    /// The evidence for the factor `worse` against one that unequal hosts explain, for a canary without a past.
+    pub(crate) fn beyond_hosts(&self, worse: f64) -> f64 {
+        self.log_ratio(worse) - self.log_ratio(worse.powf(HOSTS_PART))
+    }
+
+    /// The same with a drop of the good calls, for a share that is high already.
+    pub(crate) fn success_score(&self, worse: f64) -> f64 {
+        self.beyond_hosts(worse).max(self.inverse().log_ratio(DROP))
+    }
+
+    pub(crate) fn log_ratio(&self, worse: f64) -> f64 {
         if self.canary.calls == 0 || self.stable.calls == 0 {
             return 0.0;
         }
@@ -139,7 +178,7 @@ pub(crate) struct Comparison {
 
 impl Comparison {
     pub(crate) fn of(callers: &[Sides], worse: f64) -> Self {
-        Self::by(callers, |sides| sides.log_ratio(worse))
+        Self::by(callers, |sides| sides.beyond_hosts(worse))
     }
 
     /// Whether it leans against the canary. Enough good calls outweigh a few bad ones.
@@ -163,7 +202,9 @@ impl Comparison {
                 // split may keep one on the canary alone; its comparison with the others is weaker, and always capped.
                 let is_one_sided = one.stable.calls == 0;
                 let stable = if is_one_sided { all.stable } else { one.stable };
-                let own = score(&Sides { stable, ..*one });
+                let sides = Sides { stable, ..*one };
+                // Every kind of bad call has the same tolerance.
+                let own = score(&sides).min(if sides.differ() { f64::MAX } else { 0.0 });
                 let is_capped = is_one_sided || one.calls() * 2.0 < compared;
                 let cap = if is_capped { CALLER_CAP } else { f64::MAX };
                 Self {

@@ -25,6 +25,14 @@ pub(crate) struct Outages {
 }
 
 impl Outages {
+    /// The calls of the other periods.
+    pub(crate) fn outside(&self, periods: &BTreeMap<u64, Rate>) -> Rate {
+        let others = periods
+            .iter()
+            .filter(|(start, _)| !self.periods.contains(start));
+        others.map(|(_, rate)| *rate).sum()
+    }
+
     /// `stable` has its failures in each period.
     pub(crate) fn of(stable: &BTreeMap<u64, Rate>, failing_rate: f64) -> Self {
         let (mut outages, mut previous, mut in_a_row) = (Self::default(), None, 0);
@@ -47,7 +55,7 @@ impl Outages {
                 .iter()
                 .filter(|(start, _)| !outages.periods.contains(start))
         };
-        let all = others().fold(Rate::default(), |sum, (_, rate)| sum.plus(*rate));
+        let all = outages.outside(stable);
         let unusual = others()
             .filter(|(_, rate)| rate.bad >= MIN_FAILURES && rate.is_clearly_above(all.ratio()));
         let unusual = Vec::from_iter(unusual.map(|(start, _)| *start));

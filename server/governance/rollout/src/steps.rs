@@ -241,7 +241,9 @@ pub fn release(rollout: &Rollout, now_ms: u64) -> Rollout {
 
 /// Why the canary has failed, if it has.
 fn failure(plan: &RolloutPlan, evidence: &Evidence, targets: &Targets) -> Option<String> {
-    let ejected = targets.ejected.as_ref();
+    // An outage of both sides can get any instance ejected.
+    let is_own = evidence.outage.stable.calls == 0 || evidence.failures.is_inconclusive();
+    let ejected = targets.ejected.as_ref().filter(|_| is_own);
     verdict::failure(plan, evidence)
         .or_else(|| {
             ejected.map(|id| format!("the canary instance {id} was ejected for all callers"))

@@ -143,8 +143,11 @@ fn assert_is(rollout: &Rollout, state: quorate_proto::v1::RolloutState, percent:
 #[test]
 fn the_score_is_the_log_likelihood_ratio() {
     let rollout = after(&started(DOCUMENT), &seen(&[caller((100, 3), (900, 5))]), 1);
-    let (s, q) = (0.1_f64, 0.2 / 1.1_f64);
-    let expected = 3.0 * (q / s).ln() + 5.0 * ((1.0 - q) / (1.0 - s)).ln();
+    let log_likelihood = |worse: f64| {
+        let share = worse / (worse + 9.0);
+        3.0 * share.ln() + 5.0 * (1.0 - share).ln()
+    };
+    let expected = log_likelihood(2.0) - log_likelihood(2_f64.powf(0.2));
     assert!((rollout.evidence.unwrap().failure_score - expected).abs() < 1e-9);
 }
 

@@ -17,29 +17,20 @@ const MEASURED_PART: u64 = 10;
 
 /// Why the calls show that the canary has failed, if they do.
 pub(crate) fn failure(plan: &RolloutPlan, evidence: &Evidence) -> Option<String> {
-    let Evidence {
-        unsuccessful,
-        failures,
-        overload,
-        slow,
-        diverted,
-        ..
-    } = evidence;
-    if failures.total >= ROLLBACK_SCORE {
-        return Some(format!("too many failed calls: {}", failures.all));
-    }
-    if overload.total >= ROLLBACK_SCORE && !evidence.is_overload_ambiguous {
-        return Some(format!(
-            "too many failed calls, from overload: {}",
-            overload.all
-        ));
-    }
-    if slow.total >= ROLLBACK_SCORE {
-        return Some(format!(
-            "too many {}: {}",
-            slower_than(plan.slow_micros),
-            slow.all
-        ));
+    let (failures, unsuccessful, diverted) = (
+        &evidence.failures,
+        &evidence.unsuccessful,
+        evidence.diverted,
+    );
+    let overload = Some(evidence.overload).filter(|_| !evidence.is_overload_ambiguous);
+    for (kind, comparison) in [
+        ("failed calls", *failures),
+        ("failed calls, from overload", overload.unwrap_or_default()),
+        (&slower_than(plan.slow_micros), evidence.slow),
+    ] {
+        if comparison.total >= ROLLBACK_SCORE {
+            return Some(format!("too many {kind}: {}", comparison.all));
+        }
     }
     let mut bounds = plan.bounds.iter().zip(&evidence.bounds);
     let exceeded = bounds.find(|(bound, sides)| {
@@ -75,15 +66,8 @@ fn is_shut_out(evidence: &Evidence) -> bool {
 
 /// Why the calls do not show that the canary works, if they do not.
 pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Option<String> {
-    let Evidence {
-        unsuccessful,
-        failures,
-        overload,
-        slow,
-        outage,
-        failing_rate,
-        ..
-    } = evidence;
+    let (failures, unsuccessful) = (&evidence.failures, &evidence.unsuccessful);
+    let (slow, outage, failing_rate) = (&evidence.slow, evidence.outage, evidence.failing_rate);
     let Sides { canary, stable } = failures.all;
     // Half of what stable gets beside `min_calls` at this split, and no more than half of `min_calls`.
     let stable_share = u64::from(100u32.saturating_sub(percent).min(percent));
@@ -113,24 +97,22 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
     }
     let compared = [
         ("failed", failures),
-        ("overloaded", overload),
+        ("overloaded", &evidence.overload),
         ("slow", slow),
+        ("unsuccessful", unsuccessful),
     ];
-    let beyond_tolerance = unsuccessful
-        .all
-        .differ()
-        .then_some(("unsuccessful", unsuccessful));
-    if let Some((kind, one)) = compared
+    // A caller's few error statuses may be its own mistakes, so those must also be beyond the tolerance of all calls.
+    let counted = &compared[..compared.len() - usize::from(!unsuccessful.all.differ())];
+    if let Some((kind, one)) = counted
         .iter()
-        .chain(&beyond_tolerance)
         .find(|(_, one)| one.highest >= ROLLBACK_SCORE)
     {
         return Some(format!("one caller has too many {kind} calls: {}", one.all));
     }
-    if canary.ratio() >= *failing_rate {
+    if canary.ratio() >= failing_rate {
         return Some(format!(
             "{} or more of the canary's calls fail ({}); if that is normal, set rollout.max_error_rate",
-            percentage(*failing_rate),
+            percentage(failing_rate),
             failures.all
         ));
     }
@@ -143,15 +125,13 @@ pub(crate) fn doubt(plan: &RolloutPlan, percent: u32, evidence: &Evidence) -> Op
     };
     let mut bounds = plan.bounds.iter().zip(&evidence.bounds);
     let bounds = bounds.find_map(|(bound, sides)| {
-        unmeasured(
-            if bound.status == 0 {
-                "latency"
-            } else {
-                "status"
-            },
-            sides,
-        )
-        .or_else(|| (sides.canary.ratio() > bound.max_rate).then(|| excess(bound, sides)))
+        let what = if bound.status == 0 {
+            "latency"
+        } else {
+            "status"
+        };
+        unmeasured(what, sides)
+            .or_else(|| (sides.canary.ratio() > bound.max_rate).then(|| excess(bound, sides)))
     });
     let inconclusive = [
         ("failed", failures),

@@ -2,18 +2,20 @@
 //! version, and the instances that their programs have registered.
 //!
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
-//! - `programs`: the verdict by health and by the listeners' `ends`; `calls`: by the calls in `sources`, against `siblings` or the time `before`;
+//! - `programs`: the verdict by health and by the listeners' `ends`;
+//! - `calls`: the verdict by the calls in `sources`, in one `comparison` of their `measures` with their `past` and the others;
 //! - `silence`: the verdict on instances that stop responding;
 //! - `selection`: the listeners that a step chooses.
 
-mod before;
 mod calls;
+mod comparison;
 mod ends;
 mod listeners;
+mod measures;
+mod past;
 mod programs;
 mod record;
 mod selection;
-mod siblings;
 mod silence;
 mod sources;
 #[cfg(test)]

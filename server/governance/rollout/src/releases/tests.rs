@@ -399,6 +399,85 @@ fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
 }
 
 #[test]
+fn a_version_is_blamed_only_for_what_neither_the_past_nor_the_others_explain() {
+    const SLOW: &str = "rolled_back: the instances have become slow";
+    const PASSED: &str = "running: passed";
+    /// The first listener's value or the others', before the release or after its start.
+    fn value(id: usize, at: u64, values: [[u64; 2]; 2]) -> u64 {
+        values[usize::from(id > 0)][usize::from(at >= START)]
+    }
+    let expect = |calls: fn(usize, u64) -> (u64, u64, u64), verdict| {
+        Fleet {
+            calls,
+            ..Fleet::new(4, |_| {})
+        }
+        .expect(verdict);
+    };
+    // A host that has always been slower, with a good version and a bad one.
+    expect(
+        |id, at| (100, 0, value(id, at, [[20_000; 2], [4_000; 2]])),
+        PASSED,
+    );
+    expect(
+        |id, at| (100, 0, value(id, at, [[20_000, 60_000], [4_000; 2]])),
+        SLOW,
+    );
+    // A quick host that becomes as slow as the others.
+    expect(
+        |id, at| (100, 0, value(id, at, [[4_000, 20_000], [20_000; 2]])),
+        SLOW,
+    );
+    // A dependency adds 20 ms everywhere.
+    expect(
+        |id, at| (100, 0, value(id, at, [[4_000, 24_000], [40_000, 60_000]])),
+        PASSED,
+    );
+    // Single slow calls.
+    expect(
+        |id, at| {
+            (
+                100,
+                0,
+                if id == 0 && at >= START && at % 40_000 == 0 {
+                    14_000
+                } else {
+                    4_000
+                },
+            )
+        },
+        PASSED,
+    );
+    // Failures that grow everywhere, and those that grow only to the others' level.
+    expect(
+        |id, at| (1_000, value(id, at, [[10, 40], [4, 16]]), 0),
+        PASSED,
+    );
+    expect(
+        |id, at| (1_000, value(id, at, [[4, 20], [20; 2]]), 0),
+        "rolled_back: too many failed",
+    );
+    // Trouble that began shortly before the release.
+    expect(
+        |id, at| (100, 30 * u64::from(id == 0 && at + 40_000 >= START), 0),
+        PASSED,
+    );
+    expect(
+        |id, at| {
+            (
+                100,
+                0,
+                if id == 0 && at + 40_000 >= START {
+                    40_000
+                } else {
+                    4_000
+                },
+            )
+        },
+        PASSED,
+    );
+}
+
+#[test]
 fn an_end_counts_once_for_a_process_that_is_gone_and_a_rejection_always() {
     let state = |id, process: &str, is_gone: bool, verdict: Result<(), String>| {
         let listener = ConfigListener {

@@ -60,10 +60,7 @@ fn do_most_finish(ends: impl Iterator<Item = RolloutState> + Clone) -> bool {
 fn rollouts_reach_the_right_verdict() {
     let seeds = seeds();
     let run = |seed| {
-        let mut scenario = Scenario::new(seed);
-        if std::env::var_os("GOVERNANCE_LIFE").is_some() {
-            scenario = scenario.with_ordinary_life();
-        }
+        let scenario = Scenario::new(seed).with_ordinary_life();
         let rollout = fleet::run(&scenario);
         if seeds.end - seeds.start == 1 {
             println!("{scenario:#?}\n{:#?}", rollout.events);

@@ -16,10 +16,7 @@ use self::scenario::{Scenario, Truth};
 fn releases_reach_the_right_verdict() {
     let is_single = crate::seeds().count() == 1;
     let results = crate::run_all(|seed| {
-        let mut scenario = Scenario::new(seed);
-        if std::env::var_os("GOVERNANCE_LIFE").is_some() {
-            scenario = scenario.with_ordinary_life();
-        }
+        let scenario = Scenario::new(seed).with_ordinary_life();
         let (rollout, has_spread) = world::run(&scenario);
         if is_single {
             println!("{scenario:#?}\n{:#?}", rollout.events);

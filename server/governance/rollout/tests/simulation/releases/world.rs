@@ -506,10 +506,10 @@ impl World<'_> {
                         .max(outage)
                         .max(troubled)
                         .max(if is_sick { 0.33 } else { 0.0 });
-                let (mut served, mut made) = (usual, usual);
+                let (mut served, mut made, mut delay) = (usual, usual, 1);
                 match scenario.truth {
                     Truth::Faulty if is_victim => served = usual.max(5.0 * failure_rate),
-                    Truth::Slow if is_victim => latency_ms *= 5.0,
+                    Truth::Slow if is_victim => delay = 5,
                     Truth::Dead if is_victim && program.served_per_second > 0.0 => served = 1.0,
                     Truth::Dead if is_victim => made = 1.0,
                     _ => {}
@@ -547,7 +547,7 @@ impl World<'_> {
                     let timed = one.served.ok + one.served.fail - earlier;
                     let slow = failures(&mut self.life, timed, life.slow_calls);
                     one.served.latency_sum_us +=
-                        timed * (latency_ms * 1e3) as u64 + slow * 1_000_000;
+                        delay * (timed * (latency_ms * 1e3) as u64 + slow * 1_000_000);
                 }
                 if is_due {
                     instances.extend(report(one.slot.host, std::mem::take(&mut one.served)));
