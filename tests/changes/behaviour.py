@@ -21,6 +21,9 @@ def perform(action: str | None) -> None:
             raise ValueError("bad setting")
         case "kill":
             os.kill(os.getpid(), signal.SIGKILL)
+        case "terminate":
+            # Also gunicorn's parent, which would replace the worker.
+            os.kill(os.getpgrp(), signal.SIGTERM)
         case "exit":
             os._exit(1)
         case "block":

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from typing import Any
 
+from life import Life, autoscale, deploy, recycle
+
 Settings = dict[str, Any]
 
 
@@ -23,11 +25,13 @@ class Kind:
     preload: bool = False
     #: The version is also tried as the canary of a rollout.
     rollout: bool = False
+    #: The function of `life.py` that acts on the processes once the version has reached one.
+    meanwhile: Life | None = None
 
     @property
     def usual_failures(self) -> float:
         """The share of calls that fail with the old version."""
-        return 1 / self.old["every"] if self.old else 0
+        return 1 / self.old["every"] if "status" in self.old else 0
 
 
 BAD = [
@@ -40,6 +44,7 @@ BAD = [
     Kind("late-crash", {"do": "kill", "after": 25}, alone=True),
     Kind("killed", {"do": "kill"}, alone=True, supervised=False),
     Kind("fatal-error", {"do": "exit"}, alone=True, supervised=False),
+    Kind("failed-probe", {"do": "terminate", "at": 1}, alone=True, supervised=False, reach=2),
     Kind("rejected", {"load": "raise"}),
     Kind("exception", {"do": "raise"}),
     Kind("bad-gateway", {"status": 502}),
@@ -58,6 +63,9 @@ BAD = [
     Kind("wrong-content", {"body": "blocked", "unhealthy": True}),
 ]
 
+SLOWER_HOST = {"delay": 0.25, "instance": "0"}
+OLD_TROUBLE = {"status": 500, "every": 5, "instance": "0"}
+
 GOOD = [
     Kind("harmless", {}),
     Kind("steady-404s", {"status": 404, "every": 4}, old={"status": 404, "every": 4}, rollout=True),
@@ -67,4 +75,10 @@ GOOD = [
     Kind("repair", {}, old={"status": 500, "every": 5}),
     Kind("not-modified", {"status": 304, "body": "", "method": "GET", "every": 2}),
     Kind("recycled", {"do": "recycle", "at": 20}, alone=True, preload=True),
+    Kind("slower-host", SLOWER_HOST, old=SLOWER_HOST),
+    Kind("old-trouble", OLD_TROUBLE, old=OLD_TROUBLE),
+    Kind("slow-call", {"delay": 2, "at": 20, "instance": "0"}),
+    Kind("autoscaling", {}, hold=10, alone=True, supervised=False, meanwhile=autoscale),
+    Kind("recycling", {}, hold=10, alone=True, supervised=False, meanwhile=recycle),
+    Kind("deployment", {}, hold=10, alone=True, supervised=False, meanwhile=deploy),
 ]

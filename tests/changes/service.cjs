@@ -11,6 +11,7 @@ const WORK = 0.05;
 function perform(action) {
   if (action === 'raise') throw new Error('bad setting');
   if (action === 'kill') process.kill(process.pid, 'SIGKILL');
+  if (action === 'terminate') process.kill(process.pid, 'SIGTERM');
   if (action === 'exit') setImmediate(perform, 'raise');
   if (action === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
   if (action === 'recycle' && !existsSync(`${SERVICES}.recycled`)) {

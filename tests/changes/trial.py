@@ -13,6 +13,7 @@ from pathlib import Path
 import aiohttp
 import quorate.aiohttp
 from kinds import GOOD, Kind, Settings
+from life import Fleet, Life
 from servers import QUORATE, ROOT, TIMEOUT, Program, Servers
 
 HERE = Path(__file__).parent
@@ -39,6 +40,8 @@ class Trial:
     def expected_code(self) -> int:
         if self.kind in GOOD:
             return 0
+        if self.kind.new.get("do") == "terminate":
+            return PAUSED
         # Python does not tell `atexit` the code of `sys.exit`, so that end looks orderly.
         return PAUSED if (self.kind.new.get("do"), self.stack) == ("exit", "starlette") else ROLLED_BACK
 
@@ -121,10 +124,17 @@ class Site:
             tasks = [group.create_task(self.call_steadily(trial, fleet))]
             if trial.kind.alone and trial.kind.supervised:
                 tasks.append(group.create_task(supervise(fleet)))
+            if trial.kind.meanwhile:
+                tasks.append(group.create_task(self.live(trial, fleet, trial.kind.meanwhile)))
             result = await self.release(trial, fleet)
             for task in tasks:
                 task.cancel()
             return result
+
+    async def live(self, trial: Trial, programs: list[Program], life: Life) -> None:
+        fleet = Fleet(programs, lambda: self.reached(trial), lambda: self.is_up(trial))
+        await fleet.await_reach(1)
+        await life(fleet)
 
     async def release(self, trial: Trial, fleet: list[Program]) -> Result:
         kind = trial.kind
@@ -142,7 +152,7 @@ class Site:
         _, status = await self.quorate(show)
         if code == trial.expected_code == PAUSED:
             await self.quorate(f"config abort {trial}.json")
-        if not kind.supervised:
+        if not kind.supervised and code != 0:
             for instance in self.reached(trial):
                 fleet[instance].kill()
                 fleet[instance].start()
