@@ -21,7 +21,7 @@ pub const ROLLBACK_SCORE: f64 = 5.703_782_474_656_201;
 const CALLER_CAP: f64 = ROLLBACK_SCORE / 2.0;
 /// The log-likelihood ratio at which a rate is above a bound: ln 1000, because it is that of the best-fitting rate.
 const BOUND_SCORE: f64 = 3.0 * LN_10;
-/// Healthy hosts differ, so a canary may be worse by this power of `worse`: by a quarter with the default of 3.
+/// Healthy hosts differ, so a canary may be worse by this power of `worse`: by 15% with the default of 2.
 const HOSTS_PART: f64 = 0.2;
 
 /// Calls, and the bad ones among them. Sums saturate.
@@ -87,17 +87,16 @@ impl Rate {
 
     /// Whether it is above a bound by more than chance explains.
     pub(crate) fn is_clearly_above(self, bound: f64) -> bool {
-        let term = |seen: f64, expected: f64| {
-            if seen > 0.0 {
-                seen * (seen / expected).ln()
-            } else {
-                0.0
-            }
+        self.ratio() > bound && self.distance(bound) >= BOUND_SCORE
+    }
+
+    /// The log-likelihood ratio of its own share against another.
+    pub(crate) fn distance(self, other: f64) -> f64 {
+        let term = |seen: f64, expected: f64| match seen > 0.0 {
+            true => seen * (seen / expected).ln(),
+            false => 0.0,
         };
-        let ratio = self.ratio();
-        ratio > bound
-            && self.calls as f64 * (term(ratio, bound) + term(1.0 - ratio, 1.0 - bound))
-                >= BOUND_SCORE
+        self.calls as f64 * (term(self.ratio(), other) + term(1.0 - self.ratio(), 1.0 - other))
     }
 }
 

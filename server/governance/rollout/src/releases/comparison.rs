@@ -28,6 +28,8 @@ const ASSUMED: Rate = Rate {
 const MIN_PEERS: usize = 3;
 /// Each part of a bad time has so many times the usual rate: a little below [`super::WORSE`], since parts vary by chance.
 const PART_FACTOR: f64 = 2.5;
+/// Each part of lasting trouble has this share of its rate, so that an outage and one stray failure are not enough.
+const EVENNESS: f64 = 0.5;
 /// A part with so many bad calls on average has none only once in 20 times.
 const BAD_PER_PART: usize = 3;
 /// The first calls with a version: so few that an outage rarely begins among them.
@@ -296,7 +298,7 @@ impl Comparison<'_> {
         let limit =
             raised(usual.ratio(), PART_FACTOR).max(usual.ratio() + self.measure.tolerance());
         // The periods reach the threshold, and are bad in each third, and at both ends.
-        let is_bad_for = |ms| {
+        let is_bad_for = |ms, evenness: f64| {
             let periods = self.latest(periods, ms);
             let (count, all) = (periods.len().max(1), periods.iter().copied().sum::<Rate>());
             // An end is as short as the traffic allows, or an outage in the middle would reach into both.
@@ -307,17 +309,21 @@ impl Comparison<'_> {
                 .chunks(count.div_ceil(3))
                 .chain(ends.into_iter().flatten());
             (count > 1 && self.against_past(all, usual) >= self.threshold)
-                && parts.all(|part| part.iter().copied().sum::<Rate>().ratio() > limit)
+                && parts.all(|part| {
+                    part.iter().copied().sum::<Rate>().ratio() > limit.max(evenness * all.ratio())
+                })
         };
         let mut first = Rate::default();
         for rate in periods.values() {
-            if first.calls == 0 || (first.calls < FIRST_CALLS && self.measure != Measure::Slow) {
+            if first.calls < FIRST_CALLS {
                 first = first.plus(*rate);
             }
         }
         let began_badly = first.ratio() > limit && self.against_past(first, usual) > 0.0;
         let is_long = |first: &u64| first + step.lasting_ms <= step.observation.now_ms;
-        (self.is_first_step() && began_badly && is_bad_for(u64::MAX))
-            || (periods.keys().next().is_some_and(is_long) && is_bad_for(step.lasting_ms))
+        // Slow calls do less harm than failed ones, so they get the time that tells a passing slowdown.
+        let is_urgent = self.is_first_step() && self.measure != Measure::Slow;
+        (is_urgent && began_badly && is_bad_for(u64::MAX, 0.0))
+            || (periods.keys().next().is_some_and(is_long) && is_bad_for(step.lasting_ms, EVENNESS))
     }
 }

@@ -126,8 +126,6 @@ pub(super) fn old_trouble(own: &Periods, all: &Periods, measure: Measure) -> Opt
         });
     let troubled = suffixes.filter(|[own, all]| standing_out(*own, *all, measure).is_some());
     // The likeliest onset is the one with many bad calls and few good ones after it.
-    let fit = |[own, all]: &[Rate; 2]| {
-        own.bad as f64 * (own.ratio() / (all.less(*own).ratio() + measure.tolerance())).ln()
-    };
+    let fit = |[own, all]: &[Rate; 2]| own.distance(all.less(*own).ratio() + measure.tolerance());
     Some(troubled.max_by(|a, b| fit(a).total_cmp(&fit(b)))?[0])
 }
