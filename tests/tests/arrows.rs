@@ -122,6 +122,7 @@ fn the_pure_rooms_have_no_runtime() {
         "quorate-policy",
         "quorate-timetable",
         "quorate-partition",
+        "quorate-yaml",
         "quorate-dns",
         "quorate-kubernetes",
         "quorate-share",

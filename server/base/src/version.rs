@@ -81,6 +81,8 @@ pub const CONSUL_AGENTS: u32 = 8;
 pub const HEDGING: u32 = 8;
 /// The evidence of a rollout or a release is stored with its unsuccessful calls.
 pub const SUCCESS_EVIDENCE: u32 = 8;
+/// The first version whose members read `.env` documents, and the YAML that only libyaml accepts.
+pub const DOCUMENT_SYNTAXES: u32 = 8;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 8;
 

@@ -46,12 +46,20 @@ pub fn is_only_text(content: &str, rules: ConfigRules) -> bool {
 
 /// Parses one YAML document into a JSON value.
 pub fn yaml_value(content: &str) -> Option<Value> {
-    let text = Text {
+    serde_json::to_value(parse(yaml(content)).ok()?.first()?).ok()
+}
+
+/// Whether it is YAML that members of cluster version 7 cannot read.
+pub fn needs_libyaml(content: &str) -> bool {
+    yaml(content).needs_libyaml()
+}
+
+fn yaml(content: &str) -> Text<'_> {
+    Text {
         content,
         format: ConfigFormat::Yaml,
         rules: ConfigRules::Legacy,
         layer: 0,
         is_limited: true,
-    };
-    serde_json::to_value(parse(text).ok()?.first()?).ok()
+    }
 }

@@ -69,7 +69,7 @@ pub struct Version {
     version: u64,
     /// `draft`, `releasing`, `current`, `replaced`, `gray` for a beta or a tag of Nacos, or `withdrawn` if its release was rolled back or aborted.
     state: String,
-    /// `yaml`, `json`, `toml`, `properties` or `text`.
+    /// `yaml`, `json`, `toml`, `properties`, `env` or `text`.
     format: &'static str,
     /// The size of the content.
     size_bytes: u32,

@@ -33,7 +33,7 @@ pub use self::diff::diff;
 pub use self::profiles::Profiles;
 pub use self::schema::Schema;
 pub use self::stack::Stack;
-pub use self::syntax::{format_name, format_named, format_of_file};
+pub use self::syntax::{format_name, format_named, format_of_file, is_env_file};
 pub use self::tree::Problem;
 
 /// Maximum size of a version's content, in bytes.

@@ -110,10 +110,14 @@ impl Quotes {
 
 impl Kind {
     pub(crate) fn string(text: impl Into<String>) -> Self {
+        Self::quoted(text, Quotes::Double)
+    }
+
+    pub(crate) fn quoted(text: impl Into<String>, quotes: Quotes) -> Self {
         Self::Scalar(Scalar {
             text: text.into(),
             literal: None,
-            quotes: Quotes::Double,
+            quotes,
             is_secret: false,
             span: None,
         })

@@ -14,7 +14,7 @@ export interface Source extends Pick<Version, 'version' | 'format' | 'inherits' 
   schema: string;
 }
 
-export const FORMATS = ['yaml', 'json', 'toml', 'properties', 'text'];
+export const FORMATS = ['yaml', 'json', 'toml', 'properties', 'env', 'text'];
 
 export const nameOf = ({ namespace, name }: Scope): string => qualifiedName(namespace, name);
 

@@ -1,25 +1,25 @@
 //! One kubeconfig file, read by the rules of kubectl's YAML parser.
 //!
-//! Unlike yaml-rust2's loader, that parser knows merge keys and YAML 1.1's booleans, and takes the last of equal keys.
+//! That parser knows merge keys and YAML 1.1's booleans, and takes the last of equal keys.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::str::Chars;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use quorate_server_base::replacement;
 use quorate_server_cli::input_file::read_text;
+use quorate_yaml::{Hash, Kind, Node, Repeats, Rules, Yaml, YamlEmitter};
 use serde_json::Value;
-use yaml_rust2::parser::Parser;
-use yaml_rust2::scanner::TScalarStyle;
-use yaml_rust2::yaml::Hash;
-use yaml_rust2::{Event, Yaml, YamlEmitter};
 
 const MAX_FILE_BYTES: usize = 8 << 20;
-/// Maximum total size of the values, including their copies for anchors and aliases.
-const MAX_EXPANDED_BYTES: usize = 64 << 20;
-const MAX_DEPTH: usize = 64;
+const RULES: Rules = Rules {
+    max_values: 1 << 20,
+    max_size: 64 << 20,
+    repeats: Repeats::LastWins,
+    merges_quoted_key: true,
+    only_first: true,
+    ..Rules::DEFAULT
+};
 
 pub(super) struct File {
     path: PathBuf,
@@ -34,17 +34,11 @@ impl File {
     pub(super) fn read(path: PathBuf) -> Result<Self, String> {
         let text = read_text(&path, "kubeconfig", MAX_FILE_BYTES)
             .map_err(|failure| failure.to_string())?;
-        let mut loader = Loader {
-            parser: Parser::new_from_str(&text),
-            anchors: HashMap::new(),
-            bytes: 0,
-        };
-        let root = loader
-            .value(0)
-            .map_err(|why| format!("{}: {why}", path.display()))?;
+        let loaded = quorate_yaml::load(&text, &RULES)
+            .map_err(|error| format!("{}: line {}: {}", path.display(), error.line, error.why))?;
         Ok(Self {
             path,
-            root: root.unwrap_or(Yaml::Null),
+            root: loaded.documents.first().map_or(Yaml::Null, typed),
         })
     }
 
@@ -203,80 +197,23 @@ fn old_boolean(text: &str) -> Option<bool> {
     }
 }
 
-struct Loader<'a> {
-    parser: Parser<Chars<'a>>,
-    /// The anchored values, each with its size.
-    anchors: HashMap<usize, (Yaml, usize)>,
-    bytes: usize,
-}
-
-impl Loader<'_> {
-    /// The next value; `None` at the end of a collection or of the text.
-    fn value(&mut self, depth: usize) -> Result<Option<Yaml>, String> {
-        if depth > MAX_DEPTH || self.bytes > MAX_EXPANDED_BYTES {
-            return Err("it is nested too deeply, or its aliases make it too large".to_owned());
+fn typed(node: &Node) -> Yaml {
+    match node.kind() {
+        Kind::Scalar(scalar) => match &scalar.text {
+            text if !scalar.is_plain() => Yaml::String(text.clone()),
+            _ if scalar.spells_null() => Yaml::Null,
+            // A real keeps its spelling, and is written back without quotes.
+            text if old_boolean(text).is_some() => Yaml::Real(text.clone()),
+            text => Yaml::from_str(text),
+        },
+        Kind::Sequence(items) => Yaml::Array(items.iter().map(typed).collect()),
+        Kind::Mapping(entries) => {
+            let entries = entries.iter();
+            Yaml::Hash(
+                entries
+                    .map(|(key, value)| (typed(key), typed(value)))
+                    .collect(),
+            )
         }
-        let before = self.bytes;
-        self.bytes += size_of::<Yaml>();
-        let (value, anchor) = match self
-            .parser
-            .next_token()
-            .map_err(|error| error.to_string())?
-            .0
-        {
-            Event::Nothing | Event::StreamStart | Event::DocumentStart => return self.value(depth),
-            Event::StreamEnd | Event::DocumentEnd | Event::SequenceEnd | Event::MappingEnd => {
-                return Ok(None);
-            }
-            Event::Alias(anchor) => {
-                let (value, bytes) = self
-                    .anchors
-                    .get(&anchor)
-                    .ok_or("an alias is inside its own anchor")?;
-                self.bytes += bytes;
-                (value.clone(), 0)
-            }
-            Event::Scalar(text, style, anchor, tag) => {
-                self.bytes += text.len();
-                let is_text =
-                    style != TScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str");
-                match &*text {
-                    _ if is_text => (Yaml::String(text), anchor),
-                    "Null" | "NULL" => (Yaml::Null, anchor),
-                    // A real keeps its spelling, and is written back without quotes.
-                    _ if old_boolean(&text).is_some() => (Yaml::Real(text), anchor),
-                    _ => (Yaml::from_str(&text), anchor),
-                }
-            }
-            Event::SequenceStart(anchor, _) => {
-                let items = std::iter::from_fn(|| self.value(depth + 1).transpose());
-                (Yaml::Array(items.collect::<Result<_, _>>()?), anchor)
-            }
-            Event::MappingStart(anchor, _) => (Yaml::Hash(self.mapping(depth + 1)?), anchor),
-        };
-        if anchor > 0 {
-            let bytes = self.bytes - before;
-            self.bytes += bytes;
-            self.anchors.insert(anchor, (value.clone(), bytes));
-        }
-        Ok(Some(value))
-    }
-
-    fn mapping(&mut self, depth: usize) -> Result<Hash, String> {
-        let mut all = Hash::new();
-        while let Some(key) = self.value(depth)? {
-            match (
-                key.as_str() == Some("<<"),
-                self.value(depth)?.unwrap_or(Yaml::Null),
-            ) {
-                (true, Yaml::Hash(merged)) => all.extend(merged),
-                // The first of a list takes precedence.
-                (true, Yaml::Array(list)) => {
-                    all.extend(list.into_iter().rev().filter_map(Yaml::into_hash).flatten())
-                }
-                (_, value) => drop(all.insert(key, value)),
-            }
-        }
-        Ok(all)
     }
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use quorate_auth::ServiceRight;
+use quorate_documents::foreign::needs_libyaml;
 use quorate_documents::state::candidate;
 use quorate_documents::{Problem, Schema, Stack, format_name, secrets};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, ConfigFormat, ConfigRules, ConfigVersion};
-use quorate_server_base::version::RELEASE_GROUPS;
+use quorate_server_base::version::{DOCUMENT_SYNTAXES, RELEASE_GROUPS};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -35,6 +36,7 @@ pub(super) fn check(
 ) -> Result<Vec<String>, Error> {
     let ((key, version), mut warnings) = (changed, Vec::new());
     if let Some(version) = version {
+        check_syntax_is_known(key, version, request)?;
         open_secrets(key, version, request.keys)?;
         warnings = check_merged(catalog, key, version, changed, request)?;
     }
@@ -65,6 +67,29 @@ pub(super) fn check(
         }
     }
     Ok(warnings)
+}
+
+/// Each member parses the stored text itself, so the oldest one must be able to.
+fn check_syntax_is_known(
+    key: &ServiceKey,
+    version: &ConfigVersion,
+    request: &Request<'_>,
+) -> Result<(), Error> {
+    let Some(body) =
+        (version.body.as_ref()).filter(|_| request.cluster_version < DOCUMENT_SYNTAXES)
+    else {
+        return Ok(());
+    };
+    let indent = "indent closing brackets and continued lines further than their key";
+    let (subject, meanwhile) = match version.format() {
+        ConfigFormat::Env => ("the format env", "use --format text"),
+        ConfigFormat::Yaml if needs_libyaml(&body.content) => ("YAML beyond YAML 1.2", indent),
+        _ if Schema::needs_libyaml(&body.schema) => ("a schema beyond YAML 1.2", indent),
+        _ => return Ok(()),
+    };
+    Err(invalid(format!(
+        "{key}: {subject} needs cluster version {DOCUMENT_SYNTAXES}, see 'quorate cluster-version'; until then, {meanwhile}"
+    )))
 }
 
 pub(super) fn schema_of(

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_documents::foreign::{DATA_KEY, TYPE, is_only_text, is_valid, mistake};
+use quorate_documents::foreign::{DATA_KEY, TYPE, is_only_text, is_valid, mistake, needs_libyaml};
 use quorate_documents::{format_name, format_of_file};
 use quorate_proto::v1::ConfigFormat::{Text, Unspecified, Yaml};
 use quorate_proto::v1::{
     ConfigBody, ConfigDocument, ConfigFormat, ConfigPublication, ConfigVersion,
 };
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
+use quorate_server_base::version::{DOCUMENT_SYNTAXES, PROTOCOL_EXTENSIONS};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
@@ -64,7 +64,13 @@ impl Edit<'_> {
         let mut candidates = stated
             .into_iter()
             .chain(implied.filter(|one| Some(*one) != stated));
-        let valid = candidates.find(|format| is_valid(*format, content, rules));
+        let is_too_new = |format| {
+            self.request.cluster_version < DOCUMENT_SYNTAXES
+                && format == Yaml
+                && needs_libyaml(content)
+        };
+        let valid =
+            candidates.find(|format| is_valid(*format, content, rules) && !is_too_new(*format));
         if valid.is_some() || !self.is_unchecked() {
             return (valid.or(stated).or(implied), Unspecified);
         }
@@ -141,7 +147,10 @@ pub(super) fn fall_back(
         "version {} of {key} came from Nacos, and is not valid {}{}; publish a correction",
         version.number,
         format_name(body.lapsed_format()),
-        why.map(|why| format!(": {why}")).unwrap_or_default(),
+        why.map_or_else(
+            || format!(" before cluster version {DOCUMENT_SYNTAXES}"),
+            |why| format!(": {why}")
+        ),
     );
     // The reader's rights and parents were chosen for a version without either.
     *version = last_valid(catalog, key, &store::existing(catalog, key)?)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use quorate_auth::ServiceRight;
 use quorate_documents::secrets::{self, MAX_SECRET_BYTES, MAX_SECRETS_BYTES};
 use quorate_documents::state::{candidate, number, state_of};
-use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES};
+use quorate_documents::{MAX_CONTENT_BYTES, MAX_SCHEMA_BYTES, is_env_file};
 use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
@@ -381,7 +381,9 @@ pub(super) fn next_version(
         request,
     };
     let (format, lapsed_format) = edit.formats();
-    let format = format.or(is_file.then_some(ConfigFormat::Text));
+    let format = format
+        .or(is_file.then_some(ConfigFormat::Text))
+        .or(is_env_file(key.name()).then_some(ConfigFormat::Env));
     let format = format.ok_or_else(|| {
         invalid(format!(
             "the name {key} does not show its format; give one, as with --format text"

@@ -33,7 +33,7 @@ pub(crate) struct Publish {
     /// The document: NAME in --namespace, or NAMESPACE/NAME [default: the file's name]
     #[arg(long)]
     name: Option<String>,
-    /// yaml, json, toml, properties or text [default: as before, or by the suffix]
+    /// yaml, json, toml, properties, env or text [default: as before, or by the suffix]
     #[arg(long, value_parser = format_named)]
     format: Option<ConfigFormat>,
     /// Documents whose values it starts from; a later one overrides an earlier one. '' removes them [default: as before]

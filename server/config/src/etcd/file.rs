@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use yaml_rust2::Yaml;
+use quorate_yaml::Yaml;
 
 use super::flag::{Flag, Given, Kind};
 use super::yaml::{self, Node};

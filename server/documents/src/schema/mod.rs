@@ -35,21 +35,10 @@ impl Schema {
     /// # Errors
     /// Why it is not a schema, or not one that is supported.
     pub fn new(content: &str) -> Result<Self, String> {
-        let start = content.trim_start_matches('\u{feff}').trim_start();
-        let text = Text {
-            format: if start.starts_with('{') {
-                ConfigFormat::Json
-            } else {
-                ConfigFormat::Yaml
-            },
-            rules: ConfigRules::Sections,
-            layer: 0,
-            is_limited: true,
-            content,
-        };
+        let text = Self::text(content);
         let parsed = match parse(text) {
             // JSON's parser names the comment.
-            Err(_) if start.starts_with('/') => parse(Text {
+            Err(_) if first_letter(content) == Some('/') => parse(Text {
                 format: ConfigFormat::Json,
                 ..text
             }),
@@ -63,6 +52,24 @@ impl Schema {
             parts: Parts::new(&schema)?,
             enforces_secrets: schema["x-enforce-secrets"].as_bool() == Some(true),
         })
+    }
+
+    fn text(content: &str) -> Text<'_> {
+        Text {
+            format: match first_letter(content) {
+                Some('{') => ConfigFormat::Json,
+                _ => ConfigFormat::Yaml,
+            },
+            rules: ConfigRules::Sections,
+            layer: 0,
+            is_limited: true,
+            content,
+        }
+    }
+
+    /// Whether a schema's text is YAML that members of cluster version 7 cannot read.
+    pub fn needs_libyaml(content: &str) -> bool {
+        Self::text(content).needs_libyaml()
     }
 
     pub fn is_recursive(&self) -> bool {
@@ -79,8 +86,14 @@ impl Schema {
         if own.rules != ConfigRules::Legacy {
             shape::shape(&self.parts, &mut tree);
         }
-        evaluate::check(&self.parts, &tree, own.format == ConfigFormat::Properties)
+        let is_untyped = matches!(own.format, ConfigFormat::Properties | ConfigFormat::Env);
+        evaluate::check(&self.parts, &tree, is_untyped)
     }
+}
+
+fn first_letter(content: &str) -> Option<char> {
+    let start = content.trim_start_matches('\u{feff}').trim_start();
+    start.chars().next()
 }
 
 fn to_value(tree: &Node) -> Value {

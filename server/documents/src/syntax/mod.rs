@@ -1,5 +1,6 @@
 //! The formats, and the parser of each.
 
+mod env;
 mod json;
 mod properties;
 mod toml;
@@ -18,12 +19,13 @@ use crate::tree::{Kind, MAX_DEPTH, Node, Place, Problem};
 pub(crate) const MAX_NODES: usize = 50_000;
 
 /// Each format's name comes before its other suffixes.
-const NAMES: [(&str, ConfigFormat); 7] = [
+const NAMES: [(&str, ConfigFormat); 8] = [
     ("yaml", ConfigFormat::Yaml),
     ("yml", ConfigFormat::Yaml),
     ("json", ConfigFormat::Json),
     ("toml", ConfigFormat::Toml),
     ("properties", ConfigFormat::Properties),
+    ("env", ConfigFormat::Env),
     ("text", ConfigFormat::Text),
     ("txt", ConfigFormat::Text),
 ];
@@ -41,12 +43,20 @@ pub fn format_named(text: &str) -> Result<ConfigFormat, String> {
         .find(|(name, _)| input::trim(text).eq_ignore_ascii_case(name));
     known
         .map(|(_, format)| *format)
-        .ok_or_else(|| "expected yaml, json, toml, properties or text".to_owned())
+        .ok_or_else(|| "expected yaml, json, toml, properties, env or text".to_owned())
 }
 
-/// The format that a name's suffix stands for.
+/// The format that a name's suffix stands for. That is never `Env`: programs read a pushed `prod.env` as a text, and it
+/// need not be valid.
 pub fn format_of_file(name: &str) -> Option<ConfigFormat> {
-    format_named(name.rsplit_once('.')?.1).ok()
+    let format = format_named(name.rsplit_once('.')?.1).ok();
+    format.filter(|format| *format != ConfigFormat::Env)
+}
+
+/// Whether the name is like `prod.env`.
+pub fn is_env_file(name: &str) -> bool {
+    let suffix = name.rsplit_once('.').map(|(_, suffix)| suffix);
+    suffix.is_some_and(|suffix| suffix.eq_ignore_ascii_case("env"))
 }
 
 /// A content, and how to read it.
@@ -72,6 +82,17 @@ impl<'a> Text<'a> {
         }
     }
 
+    /// The content without a byte order mark.
+    fn unmarked(&self) -> &'a str {
+        self.content.trim_start_matches('\u{feff}')
+    }
+
+    /// Whether it is YAML that only libyaml accepts. Members of cluster version 7 cannot read that.
+    pub(crate) fn needs_libyaml(&self) -> bool {
+        self.format == ConfigFormat::Yaml
+            && yaml::load(self).is_ok_and(|loaded| loaded.needs_libyaml)
+    }
+
     pub(crate) fn has_sections(&self) -> bool {
         self.rules != ConfigRules::Legacy
             && matches!(self.format, ConfigFormat::Yaml | ConfigFormat::Properties)
@@ -83,7 +104,7 @@ impl<'a> Text<'a> {
 /// # Errors
 /// The first mistake in its syntax.
 pub(crate) fn parse(given: Text<'_>) -> Result<Vec<Node>, Problem> {
-    let text = given.content.trim_start_matches('\u{feff}');
+    let text = given.unmarked();
     let source = Source {
         text,
         given,
@@ -95,6 +116,7 @@ pub(crate) fn parse(given: Text<'_>) -> Result<Vec<Node>, Problem> {
         ConfigFormat::Json => vec![json::parse(&source)?],
         ConfigFormat::Toml => vec![toml::parse(&source)?],
         ConfigFormat::Properties => properties::parse(&source)?,
+        ConfigFormat::Env => vec![env::parse(&source)?],
         ConfigFormat::Text | ConfigFormat::Unspecified => {
             return Ok(vec![Node::new(source.line(0), Kind::string(given.content))]);
         }
@@ -167,9 +189,13 @@ impl Source<'_> {
 
 fn check_depth(place: Place, depth: usize) -> Result<(), Problem> {
     if depth > MAX_DEPTH {
-        return Err(place.problem("", format!("values are nested more than {MAX_DEPTH} deep")));
+        return Err(too_deep(place));
     }
     Ok(())
+}
+
+fn too_deep(place: Place) -> Problem {
+    place.problem("", format!("values are nested more than {MAX_DEPTH} deep"))
 }
 
 fn repeated(place: Place, key: &str) -> Problem {
@@ -180,6 +206,13 @@ fn repeated(place: Place, key: &str) -> Problem {
 fn json_number(text: &str) -> Option<String> {
     let is_number = text.trim() == text && serde_json::from_str::<serde_json::Number>(text).is_ok();
     is_number.then(|| text.to_owned())
+}
+
+/// A value without quotes, in a format that has no types.
+fn untyped(value: String) -> Kind {
+    let literal =
+        json_number(&value).or_else(|| ["true", "false"].contains(&&*value).then(|| value.clone()));
+    Kind::bare(value, literal)
 }
 
 /// A real number in another spelling, such as `.5`. JSON has no infinity, so that stays a string.

@@ -2,7 +2,7 @@
 
 use std::str::Chars;
 
-use super::{Source, json_number};
+use super::{Source, untyped};
 use crate::tree::{Kind, Map, Node, Problem};
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
@@ -45,9 +45,7 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
         let span = source.offset(first) + before_value..source.offset(last) + last.len();
         let invalid = || place.problem(key, "\\u must have four hexadecimal digits of a character");
         let (key, value) = unescape(key).zip(unescape(value)).ok_or_else(invalid)?;
-        let literal = json_number(&value)
-            .or_else(|| ["true", "false"].contains(&&*value).then(|| value.clone()));
-        let mut kind = Kind::bare(value, literal);
+        let mut kind = untyped(value);
         source.locate(&mut kind, |_| (before_value < first.len()).then_some(span));
         // As in Java, a later line wins.
         if map.insert(key, Node::new(place, kind)).is_none() {

@@ -58,8 +58,13 @@ pub fn fields<T: Into<String>>(get: impl Fn(&str) -> Option<T>) -> Fields {
 #[must_use]
 pub fn fields_of(version: &ConfigVersion) -> Fields {
     let mut all = fields(|name| version.body.as_ref()?.attributes.get(name).cloned());
+    // Nacos has no type for `.env` files.
+    let format = match version.format() {
+        ConfigFormat::Env => ConfigFormat::Text,
+        format => format,
+    };
     all.entry(TYPE)
-        .or_insert_with(|| format_name(version.format()).to_owned());
+        .or_insert_with(|| format_name(format).to_owned());
     all
 }
 
@@ -138,10 +143,10 @@ pub fn publication(
         fields.entry(field).or_default();
     }
     let kind = fields.entry(TYPE).or_default();
-    // Clients send `text` by default, so it says nothing about the format.
+    // Clients send `text` by default, so it says nothing about the format. Nacos takes `env` for `text`.
     let format = format_named(kind)
         .ok()
-        .filter(|format| *format != ConfigFormat::Text);
+        .filter(|format| ![ConfigFormat::Text, ConfigFormat::Env].contains(format));
     if !TYPES.contains(&kind.as_str()) {
         match rules.defaults_to_text_type() {
             true => "text".clone_into(kind),

@@ -48,7 +48,7 @@ pub(super) struct Options {
 #[schema(as = ConfigPublication, examples(json!({"content": "limit: 10\n", "format": "yaml"})))]
 pub(super) struct Publication {
     content: Option<String>,
-    /// `yaml`, `json`, `toml`, `properties` or `text`. For a new document, the default follows from the name's suffix.
+    /// `yaml`, `json`, `toml`, `properties`, `env` or `text`. For a new document, the default follows from the name's suffix.
     format: Option<String>,
     /// Documents, as `NAME` in the same namespace or as `NAMESPACE/NAME`. A later one overrides an earlier one.
     inherits: Option<Vec<String>>,

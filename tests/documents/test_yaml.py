@@ -1,0 +1,214 @@
+"""YAML against libyaml on generated documents, and in a cluster whose members may be older.
+
+YAML_SEEDS is the number of documents. With EARLIER_BINARY, a server of that binary must agree with cluster version 7.
+"""
+
+import json
+import os
+import random
+
+import pytest
+import yaml
+from documents_support import config, failure, key_flags, publish
+from migration_support import Nacos, cluster
+
+LIST = 'hosts: [\n  "a",\n  "b"\n]\n'
+WORDS = ["a", "two words", "1.10", "007", "no", "~", "null", "é订", "http://h:80/p", "a#b", "-x", "${x}"]
+QUOTED = ["", "a: b", " # ", "[x], {y}", "é\U0001f600", "*a"]
+NOISE = [*"\t\n\r :,-?#&*!|>'\"[]{}%\\\x85\u2028\ufeff", "\n  ", ": ", "- ", "!t", "!!str ", "\n...\n", "<<: "]
+
+
+class Author:
+    """Writes a document in any of the styles that people use."""
+
+    def __init__(self, seed):
+        self.random, self.anchors, self.maps, self.count = random.Random(seed), [], [], 0
+
+    def pick(self, *choices):
+        return self.random.choice(choices)
+
+    def key(self):
+        self.count += 1
+        return self.pick("k{}", "k{}", '"k {}"', "'k{}'").format(self.count)
+
+    def gap(self, indent):
+        margin = " " * self.pick(0, indent, indent + 2)
+        return self.pick("", " ", f"\n{margin}", f" # note\n{margin}")
+
+    def scalar(self, indent, in_brackets):
+        text = self.pick(*QUOTED)
+        wrapped = f"one\n{' ' * self.pick(0, indent, indent + 2)}two"
+        plain = self.pick(*WORDS[: -1 if in_brackets else None])
+        return self.pick(plain, plain, f"'{text}'", f'"{text}\\t\\u00e9"', f'"{wrapped}"', f"'{wrapped}'", "!!str 1")
+
+    def flow(self, indent, depth):
+        kind = self.pick("scalar", "scalar", "alias", *["list", "map"] * (depth < 4))
+        if kind == "alias" and self.anchors:
+            return f"*{self.pick(*self.anchors)} "
+        if kind in ("scalar", "alias"):
+            return self.scalar(indent, True)
+        items = [self.gap(indent) + (f"{self.key()}: " if kind == "map" else "") for _ in range(self.pick(0, 1, 2, 3))]
+        body = ",".join(item + self.flow(indent, depth + 1) for item in items) + self.pick("", "," * bool(items))
+        return ("[{}]" if kind == "list" else "{{{}}}").format(body + self.gap(indent))
+
+    def value(self, indent, depth):
+        """Follows a colon or a dash."""
+        kind = self.pick("scalar", "flow", "flow", "block", *["list", "map"] * (depth < 3))
+        if kind == "flow":
+            return f" {self.flow(indent, depth)}\n"
+        self.count += 1
+        anchor, inner = self.pick(None, None, f"a{self.count}"), " " * (indent + 2)
+        if kind == "scalar":
+            text = f" {self.scalar(indent, False)}{self.pick('', ' # note')}\n"
+        elif kind == "block":
+            text = f" {self.pick('|', '>', '|-', '>+')}\n{inner}one [\n\n{inner}two\n"
+        elif kind == "list":
+            text = "\n" + "".join(f"{inner}-{self.value(indent + 2, depth + 1)}" for _ in range(self.pick(1, 2)))
+        else:
+            text = "\n" + self.map(indent + 2, depth + 1)
+        if not anchor:
+            return text
+        self.anchors.append(anchor)
+        self.maps += [anchor] * (kind == "map")
+        return f" &{anchor}{text}"
+
+    def map(self, indent, depth):
+        merge = [f"<<: *{self.pick(*self.maps)}\n"] if self.maps and self.pick(True, False) else []
+        entries = [f"{self.key()}:{self.value(indent, depth)}" for _ in range(self.pick(1, 2, 3))]
+        return "".join(" " * indent + entry for entry in merge + entries)
+
+    def document(self):
+        text = self.pick("", "", "---\n", "%YAML 1.1\n---\n", "# note\n") + self.map(0, 0)
+        return self.pick(text, text, text.replace("\n", "\r\n"), text.removesuffix("\n"))
+
+    def mistyped(self, text):
+        for _ in range(self.pick(1, 2, 3)):
+            at = self.random.randrange(len(text))
+            text = text[:at] + self.pick("", *NOISE) + text[at + self.pick(0, 1) :]
+        return text
+
+
+def entries(node):
+    own, merged = {}, {}
+    for key, value in node.value:
+        if not isinstance(key, yaml.ScalarNode) or key.value in own or not key.value:
+            raise ValueError("no valid key")
+        if key.value != "<<" or key.style:
+            own[key.value] = value
+            continue
+        for other in value.value if isinstance(value, yaml.SequenceNode) else [value]:
+            if not isinstance(other, yaml.MappingNode):
+                raise ValueError("no map to merge")
+            merged = entries(other) | merged
+    return merged | own
+
+
+def flat(node, key):
+    if isinstance(node, yaml.ScalarNode):
+        is_null = not node.style and node.value in ("~", "null") and not node.tag.endswith(("!str", ":str"))
+        return {key: "" if is_null else node.value}
+    if isinstance(node, yaml.SequenceNode):
+        children = {f"{key}[{index}]": item for index, item in enumerate(node.value)}
+    else:
+        children = {f"{key}.{name}" if key else name: value for name, value in entries(node).items()}
+    return {name: value for path, child in children.items() for name, value in flat(child, path).items()} or {key: ""}
+
+
+def by_libyaml(text):
+    """The values, or None unless it is one map that a document may be."""
+    try:
+        root = yaml.compose(text, yaml.CLoader)
+        return flat(root, "") if isinstance(root, yaml.MappingNode) and root.value else None
+    except (yaml.YAMLError, ValueError, RecursionError):
+        return None
+
+
+def values(server, name):
+    return json.loads(server.http(f"/v1/configs/{name}/content?values=true")[1])["values"]
+
+
+def by_server(server, text):
+    body, headers = json.dumps({"content": text}), {"Content-Type": "application/json"}
+    status, said = server.http("/v1/configs/a.yaml", body, method="PUT", headers=headers)
+    assert status in (200, 400), (text, said)
+    return values(server, "a.yaml") if status == 200 else None
+
+
+def test_generated_documents_have_the_values_of_libyaml_or_their_earlier_ones(servers):
+    new, held = servers.start("serve"), servers.start("serve", "--max-cluster-version", 7)
+    earlier = None
+    if binary := os.environ.get("EARLIER_BINARY"):
+        earlier = servers.start("serve", "--max-cluster-version", 7)
+        earlier.stop()
+        earlier.command[0] = binary
+        earlier.start().wait()
+    seeds, only_libyaml = int(os.environ.get("YAML_SEEDS", "80")), 0
+    for seed in range(seeds):
+        author = Author(seed)
+        ordinary = author.document()
+        assert by_libyaml(ordinary), ordinary
+        for text in ordinary, author.mistyped(ordinary):
+            expected, before, now = by_libyaml(text), by_server(held, text), by_server(new, text)
+            if earlier:
+                assert by_server(earlier, text) == before, text
+            if before is not None:
+                assert now == before, text
+            elif expected is not None:
+                assert now == expected, text
+                only_libyaml += 1
+    assert only_libyaml > seeds / 4
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        # libyaml rejects these, or reads them differently.
+        ("a: &x.y 1\nb: *x.y", {"a": "1", "b": "1"}),
+        ("a: [::1, ?b]", {"a[0]": "::1", "a[1]": "?b"}),
+        ("a: 'b \u2028 c'", {"a": "b \u2028 c"}),
+        # Some ports of libyaml panic on these.
+        (LIST + "a: |\n  b", {"hosts[0]": "a", "hosts[1]": "b", "a": "b"}),
+        (LIST + "a: [!t, b]", {"hosts[0]": "a", "hosts[1]": "b", "a[0]": "", "a[1]": "b"}),
+        (LIST + 'a: "\\', None),
+    ],
+)
+def test_the_corners_of_the_two_parsers(servers, text, expected):
+    assert by_server(servers.start("serve"), text) == expected
+
+
+def test_limits_mistakes_and_secrets_after_a_list_that_only_libyaml_reads(servers):
+    server = servers.start("serve", *key_flags(servers, "ab" * 32))
+    bomb = "a0: &a0 [x, x]\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(60))
+    for rest, message in [
+        (bomb, "at most 10000 values"),
+        ("a: " + "[" * 500_000, "nested more than 64 deep"),
+        ("a: [" + "1," * 400_000 + "]", "at most 10000 values"),
+        (f"a: &a {'x' * 500_000}\nb: [{'*a,' * 40}]", "more than 16 MiB"),
+        ("...\n" + "".join(f"%TAG !t{n}! x\n" for n in range(50_000)), "line 4: "),
+        ("a: &a [*a]", "line 5: an alias is inside its own anchor"),
+        ("a: 1\na: 2", "line 6: a: this key is given twice"),
+        ("a: 'b\nc: d\n", "line 5: while scanning a quoted scalar"),
+        ("a: @b@", "put the value in quotes"),
+    ]:
+        assert message in failure(publish(server, "a.yaml", LIST + rest, check=False))[1]
+
+    text = LIST + "é: &a !t ${secret:s} # kept\nb: |\n  ${secret:s}\nc: *a\n"
+    publish(server, "a.yaml", text, "--secret", "s=env:S", env=os.environ | {"S": 'x"y'})
+    filled = LIST + 'é: &a !t "x\\"y" # kept\nb: "x\\"y\\n"\nc: *a\n'
+    assert config(server, "get", "a.yaml", "--effective").stdout == filled
+
+
+def test_no_member_of_cluster_version_7_gets_a_text_that_it_cannot_parse(servers, tmp_path):
+    server = cluster(servers, 1, "--max-cluster-version", 7)[0]
+    Nacos(server.nacos).publish("theirs.yaml", LIST, type="yaml")
+    (schema := tmp_path / "schema").write_text('required: [\n  "hosts"\n]\n')
+    for arguments in (LIST,), (LIST, "--draft"), ("hosts: []", "--schema", schema):
+        assert "needs cluster version 8" in failure(publish(server, "a.yaml", *arguments, check=False))[1]
+    # A policy is stored as JSON.
+    server.quorate("policy", "apply", "-", stdin='service: shop\ncallers:\n  allow: [\n    "web"\n  ]\n')
+    server.stop()
+    server.command[server.command.index("--max-cluster-version") + 1] = "8"
+    server.start().wait()
+    publish(server, "a.yaml", LIST, "--schema", schema)
+    assert values(server, "theirs.yaml") == {"content": LIST}
+    assert values(server, "a.yaml") == {"hosts[0]": "a", "hosts[1]": "b"}
