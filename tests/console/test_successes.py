@@ -142,3 +142,29 @@ def test_a_canary_that_responds_with_401_shows_them(server, visit, connect, name
     cells = page.get_by_role("table", name="Canary against baseline").get_by_role("row", name="Unsuccessful")
     expect(cells.get_by_role("cell")).to_have_text(["Unsuccessful", re.compile("^100% "), "0% (0)"])
     screenshot(page, "unsuccessful-rollout")
+
+
+def test_a_release_whose_version_responds_with_401_shows_them(server, visit, connect, name):
+    path = f"/v1/configs/app.yaml?namespace={name}"
+    api(server, "PUT", path, {"content": "status: 200"})
+    configs = {}
+    for number in range(1, 5):
+        client = connect(server, namespace=name)
+        client.register("orders", f"127.0.0.1:{number}", ttl=600, keep=True)
+        configs[f"127.0.0.1:{number}"] = client.config(f"{name}/app.yaml", document=True, json=True)
+    caller = connect(server, namespace=name, caller="web")
+    until("all are up", lambda: len(caller.discover("orders").instances) == 4)
+
+    def call():
+        for _ in range(20):
+            pick = caller.pick("orders")
+            respond(pick, configs[pick.instance.address]["status"])
+
+    with repeating(call):
+        until("all listen", lambda: api(server, "GET", f"/v1/configs/app.yaml/status?namespace={name}")["total"] == 4)
+        api(server, "PUT", path, {"content": "status: 401", "plan": {"steps": [25], "hold": "1h"}})
+        until("it is rolled back", lambda: not api(server, "GET", path)["document"]["releasing"])
+    page = visit(server, f"/configuration?namespace={name}&document=app.yaml&tab=release")
+    cells = page.get_by_role("table", name="Canary against baseline").get_by_role("row", name="Unsuccessful")
+    expect(cells.get_by_role("cell")).to_have_text(["Unsuccessful", re.compile("^[1-9]"), "0% (0)"])
+    screenshot(page, "unsuccessful-release")
