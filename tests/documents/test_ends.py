@@ -1,4 +1,4 @@
-"""Which ends of a Python program a release counts as a crash."""
+"""Which ends of a program a release counts as a crash, and which as a signal to stop."""
 
 import re
 import sys
@@ -6,7 +6,7 @@ import sys
 import pytest
 from canary import FAST
 from documents_support import Fleet, await_listeners, publish, shown
-from servers import until
+from servers import ROOT, until
 
 PROGRAM = """
 import os, signal, sys, quorate
@@ -44,3 +44,32 @@ def test_only_an_abnormal_end_is_a_crash(server, servers, end, is_crash):
         pattern = re.compile(r"1 have (crashed|stopped)|have (crashed|stopped) once")
         seen = until("the end is seen", lambda: pattern.search(str(shown(server, "status", fleet.name))))
         assert ("crashed" in seen[0]) == is_crash
+
+
+WORKERS = {
+    "python": """
+import sys, quorate
+quorate.close_on_sigterm()
+for values in quorate.Client(sys.argv[1]).config(sys.argv[2], document=True).changes():
+    print("version", values.revision, flush=True)
+""",
+    "node": f"""
+const client = new (require('{ROOT}/bindings/node').Client)(process.argv[1]);
+client.config(process.argv[2], {{ document: true, json: true }}).then((config) => {{
+  setInterval(() => console.log('version', config.get('n')), 100);
+}});
+""",
+}
+
+
+@pytest.mark.parametrize("language", WORKERS)
+def test_a_release_replaces_a_worker_that_gets_sigterm(server, servers, language):
+    """These workers have no instance to drain, so only the SDK can tell why they end."""
+    name, command = f"{language}.yaml", (sys.executable, "-c") if language == "python" else ("node", "-e")
+    publish(server, name, "n: 1")
+    workers = [servers.spawn(f"worker{n}", *command, WORKERS[language], server.client, name) for n in range(3)]
+    await_listeners(server, name, 3)
+    publish(server, name, "n: 2", "--steps", 10, "--hold", "1h")
+    [chosen] = until("one has it", lambda: [worker for worker in workers if "version 2" in worker.output()])
+    chosen.stop()
+    until("another has it", lambda: sum("version 2" in worker.output() for worker in workers) == 2)
