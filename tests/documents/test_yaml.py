@@ -153,7 +153,8 @@ def test_generated_documents_have_the_values_of_libyaml_or_their_earlier_ones(se
                 assert by_server(earlier, text) == before, text
             if before is not None:
                 assert now == before, text
-            elif expected is not None:
+            # Only YAML 1.1 breaks a line at these letters. If YAML 1.2 can read the text, its reading counts.
+            elif expected is not None and (now is not None or not {"\x85", "\u2028"} & set(text)):
                 assert now == expected, text
                 only_libyaml += 1
     assert only_libyaml > seeds / 4
