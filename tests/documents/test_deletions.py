@@ -180,15 +180,15 @@ def test_a_push_that_fails_or_is_replaced_leaves_the_pruned_document_whole(serve
     assert whole() == before
 
 
-def test_a_new_content_under_a_deleted_name_loses_only_the_settings_that_it_does_not_fit(server, push, whole):
-    before = whole()
-    for content, lost, changed in (
-        ('{"limit": "many"}', "schema", {"schema": ""}),
-        ("limit: 2", "schema and parents and format json", {"schema": "", "inherits": [], "format": "yaml"}),
+def test_a_new_content_under_a_deleted_name_starts_anew_unless_it_needs_the_former_settings(server, push, whole):
+    before, anew = whole(), {"schema": "", "inherits": [], "format": "yaml", "secrets": []}
+    for content, warning, changed in (
+        ('{"limit": 2}', "without the schema and parents and format json", anew),
+        (CONTENT.replace("1", "2"), "gets back the schema and parents and secrets", {}),
     ):
         config(server, "delete", "app.yaml")
-        assert f"without the {lost} of version" in publish(server, "app.yaml", content).stderr
-        assert whole() | {"text": ""} == before | changed | {"secrets": [], "text": ""}
+        assert warning in publish(server, "app.yaml", content).stderr
+        assert whole() | {"text": ""} == before | changed | {"text": ""}
         config(server, "revert", "app.yaml", "--to", 1)
 
     config(server, "delete", "app.yaml")

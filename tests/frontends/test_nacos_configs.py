@@ -286,5 +286,5 @@ def test_publishing_a_deleted_configuration_again_restores_all_of_it(member, api
     # As in Nacos, another content is read back as it was written, and has none of the former fields.
     delete()
     api.publish("app", "pool: 3\n", tenant="back")
-    assert api.content("app", tenant="back") == "pool: 3\n" and state()[2] == ["yaml", [], []]
+    assert api.content("app", tenant="back") == "pool: 3\n" and state()[2] == ["text", [], []]
     assert not state()[-1][-1]

@@ -1,7 +1,7 @@
-//! A publication restores a deleted document: it edits the version that was last current.
+//! A publication restores a deleted document if it has one of its contents: it edits the version that was last current.
 //!
-//! A deletion also frees the name for another content. So a content that is valid in a new document is never refused for
-//! a setting of the deleted one. It goes without that setting, and gets a warning.
+//! A deletion also frees the name. So another content starts anew, unless it is valid only with the former settings,
+//! and no content that is valid in a new document is refused for one of those. A warning names the settings that are lost.
 
 use quorate_auth::ServiceRight;
 use quorate_documents::foreign::TYPE;
@@ -47,11 +47,7 @@ pub(super) fn next(
     request: &Request<'_>,
 ) -> Result<(ConfigVersion, Vec<String>), Error> {
     let (mut whole, mut publication, mut obstacle) = (last.clone(), publication.clone(), None);
-    if publication.foreign.is_some() && !repeats(catalog, (key, last), &mut publication, request) {
-        whole.body.get_or_insert_default().attributes.clear();
-        whole.inherits.clear();
-        obstacle = Some("Nacos's clients could not change it again".to_owned());
-    }
+    let is_known = repeats(catalog, (key, last), &mut publication, request);
     let pruned = || given.deletions.iter().flat_map(|pruned| &pruned.document);
     if pruned().any(|parent| whole.inherits.contains(parent)) {
         whole
@@ -70,17 +66,19 @@ pub(super) fn next(
         let version = edit(old)?;
         check(catalog, (key, Some(&version)), &alone).map(|_| version)
     };
-    let version = match valid(&whole) {
-        Ok(version) => version,
-        Err(error) => match valid(&ConfigVersion::default()) {
-            Ok(new) => {
-                obstacle = Some(error.message().to_owned());
-                let mut parts = parts_of(&whole).into_iter();
-                parts.find_map(|part| valid(&part).ok()).unwrap_or(new)
-            }
-            // The caller's check reports the mistake.
-            Err(_) => edit(&whole)?,
-        },
+    let version = match (valid(&whole), valid(&ConfigVersion::default())) {
+        (_, Ok(new)) if !is_known => {
+            obstacle = Some("it has never had this content".to_owned());
+            new
+        }
+        (Ok(version), _) => version,
+        (Err(error), Ok(new)) => {
+            obstacle = Some(error.message().to_owned());
+            let mut parts = parts_of(&whole).into_iter();
+            parts.find_map(|part| valid(&part).ok()).unwrap_or(new)
+        }
+        // The caller's check reports the mistake.
+        (Err(_), Err(_)) => edit(&whole)?,
     };
     let warnings = warnings((key, last), &version, &publication, obstacle);
     Ok((version, warnings))
@@ -142,9 +140,9 @@ fn warnings(
     kept.into_iter().chain(lost).collect()
 }
 
-/// Whether a publication from Nacos has a content that the document has had. It then keeps the fields that it leaves out.
+/// Whether a publication has a content that the document has had. One from Nacos then keeps the fields that it leaves out.
 ///
-/// A client's copy and an export have the secrets and the inherited values filled in, so their source takes their place.
+/// A Nacos client's copy and an export have the secrets and the inherited values filled in, so their source takes their place.
 fn repeats(
     catalog: &Catalog,
     (key, last): (&ServiceKey, &ConfigVersion),
@@ -152,7 +150,11 @@ fn repeats(
     request: &Request<'_>,
 ) -> bool {
     let source = |version: ConfigVersion| version.body.map(|body| body.content);
-    if publication.content == served(catalog, (key, last), request) {
+    if publication.content.is_none() {
+        return true;
+    }
+    if publication.foreign.is_some() && publication.content == served(catalog, (key, last), request)
+    {
         publication.content = source(last.clone());
     }
     let history = store::document(catalog, key).unwrap_or_default().history;
