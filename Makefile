@@ -59,7 +59,7 @@ VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
 NODE := bindings/node
 # $(call package_sources,DIRECTORY) are the files of an SDK's package: a change in one of them rebuilds it.
-package_sources = $(shell find core/{types,proto,balance,policy,timetable,partition,tls,client,bridge} $(1) -regex '.*/\(tests?\|node_modules\|dist\)' -prune \
+package_sources = $(shell find core/{types,proto,balance,policy,timetable,partition,yaml,tls,client,bridge} $(1) -regex '.*/\(tests?\|node_modules\|dist\)' -prune \
 	-o -regex '.*\.\(rs\|proto\|pyi?\|m?[jt]s\|toml\|json\)' -print 2>/dev/null)
 NODE_MODULES := $(NODE)/node_modules/.installed
 CONSOLE_MODULES := console/node_modules/.installed
