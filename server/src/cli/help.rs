@@ -44,7 +44,7 @@ const ROOT_GROUPS: [Group; 9] = [
 const CONFIG_GROUPS: [Group; 3] = [
     (
         "Documents",
-        "publish push pull list get versions diff status revert delete watch",
+        "publish push pull list search get versions diff status revert delete watch",
         "",
     ),
     (

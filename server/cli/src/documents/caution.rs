@@ -22,7 +22,7 @@ pub(super) struct Caution {
     #[arg(long)]
     fail_if_in_use: bool,
     /// On a terminal, do not ask before deleting a document that programs listen to
-    #[arg(long, short)]
+    #[arg(long, short, hide_short_help = true)]
     yes: bool,
 }
 

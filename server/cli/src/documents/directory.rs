@@ -39,7 +39,7 @@ pub(crate) struct Push {
     #[arg(long)]
     skip_busy: bool,
     /// Give the files like prod.env the format env, so that they have keys. Later pushes keep that [default: as before, or text]
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     parse_env: bool,
     #[command(flatten)]
     drift: Drift,

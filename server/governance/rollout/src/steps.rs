@@ -241,9 +241,7 @@ pub fn release(rollout: &Rollout, now_ms: u64) -> Rollout {
 
 /// Why the canary has failed, if it has.
 fn failure(plan: &RolloutPlan, evidence: &Evidence, targets: &Targets) -> Option<String> {
-    // An outage of both sides can get any instance ejected.
-    let is_own = evidence.outage.stable.calls == 0 || evidence.failures.is_inconclusive();
-    let ejected = targets.ejected.as_ref().filter(|_| is_own);
+    let ejected = targets.ejected.as_ref();
     verdict::failure(plan, evidence)
         .or_else(|| {
             ejected.map(|id| format!("the canary instance {id} was ejected for all callers"))
