@@ -1,4 +1,5 @@
-/* The C owner of partitions. partitioned.py describes the settings, and partition_judge.py the lines. */
+/* The C owner of partitions. partitioned.py describes the settings, and partition_judge.py the
+ * lines. */
 #include "steps.h"
 
 #include <math.h>
@@ -58,8 +59,10 @@ static int32_t work(quorate_lock_t *partition, void *unused) {
     bool is_last = stopping && (now() >= deadline || access("hurry", F_OK) == 0);
     if (is_last || count % STEPS_PER_SAVE == 0) save(partition, count);
     if (is_last) break;
-    if (stopping) usleep(1000 * PAUSE_MS);
-    else if (quorate_partition_wait_stopping(partition, PAUSE_MS, NULL, &stopping, NULL)) abort();
+    if (stopping)
+      usleep(1000 * PAUSE_MS);
+    else if (quorate_partition_wait_stopping(partition, PAUSE_MS, NULL, &stopping, NULL))
+      abort();
   }
   note("done", "");
   return QUORATE_OK;
@@ -72,8 +75,8 @@ static quorate_code_t edit(const quorate_partitions_t *group) {
   for (char *name = strtok(strdup(SETTING(NAMES)), " "); name; name = strtok(NULL, " "))
     names[count++] = name;
   note(SETTING(EDIT), SETTING(NAMES));
-  while ((IS(EDIT, "add") ? quorate_partitions_add : quorate_partitions_remove)(
-      group, names, count, TIMEOUT_MS, NULL, NULL))
+  while ((IS(EDIT, "add") ? quorate_partitions_add
+                          : quorate_partitions_remove)(group, names, count, TIMEOUT_MS, NULL, NULL))
     usleep(1000 * PAUSE_MS);
   note(IS(EDIT, "add") ? "added" : "removed", SETTING(NAMES));
   return QUORATE_OK;

@@ -76,7 +76,8 @@ static void work_until_stopping(quorate_lock_t *partition) {
   CHECK(stopping && quorate_partition_is_stopping(partition));
 }
 
-/* The checkpoint is the number of earlier starts, and is saved only once the job is asked to stop. */
+/* The checkpoint is the number of earlier starts, and is saved only once the job is asked to stop.
+ */
 static int32_t count_starts(quorate_lock_t *partition, void *data) {
   struct worker *worker = data;
   int64_t index = quorate_partition_index(partition);
@@ -153,7 +154,8 @@ static int32_t fail_first(quorate_lock_t *partition, void *data) {
     FAILS(QUORATE_INVALID_ARGUMENT,
           quorate_partition_save(partition, too_large, sizeof too_large, SOON, NULL, &error));
     FAILS(QUORATE_INVALID_ARGUMENT, quorate_claim_ack(partition, SOON, NULL, &error));
-    FAILS(QUORATE_INVALID_ARGUMENT, quorate_partition_wait_stopping(partition, 0, NULL, NULL, &error));
+    FAILS(QUORATE_INVALID_ARGUMENT,
+          quorate_partition_wait_stopping(partition, 0, NULL, NULL, &error));
     bool stopping = true;
     OK(quorate_partition_wait_stopping(partition, 0, NULL, &stopping, &error));
     CHECK(!stopping && !quorate_partition_is_stopping(partition));
@@ -195,8 +197,10 @@ static void names(void) {
   struct worker worker = {.job = by_name};
   start(&worker, "tenants", QUORATE_UNSET);
   const char *names[] = {"a", "b", ""};
-  FAILS(QUORATE_INVALID_ARGUMENT, quorate_partitions_add(worker.group, names, 3, SOON, NULL, &error));
-  FAILS(QUORATE_INVALID_ARGUMENT, quorate_partitions_add(worker.group, NULL, 1, SOON, NULL, &error));
+  FAILS(QUORATE_INVALID_ARGUMENT,
+        quorate_partitions_add(worker.group, names, 3, SOON, NULL, &error));
+  FAILS(QUORATE_INVALID_ARGUMENT,
+        quorate_partitions_add(worker.group, NULL, 1, SOON, NULL, &error));
   OK(quorate_partitions_add(worker.group, names, 2, SOON, NULL, &error));
   EVENTUALLY(worker.running == 2);
   OK(quorate_partitions_remove(worker.group, names, 1, SOON, NULL, &error));

@@ -42,7 +42,8 @@ static int32_t work(quorate_lock_t *partition, void *data) {
   if (quorate_partition_index(partition) >= 0) {
     snprintf(index, sizeof index, "%" PRId64, quorate_partition_index(partition));
   }
-  int key_size = snprintf(key, sizeof key, "%s%s", worker->prefix, quorate_partition_name(partition));
+  int key_size =
+      snprintf(key, sizeof key, "%s%s", worker->prefix, quorate_partition_name(partition));
   int size = snprintf(value, sizeof value, "%s:%s", index, checkpoint ? checkpoint->text : "none");
   quorate_text_free(&checkpoint);
   if (key_size >= (int)sizeof key || size >= (int)sizeof value) return QUORATE_INVALID_ARGUMENT;
@@ -76,7 +77,8 @@ static void run_partitions(struct command *command) {
   if (group != NULL && succeeded(command, quorate_cancel_open(&made.stop, &error), &error)) {
     name_it(as, made);
     struct thing *of = borrow_thing(as);
-    if (succeeded(command, quorate_partitions_run(group, of->stop, work, &worker, &error), &error)) {
+    if (succeeded(command, quorate_partitions_run(group, of->stop, work, &worker, &error),
+                  &error)) {
       put_number(command, "calls", worker.calls);
       put_number(command, "saved", worker.saved);
     }
@@ -126,10 +128,7 @@ static void partition_of(struct command *command) {
 }
 
 const struct entry partition_operations[] = {
-    {"run_partitions", run_partitions},
-    {"stop_partitions", stop_partitions},
-    {"add_partitions", add_partitions},
-    {"remove_partitions", remove_partitions},
-    {"partition_of", partition_of},
-    {NULL, NULL},
+    {"run_partitions", run_partitions}, {"stop_partitions", stop_partitions},
+    {"add_partitions", add_partitions}, {"remove_partitions", remove_partitions},
+    {"partition_of", partition_of},     {NULL, NULL},
 };
