@@ -77,13 +77,26 @@ def test_the_clusters_proxy_is_not_optional(servers, server, pki):
     assert setup.api.requests == [] and "p%40ss" not in running.program.output()
 
 
+def nested_by_aliases(levels):
+    return "a1: &a1 x\n" + "".join(f"a{n + 1}: &a{n + 1} {{a: *a{n}}}\n" for n in range(1, levels))
+
+
+def test_the_deepest_file_is_read_and_saved(servers, pki, sync):
+    setup = Setup(servers, pki, "expired ID token")
+    setup.config.write_text(nested_by_aliases(256) + setup.config.read_text())
+    for _ in range(2):
+        sync(setup)
+        assert VALID in setup.config.read_text()
+
+
 @pytest.mark.parametrize(
     "content",
     [
-        "a: " + "[" * 100 + "]" * 100,
+        "a:\n" + "- " * 257 + "x",
+        nested_by_aliases(257),
         "a0: &a0 x\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n},' * 9}]\n" for n in range(20)),
     ],
-    ids=["depth", "aliases"],
+    ids=["depth", "depth by aliases", "aliases"],
 )
 def test_yaml_is_bounded(server, tmp_path, content):
     (tmp_path / "config").write_text(content)

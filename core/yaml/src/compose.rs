@@ -109,10 +109,10 @@ impl Composer<'_> {
         is_key: bool,
     ) -> Result<Node, Error> {
         let unknown = || Why::Syntax("found an unknown anchor".to_owned()).at(line);
-        let known = self.anchors.get(name).ok_or_else(unknown)?;
-        let node = Node {
-            line,
-            ..known.clone().ok_or(Why::Cycle.at(line))?
+        let node = match self.anchors.get(name).ok_or_else(unknown)?.clone() {
+            Some(anchored) => Node { line, ..anchored },
+            None if self.rules.cycles_are_null => Node::null(line),
+            None => return Err(Why::Cycle.at(line)),
         };
         self.values += usize::from(!is_key);
         self.size += node.content.weight.values + node.content.weight.text_bytes;

@@ -40,6 +40,8 @@ pub struct Rules {
     pub merges_quoted_key: bool,
     /// Whether the text after the first document is ignored.
     pub only_first: bool,
+    /// Whether an alias inside its own anchor is null. Otherwise the text is rejected.
+    pub cycles_are_null: bool,
 }
 
 impl Rules {
@@ -53,6 +55,7 @@ impl Rules {
         repeats: Repeats::Fail,
         merges_quoted_key: false,
         only_first: false,
+        cycles_are_null: false,
     };
 }
 
@@ -63,7 +66,7 @@ pub enum Repeats {
     Fail,
     /// Like `Fail`, but the mapping has both entries, for the caller to report.
     Keep,
-    /// As in Go's library: the later one wins, merged or not. Keys may be collections, and `<<` with a scalar is a key.
+    /// The later key wins, merged or not, as in Go's library. Keys may be collections, and `<<` with a scalar is a key.
     LastWins,
 }
 

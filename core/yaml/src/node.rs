@@ -104,6 +104,16 @@ impl Node {
         }
     }
 
+    pub(crate) fn null(line: usize) -> Self {
+        let scalar = Scalar {
+            text: String::new(),
+            style: Style::Plain,
+            is_tagged_string: false,
+            location: Location::Bytes(0..0),
+        };
+        Self::new(line, Kind::Scalar(scalar), None)
+    }
+
     pub(crate) fn copy(&self) -> Self {
         Self {
             is_copy: true,
@@ -111,17 +121,17 @@ impl Node {
         }
     }
 
-    /// Its content.
+    /// The node's scalar, items or entries.
     pub fn kind(&self) -> &Kind {
         &self.content.kind
     }
 
-    /// Its tag, as it can be written without a directive.
+    /// The node's tag, in a spelling that needs no `%TAG` directive.
     pub fn tag(&self) -> Option<&str> {
         self.content.tag.as_deref()
     }
 
-    /// Its content, if that is one value.
+    /// The node's scalar; `None` for a list or a mapping.
     pub fn scalar(&self) -> Option<&Scalar> {
         match self.kind() {
             Kind::Scalar(scalar) => Some(scalar),
@@ -151,8 +161,8 @@ impl Scalar {
         matches!(&*self.text, "" | "~" | "null" | "Null" | "NULL")
     }
 
-    /// Its bytes in the loaded text, with its quotes or its block's header. `line_starts` has the byte offsets of the
-    /// lines after the first.
+    /// The scalar's byte range in the loaded text, with its quotes or its block's header. `line_starts` has the byte
+    /// offsets of the lines after the first.
     pub fn span(&self, text: &str, line_starts: &[usize]) -> Option<Range<usize>> {
         match &self.location {
             Location::Start { line, column } => {

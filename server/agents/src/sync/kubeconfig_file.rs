@@ -13,6 +13,8 @@ use serde_json::Value;
 
 const MAX_FILE_BYTES: usize = 8 << 20;
 const RULES: Rules = Rules {
+    // Reading and writing recurse once for each level, also on a thread with a small stack.
+    max_depth: 256,
     max_values: 1 << 20,
     max_size: 64 << 20,
     repeats: Repeats::LastWins,
