@@ -199,6 +199,15 @@ def test_limits_mistakes_and_secrets_after_a_list_that_only_libyaml_reads(server
     assert config(server, "get", "a.yaml", "--effective").stdout == filled
 
 
+def test_a_tab_as_indentation_gets_the_same_hint_from_both_parsers(servers):
+    server = servers.start("serve")
+    for before in "", LIST:
+        for rest in "a:\n\tb: 1\n", "a:\n  b: 1\n\tc: 2\n", "a: |\n  b\n\tc\n", "a: |\n\tb\n":
+            message = failure(publish(server, "a.yaml", before + rest, check=False))[1]
+            assert message.endswith("; indent with spaces, not tabs\n")
+        assert "put the value in quotes" in failure(publish(server, "a.yaml", before + "a:\t@b", check=False))[1]
+
+
 def test_no_member_of_cluster_version_7_gets_a_text_that_it_cannot_parse(servers, tmp_path):
     server = cluster(servers, 1, "--max-cluster-version", 7)[0]
     Nacos(server.nacos).publish("theirs.yaml", LIST, type="yaml")

@@ -54,6 +54,9 @@ fn problem(source: &Source<'_>, Error { line, why }: Error) -> Problem {
                 MAX_COPIED_BYTES >> 20
             )
         }
+        Why::Syntax(message) if blames_tab(source, line, &message) => {
+            format!("{message}; indent with spaces, not tabs")
+        }
         Why::Syntax(message)
             if message.starts_with("unexpected character")
                 || message.ends_with("cannot start any token") =>
@@ -63,6 +66,13 @@ fn problem(source: &Source<'_>, Error { line, why }: Error) -> Problem {
         why => why.to_string(),
     };
     place.problem("", message)
+}
+
+/// libyaml's message does not name a tab, and the strict parser may name it on the line before.
+fn blames_tab(source: &Source<'_>, line: usize, message: &str) -> bool {
+    let content = source.text.lines().nth(line.wrapping_sub(1));
+    content.is_some_and(|content| content.trim_start_matches([' ', '-']).starts_with('\t'))
+        || message.split(' ').any(|word| word == "tab")
 }
 
 fn convert(source: &Source<'_>, node: &quorate_yaml::Node) -> Node {
