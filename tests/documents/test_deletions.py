@@ -9,6 +9,7 @@ import pytest
 import quorate
 from canary import FAST
 from documents_support import KEY, QUICK, Fleet, await_listeners, config, failure, key_flags, publish, shown
+from migration_support import Nacos, cluster
 from servers import QUORATE, TIMEOUT
 
 SCHEMA = '{"properties": {"limit": {"type": "integer"}}}'
@@ -62,6 +63,11 @@ def live(server):
     return {one["name"] for one in shown(server, "list") if one["current"]}
 
 
+def logged(server, name):
+    """The server's warnings about the listeners of deleted documents."""
+    return [line for line in server.output().splitlines() if "deleted document still has" in line and name in line]
+
+
 def test_a_deletion_names_the_listeners_of_the_document_and_of_its_heirs(server):
     publish(server, "base.yaml", "n: 1")
     publish(server, "cart.yaml", "m: 1", "--inherit", "base.yaml")
@@ -94,6 +100,19 @@ def test_a_deletion_names_the_listeners_of_the_document_and_of_its_heirs(server)
     assert code == 0 and "listener" not in screen
 
 
+def test_each_member_logs_its_listeners_of_a_document_that_nacos_deletes(servers):
+    first, second = cluster(servers, 2)
+    for name in "unused.yaml", "cart.yaml":
+        publish(first, name, "n: 1")
+    with Fleet([second], "cart", 2):
+        publish(first, "cart.yaml", "n: 2")
+        for name in "unused.yaml", "cart.yaml":
+            Nacos(first.nacos).text("DELETE", "v1/cs/configs", dataId=name, group="DEFAULT_GROUP")
+        (line,) = second.until("the listeners are logged", lambda: logged(second, ".yaml"))
+    assert "document=cart.yaml" in line and "listeners=2" in line and "2 of default/cart on " in line
+    assert not logged(first, ".yaml")
+
+
 def test_a_member_that_does_not_respond_may_have_listeners(servers):
     first, _, last = servers.cluster("serve", 3)
     publish(first, "a.yaml", "n: 1")
@@ -122,6 +141,7 @@ def test_pruning_names_the_listeners(server, space, push, steps, tmp_path):
         assert f"{space}/used.yaml: it still has 1 listener" in done.stderr and "unused" not in done.stderr
         changes = [json.loads(line) for line in done.stdout.splitlines()]
         assert [one["name"] for one in changes if one.get("warnings")] == ["used.yaml"]
+        server.until("the listener is logged", lambda: logged(server, f"{space}/used.yaml"))
     assert live(server) == {"kept.yaml"}
 
 

@@ -21,7 +21,7 @@ pub fn request(document: &ServiceKey) -> ConfigStatusRequest {
 }
 
 /// Such as `3 of shop/cart on web-1, web-2, through shop/cart.yaml`: the listeners with one service and one document.
-pub(crate) fn programs(status: &ConfigStatusResponse) -> Vec<String> {
+pub fn programs(status: &ConfigStatusResponse) -> Vec<String> {
     let own = status.document.as_ref().and_then(|own| own.key.as_ref());
     let mut all = BTreeMap::<_, (u32, BTreeSet<&str>)>::new();
     for listener in status.listeners.iter().filter(|listener| !listener.is_gone) {

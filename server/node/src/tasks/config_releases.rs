@@ -43,6 +43,8 @@ async fn deliver(member: &Member, active: &Active) {
         let catalog = changes.borrow_and_update().clone();
         let changed = configs::changed(&before, &catalog);
         if !changed.is_empty() {
+            // Before the refresh, which may detach the listeners of an heir.
+            member.log_deletions_in_use(&before, &catalog, &changed);
             member.refresh_configs(&catalog, &changed);
             let mut active = active.lock();
             for key in changed {

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use prost::Message as _;
-use quorate_documents::Profiles;
 use quorate_documents::selection::Target;
+use quorate_documents::{Profiles, usage};
 use quorate_proto::v1::{self, ConfigCensus, ConfigListener, ConfigListenerState};
 use quorate_rollout::releases::Record;
 use quorate_server_base::clock::steady_ms;
-use quorate_server_catalog::configs::{Choice, Lineage, bucket};
+use quorate_server_catalog::configs::{self, Choice, Lineage, bucket};
 use quorate_share::{Holder, Tally};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -113,6 +113,35 @@ impl Member {
                 .any(|one| audience.view.borrow().lineage.has(one));
             if is_concerned {
                 audience.refresh(catalog, key);
+            }
+        }
+    }
+
+    /// Warns of this member's listeners of the changed documents that were deleted. Nacos's responses cannot name them,
+    /// and no request waits for the deletions at the end of a release.
+    pub(crate) fn log_deletions_in_use(
+        &self,
+        before: &Catalog,
+        now: &Catalog,
+        changed: &[ServiceKey],
+    ) {
+        for key in changed {
+            let live =
+                |catalog| configs::document(catalog, key).filter(|own| own.current.is_some());
+            let Some(document) = live(before).filter(|_| live(now).is_none()) else {
+                continue;
+            };
+            let mut census = self.config_listeners(key, (&Target::default(), false), false);
+            census.listeners.retain(|listener| !listener.is_gone);
+            let status = v1::ConfigStatusResponse {
+                document: Some(document),
+                total: census.listeners.len() as u32,
+                listeners: census.listeners,
+                ..Default::default()
+            };
+            if status.total > 0 {
+                let (listeners, programs) = (status.total, usage::programs(&status));
+                tracing::warn!(document = %key, listeners, ?programs, "a deleted document still has listeners on this member; if that is a mistake, run 'quorate config revert' or publish it again");
             }
         }
     }
