@@ -5,8 +5,8 @@
 
 /// A process that nothing is known of is taken to have one incident in this time.
 pub(crate) const USUAL_GAP_MS: u64 = 2 * 3_600_000;
-/// Below this chance, the canary has failed.
-pub(crate) const ROLLBACK_CHANCE: f64 = 0.002;
+/// Below this chance of its first incident, the canary has failed.
+const ROLLBACK_CHANCE: f64 = 0.001;
 /// Below this one, it does not pass yet.
 pub(crate) const SUSPICIOUS_CHANCE: f64 = 0.05;
 /// Trouble hits both sides unless the canary has so many times as much of it for each process.
@@ -34,6 +34,12 @@ impl Incidents {
             log_term += (share * (known + count) / (count + 1.0)).ln();
         }
         (1.0 - fewer).max(0.0)
+    }
+
+    /// The chance below which so many roll back. Each further incident is a further test, so it gets a smaller share of the
+    /// allowed error. The shares add up to less than twice [`ROLLBACK_CHANCE`].
+    pub(crate) fn rollback_chance(self) -> f64 {
+        ROLLBACK_CHANCE / (self.count.max(1) as f64).powi(2)
     }
 
     /// Whether the other side, at the same time, was spared.

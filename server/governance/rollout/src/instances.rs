@@ -6,7 +6,7 @@ use quorate_proto::v1::RolloutCheckState as State;
 use quorate_types::InstanceStatus::{self, Down, Draining, Starting, Up};
 
 use crate::checks::{Checks, EXITS, HEALTH};
-use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
+use crate::incidents::{Incidents, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
 
 /// A canary has vanished when it is missing in this many evaluations in a row. An instance is down for good after as
 /// many.
@@ -133,7 +133,7 @@ impl History {
             let [canary, stable] = self.incidents(count);
             let state = match canary.chance(stable, USUAL_GAP_MS) {
                 _ if !canary.is_one_sided(stable) => continue,
-                ..ROLLBACK_CHANCE => State::Failed,
+                chance if chance < canary.rollback_chance() => State::Failed,
                 ..SUSPICIOUS_CHANCE => State::Pending,
                 _ => continue,
             };

@@ -14,6 +14,7 @@ use quorate_proto::v1::{
 use crate::checks::{Checks, LATENCY, MADE_CALLS, SERVED_CALLS};
 use crate::evidence::{Evidence, served};
 use crate::instances::{History, MAX_ABSENCES};
+use crate::judge::Sides;
 use crate::stopwatch::Elapsed;
 use crate::targets::{Side, Targets};
 use crate::verdict;
@@ -241,7 +242,10 @@ pub fn release(rollout: &Rollout, now_ms: u64) -> Rollout {
 
 /// Why the canary has failed, if it has.
 fn failure(plan: &RolloutPlan, evidence: &Evidence, targets: &Targets) -> Option<String> {
-    let ejected = targets.ejected.as_ref();
+    // Any instance can be ejected while both sides fail most of their calls.
+    let Sides { canary, stable } = evidence.outage;
+    let is_shared = canary.is_mostly_bad() && stable.is_mostly_bad();
+    let ejected = targets.ejected.as_ref().filter(|_| !is_shared);
     verdict::failure(plan, evidence)
         .or_else(|| {
             ejected.map(|id| format!("the canary instance {id} was ejected for all callers"))

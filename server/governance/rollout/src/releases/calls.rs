@@ -3,12 +3,14 @@
 use quorate_proto::v1::{RolloutCalls, RolloutCheckState as State, RolloutEvidence};
 use quorate_traffic::success;
 
+use super::WORSE;
 use super::comparison::{self, Finding};
 use super::listeners::{Group, Step};
 use super::measures::Measure;
+use super::past::{pooled, raised};
 use super::sources::{Subject, made, served};
 use crate::checks::{Checks, LATENCY, MADE_CALLS, SERVED_CALLS};
-use crate::evidence::failures_in;
+use crate::evidence::{FAILING_RATE, failures_in};
 use crate::judge::{ROLLBACK_SCORE, Rate};
 
 /// Enough to notice a version that fails every call, where `min_calls` cannot be reached.
@@ -19,6 +21,7 @@ const MEASURES: usize = 3;
 /// Returns the served calls as they are shown, and a text about them.
 pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> (RolloutEvidence, String) {
     let mut subjects = Vec::from_iter(served(step).into_iter().chain(made(step)));
+    let is_shared_outage = subjects.iter().any(Subject::has_outage);
     subjects.retain(|subject| {
         let mut sources = subject.sources.iter();
         subject.points().next().is_some() && sources.any(|source| source.group != Group::Other)
@@ -49,7 +52,8 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> (RolloutEvidence, S
         if subject.is_self_reported && subject.is_shown {
             subject.judge_silence(checks);
         }
-        let mut judge = |measure| comparison::judge(subject, measure, threshold, checks);
+        let mut judge =
+            |measure| comparison::judge(subject, measure, threshold, is_shared_outage, checks);
         let failed = judge(Measure::Failed);
         let mut points = subject.sources.iter().flat_map(|source| &source.since);
         let unsuccessful =
@@ -116,6 +120,17 @@ fn total(subjects: &[[Finding; MEASURES]], measure: usize) -> Finding {
 }
 
 impl Subject<'_> {
+    /// Whether the sources that this step has not changed have been failing in it, far more often than before the release.
+    fn has_outage(&self) -> bool {
+        let all = Measure::Failed.series(self);
+        let spared = Vec::from_iter(all.iter().filter(|own| own.source.group != Group::Fresh));
+        let before = pooled(&spared, |series| &series.before);
+        let limit = raised(before.into_values().sum::<Rate>().ratio(), WORSE);
+        let since = pooled(&spared, |series| &series.since);
+        let mut rates = since.values();
+        rates.any(|rate| rate.ratio() >= FAILING_RATE && rate.is_clearly_above(limit))
+    }
+
     /// The time for which a step waits for more calls.
     fn budget_ms(&self) -> u64 {
         self.step.plan.hold_ms + self.step.plan.max_wait_ms / 2

@@ -4,7 +4,7 @@
 //! | Missing | In its place |
 //! |---|---|
 //! | a source's past | that of the other hosts, with little weight; or else their present |
-//! | the others | time: the trouble began with the version, or it lasts |
+//! | the others | time: the trouble began with the version and spares the other programs, or it lasts |
 //! | both | [`ASSUMED`], which blames only a version that fails nearly every call |
 
 use quorate_proto::v1::RolloutCheckState as State;
@@ -28,6 +28,8 @@ const ASSUMED: Rate = Rate {
 const MIN_PEERS: usize = 3;
 /// Each part of a bad time has so many times the usual rate: a little below [`super::WORSE`], since parts vary by chance.
 const PART_FACTOR: f64 = 2.5;
+/// Trouble that has begun within a period raises its rate by less than a whole bad period does.
+const ONSET_FACTOR: f64 = 1.5;
 /// Each part of lasting trouble has this share of its rate, so that an outage and one stray failure are not enough.
 const EVENNESS: f64 = 0.5;
 /// A part with so many bad calls on average has none only once in 20 times.
@@ -51,6 +53,8 @@ struct Comparison<'a> {
     measure: Measure,
     /// The score that rolls back.
     threshold: f64,
+    /// Whether listeners of any program are failing although this step has not changed them.
+    is_shared_outage: bool,
     past: &'a Past,
     canary: &'a [&'a Series<'a>],
     /// The canary's usual rate, if any is known.
@@ -61,6 +65,7 @@ pub(super) fn judge(
     subject: &Subject<'_>,
     measure: Measure,
     threshold: f64,
+    is_shared_outage: bool,
     checks: &mut Checks,
 ) -> Finding {
     let (all, name) = (measure.series(subject), &subject.name);
@@ -96,6 +101,7 @@ pub(super) fn judge(
             subject,
             measure,
             threshold,
+            is_shared_outage,
             past,
             canary,
             usual,
@@ -247,9 +253,11 @@ impl Comparison<'_> {
 
     /// Whether there is a past to compare with, in which the trouble had not begun, or it has ended once since.
     fn may_blame_alone(&self, own: &Periods, now: Rate, failing_rate: f64) -> bool {
+        let onset = |usual: Rate| raised(usual.ratio(), ONSET_FACTOR).max(ASSUMED.ratio());
+        let onset = self.usual.map_or(1.0, onset);
         let is_bad = |rate: &Rate| match self.measure {
             Measure::Slow => rate.is_mostly_bad(),
-            _ => rate.ratio() >= failing_rate,
+            _ => rate.ratio() >= failing_rate || rate.is_clearly_above(onset),
         };
         let prior = pooled(self.canary, |series| &series.prior);
         let was_bad = self.past.outages.lasts || prior.values().last().is_some_and(is_bad);
@@ -260,11 +268,11 @@ impl Comparison<'_> {
         (self.usual.is_some() || is_dead) && (!was_bad || (now.calls > 0 && !is_bad(&now)))
     }
 
-    /// Whether a host or two without a past may always have been this slow, or this badly connected to other services.
+    /// Whether a host or two without a past may always have been this slow or unreliable.
     fn may_be_the_hosts(&self, all: Rate) -> bool {
         let varies_by_host = match self.measure {
             Measure::Slow => self.subject.step.plan.slow_micros == 0,
-            _ => self.subject.check == MADE_CALLS && !all.is_mostly_bad(),
+            _ => !all.is_mostly_bad(),
         };
         let new = self.canary.iter().filter(|series| series.before.is_empty());
         let theirs: Rate = new.clone().map(|series| total(&series.since)).sum();
@@ -321,8 +329,11 @@ impl Comparison<'_> {
         }
         let began_badly = first.ratio() > limit && self.against_past(first, usual) > 0.0;
         let is_long = |first: &u64| first + step.lasting_ms <= step.observation.now_ms;
-        // Slow calls do less harm than failed ones, so they get the time that tells a passing slowdown.
-        let is_urgent = self.is_first_step() && self.measure != Measure::Slow;
+        // Slow calls, or a minority of failed ones, do less harm. So they get the time that tells passing trouble.
+        let is_urgent = self.is_first_step()
+            && self.measure != Measure::Slow
+            && total(periods).is_mostly_bad()
+            && !self.is_shared_outage;
         (is_urgent && began_badly && is_bad_for(u64::MAX, 0.0))
             || (periods.keys().next().is_some_and(is_long) && is_bad_for(step.lasting_ms, EVENNESS))
     }

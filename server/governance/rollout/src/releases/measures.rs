@@ -156,16 +156,17 @@ impl Latencies {
 
         let mut hosts = Vec::from_iter(pasts.iter().flatten().map(|(whole, _)| *whole));
         let mut changes = BTreeMap::<_, Vec<_>>::new();
-        for (source, usual) in subject.sources.iter().zip(&usual) {
-            match (source.group, usual) {
-                (Group::Other, None) => hosts.extend(typical(&source.since)),
-                (Group::Other, Some(usual)) => {
-                    for point in &source.since {
-                        let change = latency(point).map(|now| (now.max(*usual), *usual));
-                        changes.entry(point.from_ms).or_default().extend(change);
-                    }
-                }
-                _ => {}
+        let sources = || subject.sources.iter().zip(&usual);
+        let old = sources().filter(|(source, _)| !source.is_new);
+        let earlier = median(old.filter_map(|(_, usual)| *usual));
+        for (source, usual) in sources().filter(|(source, _)| source.group == Group::Other) {
+            hosts.extend(typical(&source.since).filter(|_| usual.is_none()));
+            // A new source may have started in a slowdown, so its change is that from the hosts before the release.
+            let usual = earlier.filter(|_| source.is_new).or(*usual);
+            for point in &source.since {
+                let change = latency(point).zip(usual);
+                let change = change.map(|(now, usual)| (now.max(usual), usual));
+                changes.entry(point.from_ms).or_default().extend(change);
             }
         }
         let changes = changes.into_iter().filter_map(|(start, all)| {

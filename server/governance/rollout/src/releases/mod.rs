@@ -52,7 +52,7 @@ const MAX_STEPS: usize = 10;
 const MAX_HOLD_MS: u64 = 3_600_000;
 /// The time before a release that it is compared with.
 const BASELINE_MS: u64 = 600_000;
-/// Maximum number of the chosen listeners' services that are compared.
+/// Maximum number of the listeners' services that are compared.
 const MAX_SERVICES: usize = 32;
 
 /// The inputs of one evaluation.

@@ -12,7 +12,7 @@ use super::ends::{self, End};
 use super::listeners::{Group, Listener, START_MS, Step};
 use super::{BASELINE_MS, selection};
 use crate::checks::{Checks, EXITS, HEALTH};
-use crate::incidents::{Incidents, ROLLBACK_CHANCE, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
+use crate::incidents::{Incidents, SUSPICIOUS_CHANCE, USUAL_GAP_MS, times};
 use crate::steps::time;
 
 /// Downtimes that are shorter than the grace count from so many on.
@@ -228,10 +228,13 @@ impl<'a> Program<'a> {
             let end = to.max(history.end_ago_ms);
             if start >= end {
                 sum.at_risk_ms += start.saturating_sub(end.max(fallen));
-                slots.insert(one.slot());
-                let own = self.incidents(one, kind, is_suspect).into_iter();
-                let own = own.filter(|ago| (to..=start).contains(ago));
-                times.extend(own.map(|ago| (&one.state.host, ago)));
+                let mut own = self.incidents(one, kind, is_suspect);
+                own.retain(|ago| (to..=start).contains(ago));
+                // A process that has left was not spared by what came later.
+                if one.is_present() || !own.is_empty() {
+                    slots.insert(one.slot());
+                }
+                times.extend(own.into_iter().map(|ago| (&one.state.host, ago)));
             }
         }
         let times = self.step.separate(times);
@@ -273,6 +276,13 @@ impl<'a> Program<'a> {
             true => (self.of(&[Group::Fresh]), self.of(&[Group::Veteran])),
             false => (canary.clone(), others.clone()),
         };
+        // Without siblings, the other programs show an outage.
+        let mut bystanders = Vec::from_iter(
+            step.listeners
+                .iter()
+                .filter(|other| other.group != Group::Fresh && !other.state.instances.is_empty()),
+        );
+        bystanders.retain(|_| siblings.is_empty());
         let now = (step.step_ms, 0);
         let before = (step.release_ms + BASELINE_MS, step.release_ms + 1);
         // Deployments stop processes at any rate, and in the order of a target's zone or label.
@@ -287,8 +297,10 @@ impl<'a> Program<'a> {
             let compare = |window| {
                 let (own, _) = self.tally(&suspects, kind, window, true);
                 let (theirs, _) = self.tally(&siblings, kind, window, false);
+                let (elsewhere, _) = self.tally(&bystanders, Kind::Down, window, false);
                 let chance = match kind {
                     _ if !own.is_one_sided(theirs) => 1.0,
+                    Kind::Down if !own.is_one_sided(elsewhere) => 1.0,
                     Kind::Stop if own.count < MIN_STOPS || siblings.is_empty() || has_target => 1.0,
                     Kind::Stop => own.chance(theirs, 0),
                     _ => own
@@ -303,8 +315,8 @@ impl<'a> Program<'a> {
             let (all, first_ms) = self.tally(&canary, kind, now, true);
             let has_recovered = |one: &&Listener<'_>| match kind {
                 Kind::Down => {
-                    one.is_present()
-                        && !(one.is_down() && one.history.health_ago_ms >= step.lasting_ms)
+                    !one.is_down()
+                        || (one.is_present() && one.history.health_ago_ms < step.lasting_ms)
                 }
                 _ => step.has_lasted(one),
             };
@@ -326,7 +338,7 @@ impl<'a> Program<'a> {
             if !siblings.is_empty() {
                 counts += &format!(", and the others {}", times(theirs.count));
             }
-            if chance < ROLLBACK_CHANCE / programs as f64 {
+            if chance < own.rollback_chance() / programs as f64 {
                 checks.note(check, State::Failed, counts);
             } else if is_lasting {
                 let since = time(first_ms / 1_000 * 1_000);

@@ -25,6 +25,8 @@ pub(super) struct Source {
     /// source that is newer than the release, those are its calls before it had the version or this step began.
     pub(super) since: Vec<TrafficPoint>,
     pub(super) before: Vec<TrafficPoint>,
+    /// Whether it had no calls before the release.
+    pub(super) is_new: bool,
     /// The last calls before the source was sent its version, also in a later step.
     pub(super) prior: Vec<TrafficPoint>,
     /// All calls since shortly before the step.
@@ -46,16 +48,16 @@ pub(super) struct Subject<'a> {
     pub(super) is_shown: bool,
 }
 
-/// The services that have an instance with the version.
-pub(super) fn services(step: &Step<'_>) -> BTreeSet<ServiceKey> {
-    let chosen = step
-        .listeners
-        .iter()
-        .filter(|one| one.has_version && one.is_present());
-    let instances = chosen.flat_map(|one| &one.state.instances);
-    instances
-        .filter_map(|one| convert::service_key(one.service.as_ref()).ok())
-        .collect()
+/// The listeners' services. Those that have an instance with the version are first.
+pub(super) fn services(step: &Step<'_>) -> Vec<ServiceKey> {
+    let [chosen, others] = [true, false].map(|has_version| {
+        let side = step.listeners.iter();
+        let side = side.filter(|own| own.has_version == has_version && own.is_present());
+        let instances = side.flat_map(|own| &own.state.instances);
+        let keys = instances.filter_map(|own| convert::service_key(own.service.as_ref()).ok());
+        BTreeSet::from_iter(keys)
+    });
+    Vec::from_iter(chosen.iter().chain(others.difference(&chosen)).cloned())
 }
 
 impl Subject<'_> {
@@ -86,7 +88,8 @@ impl Source {
         };
         let chosen = || listeners.iter().filter(|listener| listener.has_version);
         let mut before = ending(step.release_ms, BASELINE_MS);
-        if before.is_empty() {
+        let is_new = before.is_empty();
+        if is_new {
             let sent = chosen().map(|listener| listener.history.sent_ago_ms);
             before = ending(sent.fold(step.step_ms, u64::max), BASELINE_MS);
         }
@@ -101,6 +104,7 @@ impl Source {
             id: id.to_owned(),
             group: Group::Other,
             before,
+            is_new,
             since: Vec::new(),
             prior: Vec::new(),
             recent: Vec::new(),

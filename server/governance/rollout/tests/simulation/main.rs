@@ -120,3 +120,9 @@ fn rollouts_reach_the_right_verdict() {
     };
     assert!(results.len() == 1 || results.iter().filter(is_right).count() * 4 >= results.len() * 3);
 }
+
+#[test]
+fn an_ejection_in_an_outage_of_both_sides_does_not_roll_back() {
+    let rollout = fleet::run(&Scenario::new(300_805).with_ordinary_life());
+    assert_ne!(rollout.state(), RolledBack, "{}", rollout.reason);
+}

@@ -88,3 +88,19 @@ fn an_instance_that_never_comes_up_is_no_witness() {
 fn the_end_of_a_listener_that_was_down_before_bounds_the_step() {
     assert!(!world::run(&Scenario::new(42_029)).1);
 }
+
+/// Healthy fleets in which trouble meets the release.
+#[test]
+fn trouble_that_is_not_the_versions_does_not_roll_it_back() {
+    for (seed, trouble) in [
+        (209_878, "an outage hits the other programs too"),
+        (208_222, "the other programs' instances go down too"),
+        (201_210, "an outage begins just before the release"),
+        (201_768, "instances recover, and a deployment ends them"),
+        (400_098, "a slowdown hits siblings that have no past"),
+        (400_892, "a host without a past has always failed more"),
+    ] {
+        let (rollout, _) = world::run(&Scenario::new(seed).with_ordinary_life());
+        assert_ne!(rollout.state(), RolledBack, "{trouble}: {}", rollout.reason);
+    }
+}
