@@ -268,13 +268,23 @@ impl Comparison<'_> {
         (self.usual.is_some() || is_dead) && (!was_bad || (now.calls > 0 && !is_bad(&now)))
     }
 
-    /// Whether a host or two without a past may always have been this slow or unreliable.
+    /// Whether a host or two with too short a past may always have been this slow or unreliable.
     fn may_be_the_hosts(&self, all: Rate) -> bool {
         let varies_by_host = match self.measure {
             Measure::Slow => self.subject.step.plan.slow_micros == 0,
             _ => !all.is_mostly_bad(),
         };
-        let new = self.canary.iter().filter(|series| series.before.is_empty());
+        // In thin traffic, the borrowed past outweighs a host's own, which may have been as bad.
+        let new = self
+            .canary
+            .iter()
+            .filter(|Series { before, since, .. }| match self.measure {
+                Measure::Slow => before.is_empty(),
+                _ => {
+                    total(since).ratio() >= all.ratio()
+                        && self.against_past(total(since), total(before)) < self.threshold
+                }
+            });
         let theirs: Rate = new.clone().map(|series| total(&series.since)).sum();
         varies_by_host && new.count() < MIN_PEERS && theirs.bad > all.bad / 2
     }

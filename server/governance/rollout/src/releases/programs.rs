@@ -318,7 +318,7 @@ impl<'a> Program<'a> {
                     !one.is_down()
                         || (one.is_present() && one.history.health_ago_ms < step.lasting_ms)
                 }
-                _ => step.has_lasted(one),
+                _ => step.has_lasted(one) || one.end == Some(End::Dismissed),
             };
             let is_lasting = kind != Kind::Stop
                 && first_ms >= step.lasting_ms
