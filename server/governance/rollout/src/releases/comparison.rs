@@ -30,7 +30,7 @@ const MIN_PEERS: usize = 3;
 const PART_FACTOR: f64 = 2.5;
 /// Trouble that has begun within a period raises its rate by less than a whole bad period does.
 const ONSET_FACTOR: f64 = 1.5;
-/// Each part of lasting trouble has this share of its rate, so that an outage and one stray failure are not enough.
+/// A time or a host is part of some trouble if it has this share of its rate. So one stray failure is not enough.
 const EVENNESS: f64 = 0.5;
 /// A part with so many bad calls on average has none only once in 20 times.
 const BAD_PER_PART: usize = 3;
@@ -281,7 +281,7 @@ impl Comparison<'_> {
             .filter(|Series { before, since, .. }| match self.measure {
                 Measure::Slow => before.is_empty(),
                 _ => {
-                    total(since).ratio() >= all.ratio()
+                    total(since).ratio() >= all.ratio() * EVENNESS
                         && self.against_past(total(since), total(before)) < self.threshold
                 }
             });
