@@ -15,7 +15,7 @@ use super::measures::{Measure, Periods, Series, joined};
 use super::past::{MIN_CALLS, Past, borrowed, old_trouble, pooled, raised, standing_out};
 use super::sources::{REPORT_DELAY_MS, Subject};
 use crate::checks::{Checks, LATENCY, MADE_CALLS, SERVED_CALLS};
-use crate::evidence::MAX_UNSUCCESSFUL;
+use crate::evidence::{FAILING_RATE, MAX_UNSUCCESSFUL};
 use crate::judge::{ROLLBACK_SCORE, Rate, Sides};
 use crate::outages::Outages;
 
@@ -30,7 +30,7 @@ const MIN_PEERS: usize = 3;
 const PART_FACTOR: f64 = 2.5;
 /// Trouble that has begun within a period raises its rate by less than a whole bad period does.
 const ONSET_FACTOR: f64 = 1.5;
-/// A time or a host is part of some trouble if it has this share of its rate. So one stray failure is not enough.
+/// Each part of lasting trouble has this share of its rate, so that an outage and one stray failure are not enough.
 const EVENNESS: f64 = 0.5;
 /// A part with so many bad calls on average has none only once in 20 times.
 const BAD_PER_PART: usize = 3;
@@ -268,23 +268,15 @@ impl Comparison<'_> {
         (self.usual.is_some() || is_dead) && (!was_bad || (now.calls > 0 && !is_bad(&now)))
     }
 
-    /// Whether a host or two with too short a past may always have been this slow or unreliable.
+    /// Whether a host or two without a past may always have been this slow or unreliable. A host that fails many of its
+    /// responses is too rare to assume, unless no source has a past, as after a restart of all servers.
     fn may_be_the_hosts(&self, all: Rate) -> bool {
         let varies_by_host = match self.measure {
             Measure::Slow => self.subject.step.plan.slow_micros == 0,
-            _ => !all.is_mostly_bad(),
+            _ if self.subject.check == MADE_CALLS || self.subject.is_new() => !all.is_mostly_bad(),
+            _ => all.ratio() < FAILING_RATE,
         };
-        // In thin traffic, the borrowed past outweighs a host's own, which may have been as bad.
-        let new = self
-            .canary
-            .iter()
-            .filter(|Series { before, since, .. }| match self.measure {
-                Measure::Slow => before.is_empty(),
-                _ => {
-                    total(since).ratio() >= all.ratio() * EVENNESS
-                        && self.against_past(total(since), total(before)) < self.threshold
-                }
-            });
+        let new = self.canary.iter().filter(|series| series.before.is_empty());
         let theirs: Rate = new.clone().map(|series| total(&series.since)).sum();
         varies_by_host && new.count() < MIN_PEERS && theirs.bad > all.bad / 2
     }

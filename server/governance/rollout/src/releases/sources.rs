@@ -61,6 +61,19 @@ pub(super) fn services(step: &Step<'_>) -> Vec<ServiceKey> {
 }
 
 impl Subject<'_> {
+    /// Whether all of its known calls are later than the release's start.
+    pub(super) fn is_new(&self) -> bool {
+        let start_ms = self
+            .step
+            .observation
+            .now_ms
+            .saturating_sub(self.step.release_ms);
+        let is_later = |source: &Source| source.recent.iter().all(|point| point.from_ms > start_ms);
+        self.sources
+            .iter()
+            .all(|source| source.is_new && is_later(source))
+    }
+
     pub(super) fn points(&self) -> impl Iterator<Item = &TrafficPoint> {
         let sources = self.sources.iter();
         sources.flat_map(|source| source.before.iter().chain(&source.since))

@@ -98,7 +98,6 @@ fn trouble_that_is_not_the_versions_does_not_roll_it_back() {
         (201_210, "an outage begins just before the release"),
         (201_768, "instances recover, and a deployment ends them"),
         (400_098, "a slowdown hits siblings that have no past"),
-        (8_492, "a host has old trouble, and few calls"),
         (2_152, "an autoscaler stops a crashed process's successor"),
         (400_892, "a host without a past has always failed more"),
     ] {
